@@ -121,8 +121,8 @@ mod tests {
             ("127.0.0.1 9000", "a blank", "127.0.0.1:9000"),
             ("http://127.0.0.1:9000/x", "a URL", "127.0.0.1:9000"),
         ] {
-            let said = address(bad).unwrap_err();
-            assert!(said.contains(what) && said.contains(&format!("such as {write}")), "{bad}: {said}");
+            let error = address(bad).unwrap_err();
+            assert!(error.contains(what) && error.contains(&format!("such as {write}")), "{bad}: {error}");
         }
     }
 

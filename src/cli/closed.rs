@@ -7,7 +7,7 @@ use tokio::io::unix::AsyncFd;
 
 /// Waits until the reader of stdout closes the pipe. Never returns if stdout is not a pipe.
 pub async fn stdout() {
-    let gone = async |stdout: &AsyncFd<Stdout>| -> std::io::Result<()> {
+    let wait_for_close = async |stdout: &AsyncFd<Stdout>| -> std::io::Result<()> {
         loop {
             let mut ready = stdout.ready(Interest::ERROR).await?;
             if ready.ready().is_error() {
@@ -22,7 +22,7 @@ pub async fn stdout() {
     let Ok(stdout) = watched else {
         return std::future::pending().await;
     };
-    if gone(&stdout).await.is_err() {
+    if wait_for_close(&stdout).await.is_err() {
         std::future::pending::<()>().await;
     }
 }

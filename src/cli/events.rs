@@ -56,11 +56,11 @@ impl Events {
             };
             while let Ok(first) = next() {
                 // Lines that are already queued share one write.
-                let mut marks = Vec::new();
+                let mut flush_waiters = Vec::new();
                 for item in [first].into_iter().chain(items.try_iter().take(BATCH_SIZE)) {
                     match item {
                         Item::Line(line) => text.extend([&line, "\n"]),
-                        Item::Flush(written) => marks.push(written),
+                        Item::Flush(written) => flush_waiters.push(written),
                     }
                 }
                 if write(stream, &text).is_err() {
@@ -68,7 +68,7 @@ impl Events {
                     return;
                 }
                 text.clear();
-                marks.iter().for_each(|written| written.notify_one());
+                flush_waiters.iter().for_each(|written| written.notify_one());
             }
         })?;
         Ok(Self { queue, lost: Arc::default() })

@@ -7,7 +7,7 @@ use super::address::address;
 
 /// Replaces clap's tip in an "unexpected argument" error, if the argument is a part of an address.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
-    let (ErrorKind::UnknownArgument, Some(ContextValue::String(blamed))) =
+    let (ErrorKind::UnknownArgument, Some(ContextValue::String(invalid_arg))) =
         (error.kind(), error.get(ContextKind::InvalidArg))
     else {
         return;
@@ -15,31 +15,35 @@ pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     let words: Vec<_> = std::env::args_os().skip(1).filter_map(|word| word.into_string().ok()).collect();
     command.build();
     let command = words.iter().fold(&command, |command, word| command.find_subcommand(word).unwrap_or(command));
-    if let Some(tip) = tip(command, &words, blamed) {
+    if let Some(tip) = tip(command, &words, invalid_arg) {
         error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
 }
 
-fn tip(command: &Command, words: &[String], blamed: &str) -> Option<String> {
-    let at = words.iter().position(|word| word == blamed || blamed.starts_with('-') && word.starts_with(blamed))?;
+fn tip(command: &Command, words: &[String], invalid_arg: &str) -> Option<String> {
+    let at = words
+        .iter()
+        .position(|word| word == invalid_arg || invalid_arg.starts_with('-') && word.starts_with(invalid_arg))?;
     let (before, after) = (&words[..at], words.get(at + 1));
     let option = address_option(command);
-    if matches!(blamed, "-p" | "--port") {
-        let attached = words[at][blamed.len()..].trim_start_matches('=');
+    if matches!(invalid_arg, "-p" | "--port") {
+        let attached = words[at][invalid_arg.len()..].trim_start_matches('=');
         let port = port(attached).or_else(|| port(after?)).unwrap_or(7000);
         return Some(format!("the port is a part of the address: {}127.0.0.1:{port}", option?));
     }
     if let Some(host) = before.last()
-        && port(blamed).is_some()
+        && port(invalid_arg).is_some()
         && is_host(command, host, before.iter().nth_back(1))
     {
-        return address(&format!("{host}:{blamed}")).ok().map(|together| format!("an address is one word: {together}"));
+        return address(&format!("{host}:{invalid_arg}"))
+            .ok()
+            .map(|together| format!("an address is one word: {together}"));
     }
-    let written = match (port(blamed), after.and_then(|word| port(word))) {
+    let written = match (port(invalid_arg), after.and_then(|word| port(word))) {
         (Some(port), _) => format!("127.0.0.1:{port}"),
-        (None, Some(port)) if !blamed.starts_with('-') => address(&format!("{blamed}:{port}")).ok()?,
-        (None, _) => address(blamed).ok()?,
+        (None, Some(port)) if !invalid_arg.starts_with('-') => address(&format!("{invalid_arg}:{port}")).ok()?,
+        (None, _) => address(invalid_arg).ok()?,
     };
     (option? == "--listen ").then(|| format!("to listen there, write --listen {written}"))
 }

@@ -91,16 +91,16 @@ impl Period {
         tokio::pin!(end);
         let mut tick = tokio::time::interval_at(started + Duration::from_secs(1), Duration::from_secs(1));
         let year = Duration::from_secs(365 * 24 * 60 * 60); // a longer interval could overflow
-        let distance = every.unwrap_or(year).min(year);
-        let mut rows = tokio::time::interval_at(started + distance, distance);
+        let row_interval = every.unwrap_or(year).min(year);
+        let mut rows = tokio::time::interval_at(started + row_interval, row_interval);
         rows.set_missed_tick_behavior(MissedTickBehavior::Skip);
         let (mut before, mut since) = (0, started);
         let signal = loop {
-            let asked = tokio::select! {
+            let is_report_requested = tokio::select! {
                 () = &mut end => break None,
                 _ = rows.tick(), if every.is_some() => {
                     let elapsed = started.elapsed();
-                    if elapsed + distance / 10 < self.duration { // avoids a very short last row
+                    if elapsed + row_interval / 10 < self.duration { // avoids a very short last row
                         live.show("");
                         row(elapsed.as_secs_f64())?;
                     }
@@ -116,7 +116,7 @@ impl Period {
             let rate = (count - before) as f64 / since.elapsed().as_secs_f64();
             (before, since) = (count, Instant::now());
             let seconds = started.elapsed().as_secs_f64();
-            if asked {
+            if is_report_requested {
                 let interval =
                     json!({ "event": "interval", "seconds": seconds, "ops": count, "ops_per_s": rate.round() });
                 output.result(&interval, || format!("{seconds:.1} s: {count} {unit}, {rate:.0}/s"))?;

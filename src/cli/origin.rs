@@ -13,21 +13,21 @@ pub fn name<'a>(option: &'a str, variable: &'a str) -> &'a str {
 /// Names the environment variable instead of the option in `error`, if the invalid value came from the variable.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     command.build(); // arguments can be formatted only after `build`
-    let Some(ContextValue::String(blamed)) = error.get(ContextKind::InvalidArg) else { return };
-    let Some(argument) = find(&command, blamed) else { return };
+    let Some(ContextValue::String(invalid_arg)) = error.get(ContextKind::InvalidArg) else { return };
+    let Some(argument) = find(&command, invalid_arg) else { return };
     let (Some(option), Some(variable)) = (argument.get_long(), argument.get_env()) else { return };
     let option = format!("--{option}");
     if let Some(variable) = variable.to_str()
         && name(&option, variable) == variable
     {
-        let blamed = format!("{variable} (environment)");
-        error.insert(ContextKind::InvalidArg, ContextValue::String(blamed));
+        let invalid_arg = format!("{variable} (environment)");
+        error.insert(ContextKind::InvalidArg, ContextValue::String(invalid_arg));
     }
 }
 
-fn find<'a>(command: &'a Command, blamed: &str) -> Option<&'a Arg> {
-    let own = command.get_arguments().find(|argument| argument.to_string() == blamed);
-    own.or_else(|| command.get_subcommands().find_map(|command| find(command, blamed)))
+fn find<'a>(command: &'a Command, invalid_arg: &str) -> Option<&'a Arg> {
+    let own = command.get_arguments().find(|argument| argument.to_string() == invalid_arg);
+    own.or_else(|| command.get_subcommands().find_map(|command| find(command, invalid_arg)))
 }
 
 fn is_on_command_line(option: &str) -> bool {

@@ -155,7 +155,7 @@ impl Client {
         sent.add(&frame);
         sent.frames += 1;
         let before = input.received.units(*framing);
-        let owed = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
+        let expected = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
         let write = async {
             // A write error is ignored, because the read also detects a closed connection.
             if output.write_all(&frame).await.is_ok() && last {
@@ -166,9 +166,9 @@ impl Client {
         let read = async {
             let mut reply = BytesMut::new();
             // The count starts at this request, so an earlier greeting does not count as its reply.
-            while input.received.units(*framing) < owed {
-                let came = tokio::time::timeout(*timeout, input.next(*framing)).await;
-                reply.extend_from_slice(&payload_or_error(came, *framing, *timeout, input.received, *sent)?);
+            while input.received.units(*framing) < expected {
+                let result = tokio::time::timeout(*timeout, input.next(*framing)).await;
+                reply.extend_from_slice(&payload_or_error(result, *framing, *timeout, input.received, *sent)?);
             }
             Ok(reply.freeze())
         };
@@ -212,19 +212,19 @@ impl Client {
         };
         let read = async {
             loop {
-                let came = tokio::time::timeout(timeout, input.next(framing)).await;
-                let nothing_owed = input.received.units(framing) >= sent.get().units(framing);
-                match came {
-                    Err(_) if nothing_owed && ended.get() => return Ok(()), // the server keeps the connection open
-                    Err(_) if nothing_owed => continue,                     // the user may be typing slowly
-                    Ok(Ok(None) | Err(ReadError::Io(_))) if nothing_owed => {
+                let next = tokio::time::timeout(timeout, input.next(framing)).await;
+                let is_all_echoed = input.received.units(framing) >= sent.get().units(framing);
+                match next {
+                    Err(_) if is_all_echoed && ended.get() => return Ok(()), // the server keeps the connection open
+                    Err(_) if is_all_echoed => continue,                     // the user may be typing slowly
+                    Ok(Ok(None) | Err(ReadError::Io(_))) if is_all_echoed => {
                         // The server has closed the connection. Wait briefly for `messages`. If it ends, the run has succeeded. If it has
                         // more data, that data gets no echo, which is an error.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }
                     }
-                    came => reply(payload_or_error(came, framing, timeout, input.received, sent.get())?)?,
+                    next => reply(payload_or_error(next, framing, timeout, input.received, sent.get())?)?,
                 }
             }
         };

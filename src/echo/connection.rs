@@ -250,12 +250,12 @@ pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> 
 /// Sends `last`, shuts down the write half, and discards input until the client closes. Closing with unread input would reset the
 /// connection, and the client could lose `last`.
 pub(super) async fn close_gracefully(input: &mut OwnedReadHalf, watched: &Watched, last: &[u8]) {
-    let gone = async {
+    let close = async {
         send(watched, last).await?;
         SockRef::from(watched.stream()).shutdown(Shutdown::Write)?;
         let mut unread = vec![0; 4096]; // on the heap to keep the task of every connection small
         while input.read(&mut unread).await? > 0 {}
         io::Result::Ok(())
     };
-    let _ = tokio::time::timeout(LINGER, gone).await; // stops waiting if the client does not close
+    let _ = tokio::time::timeout(LINGER, close).await; // stops waiting if the client does not close
 }

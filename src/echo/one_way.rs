@@ -27,7 +27,7 @@ const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Result<Done, ConnectionError> {
     let work = async {
         let request = read_request(input, watched).await?;
-        let ended = match &request[..] {
+        let result = match &request[..] {
             SEND => send(watched).await,
             COUNT => count(input, watched).await,
             _ => {
@@ -37,11 +37,11 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
         };
         // At the end of a measurement, the client closes with unread data, which resets the connection.
         let is_reset = |error: &io::Error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
-        ended.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
+        result.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
     };
     tokio::select! {
         biased;
-        ended = work => Ok(ended.map(|()| Done::Closed)?),
+        result = work => Ok(result.map(|()| Done::Closed)?),
         () = watched.stopping() => Ok(Done::Stopped),
     }
 }

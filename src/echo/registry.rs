@@ -82,8 +82,8 @@ impl Watched {
     }
 
     /// Sets whether the connection is waiting for its peer. The idle timeout applies only while it is waiting.
-    pub fn set_waiting(&self, waits: bool) {
-        self.is_waiting.store(waits, Ordering::Relaxed);
+    pub fn set_waiting(&self, is_waiting: bool) {
+        self.is_waiting.store(is_waiting, Ordering::Relaxed);
     }
 
     /// Returns true if the connection's task should process the data that has arrived and then exit.
@@ -174,11 +174,11 @@ impl Registry {
             let now = Instant::now();
             for watched in self.open() {
                 let total_bytes = watched.total_bytes();
-                let mut quiet = lock(&watched.idle);
-                if total_bytes != quiet.total_bytes || !watched.is_waiting.load(Ordering::Relaxed) {
-                    *quiet = IdleState { total_bytes, since: now, has_timed_out: false };
-                } else if now.duration_since(quiet.since) >= limit {
-                    quiet.has_timed_out = true;
+                let mut idle = lock(&watched.idle);
+                if total_bytes != idle.total_bytes || !watched.is_waiting.load(Ordering::Relaxed) {
+                    *idle = IdleState { total_bytes, since: now, has_timed_out: false };
+                } else if now.duration_since(idle.since) >= limit {
+                    idle.has_timed_out = true;
                     watched.shut(Shutdown::Both);
                 }
             }

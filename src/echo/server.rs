@@ -168,8 +168,8 @@ impl Server {
     /// Returns the current counters, including the bytes of open connections.
     pub fn totals(&self) -> Totals {
         let open = self.registry.open();
-        let sum = |ended: &AtomicU64, of: fn(&Watched) -> u64| {
-            ended.load(Ordering::Relaxed) + open.iter().map(|watched| of(watched)).sum::<u64>()
+        let sum = |closed: &AtomicU64, of: fn(&Watched) -> u64| {
+            closed.load(Ordering::Relaxed) + open.iter().map(|watched| of(watched)).sum::<u64>()
         };
         Totals {
             connections: self.connections.load(Ordering::Relaxed),
@@ -206,11 +206,11 @@ impl Server {
             self.dispatch(&workers, stream, peer);
         }
         drop(acceptor);
-        let dealt = self.connections.load(Ordering::Relaxed);
-        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(dealt)).await; // after a timeout, `close_all` ends the rest
+        let accepted = self.connections.load(Ordering::Relaxed);
+        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // after a timeout, `close_all` ends the rest
         let cut = self.registry.len();
         self.registry.close_all();
-        let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(dealt)).await; // lets each task report `Disconnected`
+        let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(accepted)).await; // lets each task report `Disconnected`
         workers.end();
         cut
     }
@@ -226,8 +226,8 @@ impl Server {
         }
         self.connections.fetch_add(1, Ordering::Relaxed);
         let server = Arc::clone(self);
-        workers.give(stream, move |given| async move {
-            match given {
+        workers.give(stream, move |moved| async move {
+            match moved {
                 Ok(stream) => server.serve_one(stream, peer).await,
                 Err(error) => {
                     server.connections.fetch_sub(1, Ordering::Relaxed);

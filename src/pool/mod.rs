@@ -484,10 +484,10 @@ mod tests {
         ) {
             // Counts started jobs whose results are not yet consumed. The count can exceed the window by one, for the result just returned.
             let open = Arc::new(AtomicUsize::new(0));
-            let (begun, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
+            let (counter, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
             let seen = Arc::clone(&most);
             let work = move |_worker, job: u64| {
-                seen.fetch_max(begun.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
+                seen.fetch_max(counter.fetch_add(1, Ordering::SeqCst) + 1, Ordering::SeqCst);
                 let times = yields[job as usize % yields.len()];
                 async move {
                     for _ in 0..times {
@@ -550,8 +550,8 @@ mod tests {
         block_on(async {
             let stop = CancellationToken::new();
             let gate = Arc::new(Semaphore::new(0));
-            let begun = Arc::new(Semaphore::new(0));
-            let (at_work, started) = (Arc::clone(&gate), Arc::clone(&begun));
+            let started_jobs = Arc::new(Semaphore::new(0));
+            let (at_work, started) = (Arc::clone(&gate), Arc::clone(&started_jobs));
             let pool = Pool::new(nonzero(2)).keep_order().stop_with(stop.clone());
             let (mut jobs, mut results) = pool
                 .start(move |_worker, job: u64| {
@@ -566,7 +566,7 @@ mod tests {
             for job in 1..=4 {
                 jobs.submit(job).await.unwrap();
             }
-            begun.acquire_many(2).await.unwrap().forget();
+            started_jobs.acquire_many(2).await.unwrap().forget();
             stop.cancel();
             gate.add_permits(9);
             let mut done = Vec::new();

@@ -300,7 +300,7 @@ impl Running {
                 }
                 () = at(deadline) => {
                     // After Ctrl-Z, this timer can fire before the duration of the pause is recorded, so wait for that duration.
-                    let _ = self.pauses.wait_for(|poll_interval| !poll_interval.now).await;
+                    let _ = self.pauses.wait_for(|pause| !pause.now).await;
                     if self.extend_deadline() {
                         continue;
                     }

@@ -127,9 +127,9 @@ pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<Str
 
 /// Returns the reason why no address in `others` can reach this node. Returns `None` if any address can reach it, or if this is unknown.
 pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Option<OutOfReach> {
-    let mut ways = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
-    let first = ways.next()?.err()?;
-    ways.all(|way| way.is_err()).then_some(first)
+    let mut results = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
+    let first = results.next()?.err()?;
+    results.all(|result| result.is_err()).then_some(first)
 }
 
 /// Returns the host names that clients may use for a node: the hosts in `addrs` that are not IP addresses, and the node's ID.
@@ -146,8 +146,8 @@ pub(super) async fn wait_for_founding(known: &KnownPeers) {
     // Log nothing at first, because the peers are probably still starting.
     if tokio::time::timeout(JOIN_PAUSE * 5, known.begins()).await.is_err() {
         loop {
-            if let Some(waits) = known.waits_for() {
-                progress.report(&waits, false);
+            if let Some(reason) = known.waits_for() {
+                progress.report(&reason, false);
             }
             if tokio::time::timeout(JOIN_PAUSE, known.begins()).await.is_ok() {
                 return;
@@ -174,7 +174,7 @@ impl ProgressLog {
     /// Logs `message`, unless it was logged recently. A new message is logged as info if `is_good` is true, otherwise as a warning.
     pub(super) fn report(&mut self, message: &str, is_good: bool) {
         let last = self.last_message.as_ref();
-        match last.map(|(said, at)| (said == message, at.elapsed())) {
+        match last.map(|(previous, at)| (previous == message, at.elapsed())) {
             Some((true, since)) if since < JOIN_REMINDER => return,
             Some((true, _)) => tracing::warn!("still: {message}"),
             Some((false, _)) | None if is_good => tracing::info!("{message}"),
@@ -270,7 +270,7 @@ mod tests {
     #[test]
     fn copied_directory_error_suggests_moved_option() {
         let copied = DataDirError::Copied { path: "n1.raft".into(), id: "n1".to_owned() };
-        let said = data_dir_failure(&copied).to_string();
-        assert!(said.starts_with(&copied.to_string()) && said.contains("--moved"), "{said}");
+        let message = data_dir_failure(&copied).to_string();
+        assert!(message.starts_with(&copied.to_string()) && message.contains("--moved"), "{message}");
     }
 }

@@ -34,12 +34,12 @@ const HEALTH_WIDTH: usize = 20;
 impl StatusTable {
     /// Requests the status of all nodes concurrently, and prints a row for each node.
     pub(super) async fn print(&self, nodes: &[String], output: &Output) -> Result<(), Failure> {
-        let mut asked = JoinSet::new();
+        let mut requests = JoinSet::new();
         for (place, node) in nodes.iter().cloned().enumerate() {
             let (tool, own_field) = (self.tool, self.own_field);
-            asked.spawn(async move { (place, status_of(tool, own_field, &node, STATUS_TIMEOUT).await) });
+            requests.spawn(async move { (place, status_of(tool, own_field, &node, STATUS_TIMEOUT).await) });
         }
-        let mut answers = interruptible(async { Ok(asked.join_all().await) }).await?;
+        let mut answers = interruptible(async { Ok(requests.join_all().await) }).await?;
         answers.sort_by_key(|(place, _)| *place);
         let width = self.id_width;
         if !output.is_json() {
@@ -123,16 +123,16 @@ fn is_short(health: &str) -> bool {
 
 /// Returns a line to print below the table if the node is unreachable or its health message is too long for the table.
 fn details(addr: &str, answer: &Result<Value, String>) -> Option<String> {
-    let (who, why) = match answer {
+    let (node, why) = match answer {
         Ok(status) => (format!("{} at {addr}", text(&status["nodeId"])), status["health"].as_str()?),
         Err(why) => (escape::escaped(addr).into_owned(), why.as_str()),
     };
-    let is_told = answer.is_err() || !is_short(why);
-    is_told.then(|| format!("{who}: {}", escape::escaped(why)))
+    let is_shown = answer.is_err() || !is_short(why);
+    is_shown.then(|| format!("{node}: {}", escape::escaped(why)))
 }
 
 async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, String> {
-    let asked = async {
+    let request = async {
         let mut client = Client::connect(addr, tool).await.map_err(|error| error.to_string())?;
         let answer = client.ask(Method::GET, "/status", Bytes::new(), &[], timeout).await;
         let answer = answer.map_err(|error| error.to_string())?;
@@ -144,5 +144,5 @@ async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Dur
         if is_one { Ok(status) } else { Err(format!("{addr} is not a node of {tool}")) }
     };
     let late = |_| Err(format!("{addr} did not answer within {}", humantime::format_duration(timeout)));
-    tokio::time::timeout(timeout, asked).await.unwrap_or_else(late)
+    tokio::time::timeout(timeout, request).await.unwrap_or_else(late)
 }

@@ -39,8 +39,8 @@ fn backed_up(count: usize) -> (TestNode, tempfile::TempDir, String) {
         connection.request("POST", "/kv", &[], body.as_bytes()).unwrap().expect(200);
     }
     let file = dir.path().join("a.backup").to_str().unwrap().to_owned();
-    let said = ctl(&node, &["snapshot", "--out", &file]).expect(0);
-    assert!(said.stdout.contains(&format!("{count} keys, version {count}, ")), "{}", said.stdout);
+    let result = ctl(&node, &["snapshot", "--out", &file]).expect(0);
+    assert!(result.stdout.contains(&format!("{count} keys, version {count}, ")), "{}", result.stdout);
     (node, dir, file)
 }
 
@@ -48,8 +48,8 @@ fn backed_up(count: usize) -> (TestNode, tempfile::TempDir, String) {
 fn backup_is_restored_into_empty_cluster() {
     let (node, _dir, file) = backed_up(1500);
     let (other, _other_dir) = alone();
-    let said = ctl(&other, &["restore", &file]).expect(0);
-    assert_eq!(said.stdout, "1500 keys restored\n");
+    let result = ctl(&other, &["restore", &file]).expect(0);
+    assert_eq!(result.stdout, "1500 keys restored\n");
     assert_eq!(values(&other), values(&node));
     let again = ctl(&other, &["restore", &file]).expect(1);
     assert!(again.stderr.contains("has keys") && again.stderr.contains("--force"), "{}", again.stderr);
@@ -59,15 +59,15 @@ fn backup_is_restored_into_empty_cluster() {
 fn empty_backup_overwrites_non_empty_one_only_with_force() {
     let (_node, _dir, file) = backed_up(3);
     let (empty, _empty_dir) = alone();
-    let kept = fs::read(&file).unwrap();
+    let original = fs::read(&file).unwrap();
     ctl(&empty, &["snapshot", "--out", &file]).expect(1).expect_stderr(&["the new backup has none", "--force"]);
-    assert_eq!(fs::read(&file).unwrap(), kept);
-    let damaged = [&kept[..kept.len() / 2], b"damaged"].concat();
+    assert_eq!(fs::read(&file).unwrap(), original);
+    let damaged = [&original[..original.len() / 2], b"damaged"].concat();
     fs::write(&file, &damaged).unwrap();
     ctl(&empty, &["snapshot", "--out", &file]).expect(1);
     assert_eq!(fs::read(&file).unwrap(), damaged);
     ctl(&empty, &["snapshot", "--out", &file, "--force"]).expect(0);
-    assert_ne!(fs::read(&file).unwrap(), kept);
+    assert_ne!(fs::read(&file).unwrap(), original);
 }
 
 #[test]
@@ -75,8 +75,8 @@ fn restore_reads_backup_from_pipe() {
     let (node, dir, file) = backed_up(300);
     let (other, _other_dir) = alone();
     let bytes = fs::read(&file).unwrap();
-    let said = run_with(command(&other, &["restore", "-"]), bytes.clone()).expect(0);
-    assert_eq!(said.stdout, "300 keys restored\n");
+    let result = run_with(command(&other, &["restore", "-"]), bytes.clone()).expect(0);
+    assert_eq!(result.stdout, "300 keys restored\n");
     assert_eq!(values(&other), values(&node));
     let cut = run_with(command(&other, &["restore", "-", "--force"]), &bytes[..bytes.len() - 1]).expect(1);
     assert!(cut.stderr.contains("stdin") && cut.stderr.contains("it ends after"), "{}", cut.stderr);
@@ -98,13 +98,13 @@ fn restore_reads_backup_from_pipe() {
 fn restore_from_stdin_rejects_terminal_and_stops_on_sigint() {
     let (node, _dir) = alone();
     let terminal = fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
-    let said = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
-    assert_eq!(said.status.code(), Some(2));
-    assert!(String::from_utf8_lossy(&said.stderr).contains("terminal"), "{said:?}");
-    let (mut waits, _stdin) = Process::start_with_stdin(command(&node, &["restore", "-", "-vv"]));
-    waits.err.line_with("reading the backup from stdin");
-    waits.signal("INT");
-    assert_eq!(waits.wait_for_exit().code(), Some(130));
+    let output = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
+    assert_eq!(output.status.code(), Some(2));
+    assert!(String::from_utf8_lossy(&output.stderr).contains("terminal"), "{output:?}");
+    let (mut restore_process, _stdin) = Process::start_with_stdin(command(&node, &["restore", "-", "-vv"]));
+    restore_process.err.line_with("reading the backup from stdin");
+    restore_process.signal("INT");
+    assert_eq!(restore_process.wait_for_exit().code(), Some(130));
 }
 
 #[test]
@@ -142,9 +142,9 @@ fn forced_restore_replaces_all_data_with_backup() {
     for key in ["a", "key/15/new", "z"] {
         node.set(key, "new");
     }
-    let said = ctl(&node, &["restore", &file, "--force", "--json"]).expect(0);
+    let result = ctl(&node, &["restore", &file, "--force", "--json"]).expect(0);
     let summary = json!({ "event": "summary", "keys": 30, "of": 30, "deleted": 3, "interrupted": false });
-    assert_eq!(said.json(), summary);
+    assert_eq!(result.json(), summary);
     assert_eq!(values(&node), before);
 }
 
@@ -156,8 +156,8 @@ fn restore_rejects_invalid_backup_before_writing() {
     let bad = dir.path().join("bad");
     let refused = |bytes: &[u8], why: &str| {
         fs::write(&bad, bytes).unwrap();
-        let said = ctl(&other, &["restore", bad.to_str().unwrap()]).expect(1);
-        assert!(said.stderr.contains(why), "{}", said.stderr);
+        let result = ctl(&other, &["restore", bad.to_str().unwrap()]).expect(1);
+        assert!(result.stderr.contains(why), "{}", result.stderr);
     };
     refused(&whole[..whole.len() - 1], "it ends after");
     refused(&whole[..40], "it ends after");
@@ -271,8 +271,8 @@ fn interrupted_restore_reports_progress_and_can_be_rerun() {
     restore.signal("INT");
     let code = restore.wait_for_exit().code();
     if code == Some(130) {
-        let said = restore.err.text();
-        assert!(said.contains("of 300 keys have been restored") && said.contains("--force"), "{said}");
+        let stderr = restore.err.text();
+        assert!(stderr.contains("of 300 keys have been restored") && stderr.contains("--force"), "{stderr}");
     } else {
         assert_eq!(code, Some(0), "it was quicker than the signal: {}", restore.err.text());
     }
@@ -286,8 +286,8 @@ fn node_writes_snapshot_on_request_and_restarts_from_it() {
     for number in 0..50 {
         node.set("k", &number.to_string());
     }
-    let said = ctl(&node, &["snapshot", "--json"]).expect(0).json();
-    let index = said["snapshotIndex"].as_u64().unwrap();
+    let summary = ctl(&node, &["snapshot", "--json"]).expect(0).json();
+    let index = summary["snapshotIndex"].as_u64().unwrap();
     let status = node.get("/status").json();
     assert!(index >= 50 && status["snapshotIndex"] == json!(index), "{status}");
     node.stop();
@@ -312,9 +312,9 @@ fn offline_dump_equals_backup_from_running_node() {
     node.process.kill();
     let data = dir.path().join("n1");
     let dumped = dir.path().join("dumped").to_str().unwrap().to_owned();
-    let said = run(dump(&["--out", &dumped], &data)).expect(0);
-    assert!(said.stdout.contains("300 keys, version 300, ") && said.stdout.contains("of n1"), "{}", said.stdout);
-    assert!(!said.stderr.contains("committed"), "alone it knows: {}", said.stderr);
+    let result = run(dump(&["--out", &dumped], &data)).expect(0);
+    assert!(result.stdout.contains("300 keys, version 300, ") && result.stdout.contains("of n1"), "{}", result.stdout);
+    assert!(!result.stderr.contains("committed"), "alone it knows: {}", result.stderr);
     assert_eq!(fs::read(&dumped).unwrap(), fs::read(&file).unwrap());
     let piped = dump(&[], &data).output().unwrap();
     assert_eq!(piped.stdout, fs::read(&file).unwrap());

@@ -65,9 +65,9 @@ fn invalid_options_are_rejected_with_advice() {
     elect(&["--id", "1", "--loss", "2"]).expect(2).expect_stderr(&["not a probability", "from 0 to 1"]);
     elect(&["--id", "1", "--data-dir", "x"]).expect(2).expect_stderr(&["add --quorum"]);
     elect(&["--id", "1", "--listen", "0.0.0.0:0"]).expect(2).expect_stderr(&["--insecure"]);
-    for trouble in [&["--cut"][..], &["--loss", "0.1"], &["--delay", "1ms"]] {
-        let flags = [&["--id", "1", "--listen", "0.0.0.0:0", "--insecure"][..], trouble].concat();
-        elect(&flags).expect(2).expect_stderr(&[trouble[0], "listen on 127.0.0.1"]);
+    for fault_flags in [&["--cut"][..], &["--loss", "0.1"], &["--delay", "1ms"]] {
+        let flags = [&["--id", "1", "--listen", "0.0.0.0:0", "--insecure"][..], fault_flags].concat();
+        elect(&flags).expect(2).expect_stderr(&[fault_flags[0], "listen on 127.0.0.1"]);
     }
     for nothing in [&["--id", "1", "--"][..], &["--id", "1", "--", ""]] {
         elect(nothing).expect(2).expect_stderr(&["the command after -- is empty", "a variable is not set"]);
@@ -159,11 +159,11 @@ fn first_term_option_raises_term_but_never_lowers_it() {
     // This new node never starts an election, because peer 1 is not running and cannot confirm that it is new too.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
-    let lonely = |flags: &[&str]| {
+    let start_without_peer = |flags: &[&str]| {
         Server::start(alone_in(elsewhere.path(), &[&["--quorum", "--peer", &peer][..], flags].concat()))
     };
     for flags in [&["--first-term", "41"][..], &[]] {
-        let mut server = lonely(flags);
+        let mut server = start_without_peer(flags);
         let status = send_request(server.addr, "GET", "/status", &[]).expect(200).json();
         assert_eq!((&status["term"], &status["leaderId"]), (&41.into(), &Value::Null), "{status}");
         let health = send_request(server.addr, "GET", "/health", &[]).expect(503).json();
@@ -224,10 +224,10 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
     dial(&[is_it]).expect(400);
     dial(&[is_it, "netbelt-from: 2", "netbelt-to: 2"]).expect(421);
     dial(&[is_it, "netbelt-from: 2", "netbelt-to: 1"]).expect(400);
-    let who = [is_it, "netbelt-to: 1", "netbelt-boot: 00000000000000aa"];
-    let strange = dial(&[&who[..], &["netbelt-from: 02", "netbelt-settings: x"]].concat()).expect(409);
+    let peer_headers = [is_it, "netbelt-to: 1", "netbelt-boot: 00000000000000aa"];
+    let strange = dial(&[&peer_headers[..], &["netbelt-from: 02", "netbelt-settings: x"]].concat()).expect(409);
     assert!(strange.error().contains("02 is none of the peers of 1"), "{strange:?}");
-    let differs = dial(&[&who[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
+    let differs = dial(&[&peer_headers[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
     assert!(differs.error().contains("rule is highest here and unknown there"), "{differs:?}");
     // A raft-node that connects to an elector logs the rejection, and the electors keep their leader.
     let dir = tempfile::tempdir().unwrap();
@@ -241,8 +241,8 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
 #[test]
 fn status_prints_table_or_json_and_fails_if_no_node_responds() {
     let (node, _dir) = alone();
-    let (addr, nobody) = (node.addr.to_string(), "127.0.0.1:1");
-    let table = elect(&["status", nobody, &addr]).expect(0).stdout;
+    let (addr, unreachable_addr) = (node.addr.to_string(), "127.0.0.1:1");
+    let table = elect(&["status", unreachable_addr, &addr]).expect(0).stdout;
     let rows: Vec<_> = table.lines().collect();
     assert!(rows.len() == 4 && rows[0].starts_with("NODE"), "{table}");
     assert!(
@@ -252,7 +252,7 @@ fn status_prints_table_or_json_and_fails_if_no_node_responds() {
     assert!(rows[3].starts_with("127.0.0.1:1: "), "and why: {table}");
     let words: Vec<_> = rows[2].split_whitespace().collect();
     assert_eq!(words, ["7", &addr, "leader", "1", "7", "-", "ok"]);
-    let lines = elect(&["status", "--json", &addr, nobody]).expect(0).stdout;
+    let lines = elect(&["status", "--json", &addr, unreachable_addr]).expect(0).stdout;
     let lines: Vec<Value> = lines.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!(
         (&lines[0]["nodeId"], &lines[0]["addr"], &lines[1]["role"]),
@@ -260,10 +260,10 @@ fn status_prints_table_or_json_and_fails_if_no_node_responds() {
     );
     let keys = |line: &Value| line.as_object().unwrap().keys().cloned().collect::<std::collections::BTreeSet<_>>();
     assert_eq!(keys(&lines[0]), keys(&lines[1]), "{lines:?}");
-    elect(&["status", nobody]).expect(3).expect_stderr(&["no node answers"]);
-    let none = elect(&["status", "--json", nobody]).expect(3).expect_stderr(&["no node answers"]);
+    elect(&["status", unreachable_addr]).expect(3).expect_stderr(&["no node answers"]);
+    let none = elect(&["status", "--json", unreachable_addr]).expect(3).expect_stderr(&["no node answers"]);
     let only: Value = serde_json::from_str(&none.stdout).expect("a line a node, and no other");
-    assert_eq!((&only["leaderId"], &only["addr"]), (&Value::Null, &nobody.into()));
+    assert_eq!((&only["leaderId"], &only["addr"]), (&Value::Null, &unreachable_addr.into()));
     let dir = tempfile::tempdir().unwrap();
     let raft = Server::start(node_in(dir.path(), "n1"));
     let other = elect(&["status", &raft.addr.to_string()]).expect(3).stdout;
@@ -285,16 +285,16 @@ fn wait_prints_leader_or_exits_124_on_timeout() {
 #[test]
 fn both_nodes_become_leader_if_messages_are_lost_or_late() {
     // The delay exceeds the timeout, so each node considers the other dead before a message arrives.
-    for trouble in [["--loss", "1"], ["--delay", "8s"]] {
-        let electors = Electors::of(2, &[&TIMES[..], &trouble].concat()).started();
+    for fault_flags in [["--loss", "1"], ["--delay", "8s"]] {
+        let electors = Electors::of(2, &[&TIMES[..], &fault_flags].concat()).started();
         for id in electors.ids() {
-            eventually(&format!("{id} to lead, {trouble:?}"), || {
+            eventually(&format!("{id} to lead, {fault_flags:?}"), || {
                 let status = electors.status(id).map_err(|error| error.to_string())?;
                 if status["role"] == "leader" { Ok(()) } else { Err(status.to_string()) }
             });
         }
         for id in electors.ids() {
-            assert_eq!(electors.status(id).unwrap()["role"], "leader", "{trouble:?}: both at once");
+            assert_eq!(electors.status(id).unwrap()["role"], "leader", "{fault_flags:?}: both at once");
         }
     }
 }

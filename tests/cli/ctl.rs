@@ -37,9 +37,9 @@ impl Fixture {
     /// Runs `raft-ctl`, asserts that it succeeds with an empty stderr, and returns its stdout.
     #[track_caller]
     fn prints(&self, arguments: &[&str]) -> String {
-        let ended = self.ctl(arguments).expect(0);
-        assert_eq!(ended.stderr, "");
-        ended.stdout
+        let result = self.ctl(arguments).expect(0);
+        assert_eq!(result.stderr, "");
+        result.stdout
     }
 }
 
@@ -66,100 +66,100 @@ fn set_many(node: &TestNode, keys: impl IntoIterator<Item = String>, value: &str
 
 #[test]
 fn key_can_be_set_read_changed_and_deleted() {
-    let scene = Fixture::new();
-    assert_eq!(scene.prints(&["set", "colour", "green"]), "ok, version 1\n");
-    assert_eq!(scene.prints(&["get", "colour"]), "green\n");
-    assert_eq!(scene.prints(&["get", "colour", "--stale"]), "green\n");
-    assert_eq!(scene.prints(&["cas", "colour", "green", "blue"]), "ok, version 2\n");
-    assert_eq!(scene.prints(&["set", "colour", "red", "--if-version", "2"]), "ok, version 3\n");
-    assert_eq!(scene.prints(&["set", "shape", "round", "--if-absent"]), "ok, version 4\n");
-    assert_eq!(scene.prints(&["list"]), "colour\tred\nshape\tround\n");
-    assert_eq!(scene.prints(&["del", "colour"]), "deleted colour\n");
-    assert_eq!(scene.prints(&["list", "--keys"]), "shape\n");
-    assert_eq!(scene.prints(&["set", "empty", ""]), "ok, version 6\n");
-    assert_eq!(scene.prints(&["get", "empty"]), "\n");
+    let fixture = Fixture::new();
+    assert_eq!(fixture.prints(&["set", "colour", "green"]), "ok, version 1\n");
+    assert_eq!(fixture.prints(&["get", "colour"]), "green\n");
+    assert_eq!(fixture.prints(&["get", "colour", "--stale"]), "green\n");
+    assert_eq!(fixture.prints(&["cas", "colour", "green", "blue"]), "ok, version 2\n");
+    assert_eq!(fixture.prints(&["set", "colour", "red", "--if-version", "2"]), "ok, version 3\n");
+    assert_eq!(fixture.prints(&["set", "shape", "round", "--if-absent"]), "ok, version 4\n");
+    assert_eq!(fixture.prints(&["list"]), "colour\tred\nshape\tround\n");
+    assert_eq!(fixture.prints(&["del", "colour"]), "deleted colour\n");
+    assert_eq!(fixture.prints(&["list", "--keys"]), "shape\n");
+    assert_eq!(fixture.prints(&["set", "empty", ""]), "ok, version 6\n");
+    assert_eq!(fixture.prints(&["get", "empty"]), "\n");
 }
 
 #[test]
 fn missing_key_exits_1() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     for arguments in [&["get", "k"][..], &["get", "k", "--stale"], &["del", "k"]] {
-        let ended = scene.ctl(arguments).expect(1).expect_stderr(&["key not found: k"]);
-        assert_eq!(ended.stdout, "");
+        let result = fixture.ctl(arguments).expect(1).expect_stderr(&["key not found: k"]);
+        assert_eq!(result.stdout, "");
     }
-    let event = scene.ctl(&["--json", "get", "k"]).expect(1).json();
+    let event = fixture.ctl(&["--json", "get", "k"]).expect(1).json();
     assert_eq!(event, json!({ "event": "error", "kind": "no", "message": "key not found: k" }));
 }
 
 #[test]
 fn failed_condition_exits_1_and_prints_current_value() {
-    let scene = Fixture::new();
-    scene.ctl(&["cas", "k", "old", "new"]).expect(1).expect_stderr(&["k does not exist"]);
-    scene.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).expect_stderr(&["k does not exist"]);
-    scene.prints(&["set", "k", "current"]);
+    let fixture = Fixture::new();
+    fixture.ctl(&["cas", "k", "old", "new"]).expect(1).expect_stderr(&["k does not exist"]);
+    fixture.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).expect_stderr(&["k does not exist"]);
+    fixture.prints(&["set", "k", "current"]);
     for arguments in [
         &["cas", "k", "old", "new"][..],
         &["set", "k", "new", "--if-absent"],
         &["set", "k", "new", "--if-version", "9"],
         &["del", "k", "--if-version", "9"],
     ] {
-        scene.ctl(arguments).expect(1).expect_stderr(&["condition failed", "k is 'current' at version 1"]);
+        fixture.ctl(arguments).expect(1).expect_stderr(&["condition failed", "k is 'current' at version 1"]);
     }
-    assert_eq!(scene.prints(&["get", "k"]), "current\n");
+    assert_eq!(fixture.prints(&["get", "k"]), "current\n");
 }
 
 #[test]
 fn json_output_has_one_object_per_line() {
-    let scene = Fixture::new();
-    let json = |arguments: &[&str]| scene.ctl(&[&["--json"], arguments].concat()).expect(0).json();
+    let fixture = Fixture::new();
+    let json = |arguments: &[&str]| fixture.ctl(&[&["--json"], arguments].concat()).expect(0).json();
     assert_eq!(json(&["set", "k", "v"]), json!({ "key": "k", "value": "v", "version": 1 }));
     assert_eq!(json(&["get", "k"]), json!({ "key": "k", "value": "v", "version": 1 }));
     assert_eq!(json(&["list"]), json!({ "key": "k", "value": "v", "version": 1 }));
     assert_eq!(json(&["list", "--keys"]), json!({ "key": "k", "version": 1 }));
     assert_eq!(json(&["del", "k"]), json!({ "key": "k", "deleted": true }));
-    assert_eq!(json(&["leader"]), json!({ "leader": "n1", "addr": scene.node.addr.to_string() }));
+    assert_eq!(json(&["leader"]), json!({ "leader": "n1", "addr": fixture.node.addr.to_string() }));
     let status = json(&["status"]);
     for (field, value) in [("nodeId", json!("n1")), ("state", json!("leader")), ("health", json!("ok"))] {
         assert_eq!(status[field], value, "{status}");
     }
-    assert_eq!(status["addr"], scene.node.addr.to_string());
+    assert_eq!(status["addr"], fixture.node.addr.to_string());
 }
 
 #[test]
 fn leader_prints_node_id_and_status_prints_table() {
-    let scene = Fixture::new();
-    assert_eq!(scene.prints(&["leader"]), "n1\n");
-    let table = scene.prints(&["status"]);
+    let fixture = Fixture::new();
+    assert_eq!(fixture.prints(&["leader"]), "n1\n");
+    let table = fixture.prints(&["status"]);
     let rows: Vec<Vec<_>> = table.lines().map(|line| line.split_whitespace().collect()).collect();
     assert_eq!(rows[0][..3], ["NODE", "ADDRESS", "STATE"]);
-    assert_eq!(rows[1][..3], ["n1", &scene.node.addr.to_string(), "leader"]);
+    assert_eq!(rows[1][..3], ["n1", &fixture.node.addr.to_string(), "leader"]);
     assert_eq!((rows.len(), rows[1].last()), (2, Some(&"ok")));
 }
 
 #[test]
 fn list_fetches_all_pages() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let key = |number: usize| format!("page/{number:04}");
-    set_many(&scene.node, (0..1234).map(key), "v");
-    set_many(&scene.node, ["other".to_owned()], "v");
-    let all = scene.prints(&["list", "page/", "--keys"]);
+    set_many(&fixture.node, (0..1234).map(key), "v");
+    set_many(&fixture.node, ["other".to_owned()], "v");
+    let all = fixture.prints(&["list", "page/", "--keys"]);
     assert_eq!(all.lines().collect::<Vec<_>>(), (0..1234).map(key).collect::<Vec<_>>());
-    let limited = scene.prints(&["list", "page/", "--keys", "--limit", "205"]);
+    let limited = fixture.prints(&["list", "page/", "--keys", "--limit", "205"]);
     assert_eq!(limited.lines().collect::<Vec<_>>(), (0..205).map(key).collect::<Vec<_>>());
-    let json = scene.prints(&["list", "--json", "--limit", "1100"]);
+    let json = fixture.prints(&["list", "--json", "--limit", "1100"]);
     let last: Value = serde_json::from_str(json.lines().last().unwrap()).unwrap();
     assert_eq!((json.lines().count(), last["key"].as_str()), (1100, Some("page/1098")));
-    assert_eq!(scene.prints(&["list", "--limit", "0"]), "");
-    assert_eq!(scene.prints(&["list", "nothing/"]), "");
+    assert_eq!(fixture.prints(&["list", "--limit", "0"]), "");
+    assert_eq!(fixture.prints(&["list", "nothing/"]), "");
 }
 
 #[test]
 fn list_exits_quietly_when_stdout_is_closed() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     // The listing must exceed the pipe's capacity, so that `raft-ctl` writes to the closed pipe.
-    set_many(&scene.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
+    set_many(&fixture.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
     for arguments in [&["list"][..], &["--json", "list"]] {
-        let mut process = Process::start_with_read_mode(scene.command(arguments), ReadMode::OneLine);
+        let mut process = Process::start_with_read_mode(fixture.command(arguments), ReadMode::OneLine);
         assert_eq!(process.wait_for_exit().code(), Some(0));
         assert_eq!(process.err.text(), "");
     }
@@ -167,7 +167,7 @@ fn list_exits_quietly_when_stdout_is_closed() {
 
 #[test]
 fn keys_with_special_characters_round_trip() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let keys = [
         "a/b/c",
         "a b",
@@ -184,49 +184,54 @@ fn keys_with_special_characters_round_trip() {
         "tab\tnew\nline",
     ];
     for (number, key) in keys.iter().enumerate() {
-        scene.prints(&["set", key, &format!("value {number}")]);
+        fixture.prints(&["set", key, &format!("value {number}")]);
     }
     for (number, key) in keys.iter().enumerate() {
-        assert_eq!(scene.prints(&["get", key]), format!("value {number}\n"), "{key:?}");
-        let listed = scene.ctl(&["--json", "list", key, "--limit", "1"]).expect(0).json();
+        assert_eq!(fixture.prints(&["get", key]), format!("value {number}\n"), "{key:?}");
+        let listed = fixture.ctl(&["--json", "list", key, "--limit", "1"]).expect(0).json();
         assert_eq!(listed["key"], *key);
     }
     for key in keys {
-        assert_eq!(scene.prints(&["del", key]), format!("deleted {}\n", key.replace('\t', "\\t").replace('\n', "\\n")));
+        assert_eq!(
+            fixture.prints(&["del", key]),
+            format!("deleted {}\n", key.replace('\t', "\\t").replace('\n', "\\n"))
+        );
     }
     let long = "k".repeat(1024);
-    scene.prints(&["set", &long, "v"]);
-    assert_eq!(scene.prints(&["get", &long]), "v\n");
+    fixture.prints(&["set", &long, "v"]);
+    assert_eq!(fixture.prints(&["get", &long]), "v\n");
 }
 
 #[test]
 fn value_from_stdin_is_stored_unchanged() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let text = "two\nlines, 日本 and no newline at the end";
-    run_with(scene.command(&["set", "k", "-"]), text).expect(0);
-    assert_eq!(scene.prints(&["get", "k"]), format!("{text}\n"));
-    run_with(scene.command(&["cas", "k", text, "-"]), "new").expect(0);
-    assert_eq!(scene.prints(&["get", "k"]), "new\n");
-    run_with(scene.command(&["set", "k", "-"]), b"\xff\xfe".as_slice()).expect(2).expect_stderr(&["stdin", "UTF-8"]);
+    run_with(fixture.command(&["set", "k", "-"]), text).expect(0);
+    assert_eq!(fixture.prints(&["get", "k"]), format!("{text}\n"));
+    run_with(fixture.command(&["cas", "k", text, "-"]), "new").expect(0);
+    assert_eq!(fixture.prints(&["get", "k"]), "new\n");
+    run_with(fixture.command(&["set", "k", "-"]), b"\xff\xfe".as_slice()).expect(2).expect_stderr(&["stdin", "UTF-8"]);
     let too_large = ["a value has at most 1048576 bytes (1 MiB), and stdin has 2000000"];
-    run_with(scene.command(&["set", "k", "-"]), "v".repeat(2_000_000)).expect(5).expect_stderr(&too_large);
-    run_with(scene.command(&["set", "k", "-"]), vec![b'x'; 1 << 20]).expect(0);
-    run_with(scene.command(&["set", "k", "-"]), vec![b'x'; (1 << 20) + 1]).expect(5).expect_stderr(&["1048576 bytes"]);
-    assert_eq!(scene.prints(&["get", "k"]).len(), (1 << 20) + 1);
+    run_with(fixture.command(&["set", "k", "-"]), "v".repeat(2_000_000)).expect(5).expect_stderr(&too_large);
+    run_with(fixture.command(&["set", "k", "-"]), vec![b'x'; 1 << 20]).expect(0);
+    run_with(fixture.command(&["set", "k", "-"]), vec![b'x'; (1 << 20) + 1])
+        .expect(5)
+        .expect_stderr(&["1048576 bytes"]);
+    assert_eq!(fixture.prints(&["get", "k"]).len(), (1 << 20) + 1);
 }
 
 #[test]
 fn key_of_invalid_length_is_usage_error() {
-    let scene = Fixture::new();
-    scene.ctl(&["set", "", "v"]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
-    scene.ctl(&["get", &"k".repeat(1025)]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
+    let fixture = Fixture::new();
+    fixture.ctl(&["set", "", "v"]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
+    fixture.ctl(&["get", &"k".repeat(1025)]).expect(2).expect_stderr(&["1 to 1024 bytes"]);
 }
 
 #[test]
 fn negative_number_is_parsed_as_value_not_flag() {
-    let scene = Fixture::new();
-    scene.prints(&["set", "temperature", "-5"]);
-    assert_eq!(scene.prints(&["get", "temperature"]), "-5\n");
+    let fixture = Fixture::new();
+    fixture.prints(&["set", "temperature", "-5"]);
+    assert_eq!(fixture.prints(&["get", "temperature"]), "-5\n");
 }
 
 #[test]
@@ -236,8 +241,8 @@ fn unreachable_and_no_leader_are_distinct_errors() {
     {
         let mut command = raft_ctl();
         command.args(["--json", "--nodes", "127.0.0.1:1"]).args(arguments);
-        let ended = run(command).expect(3);
-        let last: Value = serde_json::from_str(ended.stdout.lines().last().unwrap()).unwrap();
+        let result = run(command).expect(3);
+        let last: Value = serde_json::from_str(result.stdout.lines().last().unwrap()).unwrap();
         assert_eq!(last["kind"], "unreachable", "{arguments:?}: {last}");
     }
     let dir = tempfile::tempdir().unwrap();
@@ -267,46 +272,46 @@ fn unreachable_error_suggests_nodes_option() {
 
 #[test]
 fn members_command_skips_node_outside_cluster() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
     let outside = TestNode::start(command);
     let outside = outside.addr.to_string();
-    let ended =
-        scene.ctl(&["--nodes", &outside, "members"]).expect(3).expect_stderr(&["n4 is not in a cluster", "--nodes"]);
-    assert_eq!(ended.stdout, "");
-    let event = scene.ctl(&["--nodes", &outside, "members", "--json"]).expect(3).json();
+    let result =
+        fixture.ctl(&["--nodes", &outside, "members"]).expect(3).expect_stderr(&["n4 is not in a cluster", "--nodes"]);
+    assert_eq!(result.stdout, "");
+    let event = fixture.ctl(&["--nodes", &outside, "members", "--json"]).expect(3).json();
     assert_eq!(event["kind"], "no_leader", "{event}");
-    scene.ctl(&["--nodes", &outside, "members", "--stale"]).expect(3).expect_stderr(&["knows no members", "--nodes"]);
-    let nodes = format!("{outside},{}", scene.node.addr);
-    let table = scene.prints(&["--nodes", &nodes, "members"]);
+    fixture.ctl(&["--nodes", &outside, "members", "--stale"]).expect(3).expect_stderr(&["knows no members", "--nodes"]);
+    let nodes = format!("{outside},{}", fixture.node.addr);
+    let table = fixture.prints(&["--nodes", &nodes, "members"]);
     assert_eq!(table.lines().nth(1).unwrap().split_whitespace().next(), Some("n1"), "{table}");
-    assert_eq!(scene.prints(&["members", "--stale"]), table);
+    assert_eq!(fixture.prints(&["members", "--stale"]), table);
 }
 
 #[test]
 fn members_add_prints_command_to_start_new_node() {
-    let scene = Fixture::new();
-    let at = scene.node.addr.to_string();
+    let fixture = Fixture::new();
+    let at = fixture.node.addr.to_string();
     let start = format!("raft-node --id n2 --listen 127.0.0.1:1 --join {at}");
-    for said in ["added n2 at 127.0.0.1:1\n", "n2 is a member, at 127.0.0.1:1\n"] {
-        let ended = scene.ctl(&["members", "add", "n2=127.0.0.1:1"]).expect(0).expect_stderr(&[&start]);
-        assert_eq!(ended.stdout, said);
+    for expected in ["added n2 at 127.0.0.1:1\n", "n2 is a member, at 127.0.0.1:1\n"] {
+        let result = fixture.ctl(&["members", "add", "n2=127.0.0.1:1"]).expect(0).expect_stderr(&[&start]);
+        assert_eq!(result.stdout, expected);
     }
-    let ended = scene.ctl(&["members", "add", "n2=127.0.0.1:1", "--quiet"]).expect(0);
-    assert_eq!(ended.stderr, "");
-    scene.ctl(&["members", "add", "n3=127.0.0.1:1"]).expect(5).expect_stderr(&["127.0.0.1:1 is the address of n2"]);
-    scene.ctl(&["members", "remove", "n9"]).expect(1).expect_stderr(&["not a member"]);
+    let result = fixture.ctl(&["members", "add", "n2=127.0.0.1:1", "--quiet"]).expect(0);
+    assert_eq!(result.stderr, "");
+    fixture.ctl(&["members", "add", "n3=127.0.0.1:1"]).expect(5).expect_stderr(&["127.0.0.1:1 is the address of n2"]);
+    fixture.ctl(&["members", "remove", "n9"]).expect(1).expect_stderr(&["not a member"]);
 }
 
 #[test]
 fn unreachable_node_is_skipped() {
-    let scene = Fixture::new();
-    let nodes = format!("127.0.0.1:1,{}", scene.node.addr);
-    scene.prints(&["--nodes", &nodes, "set", "k", "v"]);
-    assert_eq!(scene.prints(&["--nodes", &nodes, "get", "k"]), "v\n");
-    assert_eq!(scene.prints(&["--nodes", &nodes, "leader"]), "n1\n");
+    let fixture = Fixture::new();
+    let nodes = format!("127.0.0.1:1,{}", fixture.node.addr);
+    fixture.prints(&["--nodes", &nodes, "set", "k", "v"]);
+    assert_eq!(fixture.prints(&["--nodes", &nodes, "get", "k"]), "v\n");
+    assert_eq!(fixture.prints(&["--nodes", &nodes, "leader"]), "n1\n");
 }
 
 /// Starts a server that reads one request and disconnects without responding. The thread returns the request in lower case.
@@ -329,18 +334,18 @@ fn start_disconnecting_server() -> (std::net::SocketAddr, std::thread::JoinHandl
 
 #[test]
 fn write_is_retried_on_next_node_with_idempotency_key() {
-    let scene = Fixture::new();
-    scene.prints(&["set", "before", "0"]); // the first write creates the client name for idempotency keys
+    let fixture = Fixture::new();
+    fixture.prints(&["set", "before", "0"]); // the first write creates the client name for idempotency keys
     let (addr, thread) = start_disconnecting_server();
-    let nodes = format!("{addr},{}", scene.node.addr);
-    assert_eq!(scene.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
+    let nodes = format!("{addr},{}", fixture.node.addr);
+    assert_eq!(fixture.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
     assert!(thread.join().unwrap().contains("idempotency-key: raft-ctl-"));
     let (addr, _) = start_disconnecting_server();
-    let ended = scene.ctl(&["--nodes", &addr.to_string(), "set", "a", "1"]).expect(124);
-    assert!(ended.stderr.contains("may or may not"), "{ended:?}");
+    let result = fixture.ctl(&["--nodes", &addr.to_string(), "set", "a", "1"]).expect(124);
+    assert!(result.stderr.contains("may or may not"), "{result:?}");
     let (addr, _) = start_disconnecting_server();
     let dead = format!("{addr},127.0.0.1:1");
-    scene.ctl(&["--nodes", &dead, "set", "a", "1"]).expect(124); // the first node may have applied the write
+    fixture.ctl(&["--nodes", &dead, "set", "a", "1"]).expect(124); // the first node may have applied the write
 }
 
 /// Starts a fake node with no keys. The node disconnects on the first write request, and rejects all later writes with 503.
@@ -375,10 +380,10 @@ fn start_failing_node() -> std::net::SocketAddr {
 
 #[test]
 fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
-    let scene = Fixture::new();
-    scene.prints(&["set", "k", "v"]);
-    let backup = scene.dir.path().join("a.backup").to_str().unwrap().to_owned();
-    scene.ctl(&["snapshot", "--out", &backup]).expect(0);
+    let fixture = Fixture::new();
+    fixture.prints(&["set", "k", "v"]);
+    let backup = fixture.dir.path().join("a.backup").to_str().unwrap().to_owned();
+    fixture.ctl(&["snapshot", "--out", &backup]).expect(0);
     let rows: [&[&str]; 8] = [
         &["set", "a", "1"],
         &["cas", "a", "1", "2"],
@@ -393,9 +398,9 @@ fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
         let addr = start_failing_node().to_string();
         // List the address twice, to simulate a node that restarted or lost its leader between two attempts.
         let nodes = format!("{addr},{addr}");
-        let ended = scene.ctl(&[&["--nodes", nodes.as_str(), "--timeout", "2s"][..], row].concat()).expect(124);
-        assert!(ended.stderr.contains("may or may not"), "{row:?}: {ended:?}");
-        assert!(!ended.stderr.contains("nothing was done"), "{row:?}: {ended:?}");
+        let result = fixture.ctl(&[&["--nodes", nodes.as_str(), "--timeout", "2s"][..], row].concat()).expect(124);
+        assert!(result.stderr.contains("may or may not"), "{row:?}: {result:?}");
+        assert!(!result.stderr.contains("nothing was done"), "{row:?}: {result:?}");
     }
 }
 
@@ -414,52 +419,52 @@ fn write_without_leader_reports_that_nothing_was_done() {
 
 #[test]
 fn client_session_is_reused_unless_another_call_holds_it() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let names = || {
-        let metrics = scene.node.get("/metrics").text();
+        let metrics = fixture.node.get("/metrics").text();
         let line = metrics.lines().find_map(|line| line.strip_prefix("netbelt_raft_sessions "));
         line.unwrap().parse::<u64>().unwrap()
     };
     for value in ["1", "2", "3", "4"] {
-        scene.prints(&["set", "k", value]);
-        scene.prints(&["set", "k", value]); // an identical command counts as a separate write
+        fixture.prints(&["set", "k", value]);
+        fixture.prints(&["set", "k", value]); // an identical command counts as a separate write
     }
-    assert_eq!((names(), scene.prints(&["--json", "get", "k"]).contains(r#""version":8"#)), (1, true));
+    assert_eq!((names(), fixture.prints(&["--json", "get", "k"]).contains(r#""version":8"#)), (1, true));
     // Lock the stored client name, as a concurrent `raft-ctl` would.
-    let kept = std::fs::File::open(scene.dir.path().join("state/netbelt/raft-ctl/0")).unwrap();
-    kept.lock().unwrap();
-    scene.prints(&["set", "k", "5"]);
-    scene.prints(&["del", "k"]);
+    let name_file = std::fs::File::open(fixture.dir.path().join("state/netbelt/raft-ctl/0")).unwrap();
+    name_file.lock().unwrap();
+    fixture.prints(&["set", "k", "5"]);
+    fixture.prints(&["del", "k"]);
     assert_eq!(names(), 2);
-    drop(kept);
+    drop(name_file);
     // `raft-ctl` uses a new client name if the state directory is not writable or the stored state is corrupt.
     for state in ["/dev/null/state", "/proc/self"] {
-        let mut command = scene.command(&["set", "k", "6"]);
+        let mut command = fixture.command(&["set", "k", "6"]);
         command.env("XDG_STATE_HOME", state);
         assert_eq!(run(command).expect(0).stderr, "");
     }
     assert_eq!(names(), 4);
     for number in 0..2 {
-        std::fs::write(scene.dir.path().join(format!("state/netbelt/raft-ctl/{number}")), "\0\0\0").unwrap();
+        std::fs::write(fixture.dir.path().join(format!("state/netbelt/raft-ctl/{number}")), "\0\0\0").unwrap();
     }
-    scene.prints(&["set", "k", "7"]);
-    scene.prints(&["set", "k", "8"]);
+    fixture.prints(&["set", "k", "7"]);
+    fixture.prints(&["set", "k", "8"]);
     assert_eq!(names(), 5);
 }
 
 #[test]
 fn retry_in_evicted_session_does_not_overwrite_newer_value() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let named = |name: &str, body: &str| {
-        let mut connection = Http::connect(scene.node.addr).unwrap();
+        let mut connection = Http::connect(fixture.node.addr).unwrap();
         connection.request("POST", "/kv", &[&format!("idempotency-key: {name}")], body.as_bytes()).unwrap()
     };
     let old = http::set_body("k", "old");
     named("forgotten:1", &old).expect(200);
-    scene.prints(&["set", "k", "raft-ctl was here"]);
+    fixture.prints(&["set", "k", "raft-ctl was here"]);
     std::thread::scope(|scope| {
         for share in 0..50 {
-            let mut connection = Http::connect(scene.node.addr).unwrap();
+            let mut connection = Http::connect(fixture.node.addr).unwrap();
             scope.spawn(move || {
                 for number in 0..200 {
                     let name = format!("idempotency-key: other-{share}-{number}:1");
@@ -469,51 +474,51 @@ fn retry_in_evicted_session_does_not_overwrite_newer_value() {
             });
         }
     });
-    scene.node.set("k", "new");
+    fixture.node.set("k", "new");
     let refused = named("forgotten:1", &old).expect(409).error();
     assert!(
         refused.contains("forgotten") && refused.contains("does not know") && refused.contains("new name"),
         "{refused}"
     );
-    assert_eq!(scene.prints(&["get", "k"]), "new\n");
+    assert_eq!(fixture.prints(&["get", "k"]), "new\n");
     // The session of `raft-ctl` was evicted too, so `raft-ctl` switches to a new client name.
-    scene.prints(&["set", "k", "newer"]);
-    assert_eq!(scene.prints(&["get", "k"]), "newer\n");
+    fixture.prints(&["set", "k", "newer"]);
+    assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
     // The cluster rejects an unknown client name whose `since` version is old, because that name could belong to an evicted session.
     named("never heard of;since=1:1", &old).expect(409);
-    assert_eq!(scene.prints(&["get", "k"]), "newer\n");
-    let version = scene.node.get("/status").json()["version"].clone();
+    assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
+    let version = fixture.node.get("/status").json()["version"].clone();
     named(&format!("since now;since={version}:1"), &http::set_body("k", "newest")).expect(200);
 }
 
 /// Returns a command that runs `raft-ctl` on a pseudo-terminal, using `script`.
-fn on_a_terminal(scene: &Fixture, arguments: &[&str]) -> Command {
+fn on_a_terminal(fixture: &Fixture, arguments: &[&str]) -> Command {
     let words = arguments.iter().map(|word| format!("'{word}'")).collect::<Vec<_>>().join(" ");
     let mut command = Command::new("script");
     let line = format!("'{}' {words}", env!("CARGO_BIN_EXE_raft-ctl"));
     command.args(["--quiet", "--return", "--command", &line, "/dev/null"]);
-    command.env("RAFT_NODES", scene.node.addr.to_string()).env("TERM", "xterm").env("SHELL", "/bin/sh");
+    command.env("RAFT_NODES", fixture.node.addr.to_string()).env("TERM", "xterm").env("SHELL", "/bin/sh");
     command
 }
 
 #[test]
 fn control_characters_are_escaped_in_output() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let (key, value) = ("user/\x1b[2J\n7", "two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
     let (shown_key, shown) = (r"user/\x1b[2J\n7", r"two\nlines\t\x1b]0;title\x07\\ \u{9b}é");
-    let mut watch = Process::start(scene.command(&["watch", "--after", "0", "--count", "2"]));
-    scene.prints(&["set", key, value]);
-    assert_eq!(scene.prints(&["list"]), format!("{shown_key}\t{shown}\n"));
-    assert_eq!(scene.prints(&["list", "--keys"]), format!("{shown_key}\n"));
-    assert_eq!(scene.prints(&["get", key]), format!("{value}\n"), "a pipe gets every byte");
-    assert_eq!(scene.ctl(&["--json", "list"]).json()["value"], value, "JSON has its own escapes");
-    let on_screen = run(on_a_terminal(&scene, &["get", key])).expect(0).stdout;
+    let mut watch = Process::start(fixture.command(&["watch", "--after", "0", "--count", "2"]));
+    fixture.prints(&["set", key, value]);
+    assert_eq!(fixture.prints(&["list"]), format!("{shown_key}\t{shown}\n"));
+    assert_eq!(fixture.prints(&["list", "--keys"]), format!("{shown_key}\n"));
+    assert_eq!(fixture.prints(&["get", key]), format!("{value}\n"), "a pipe gets every byte");
+    assert_eq!(fixture.ctl(&["--json", "list"]).json()["value"], value, "JSON has its own escapes");
+    let on_screen = run(on_a_terminal(&fixture, &["get", key])).expect(0).stdout;
     assert_eq!(on_screen, "two\r\nlines\t\\x1b]0;title\\x07\\ \\u{9b}é\r\n", "lines stay lines");
-    let failed = scene.ctl(&["cas", key, "old", "new"]).expect(1);
+    let failed = fixture.ctl(&["cas", key, "old", "new"]).expect(1);
     assert!(failed.expect_stderr(&[shown_key, shown]).stderr.matches('\n').count() == 1);
-    assert_eq!(scene.prints(&["del", key]), format!("deleted {shown_key}\n"));
+    assert_eq!(fixture.prints(&["del", key]), format!("deleted {shown_key}\n"));
     for arguments in [["get", key], ["del", key]] {
-        assert_eq!(scene.ctl(&arguments).expect(1).stderr, format!("raft-ctl: key not found: {shown_key}\n"));
+        assert_eq!(fixture.ctl(&arguments).expect(1).stderr, format!("raft-ctl: key not found: {shown_key}\n"));
     }
     assert_eq!(watch.wait_for_exit().code(), Some(0));
     assert_eq!(watch.out.text(), format!("1\tset\t{shown_key}\t{shown}\n2\tdelete\t{shown_key}\n"));
@@ -521,12 +526,12 @@ fn control_characters_are_escaped_in_output() {
 
 #[test]
 fn status_watch_survives_node_crash_and_ends_with_summary() {
-    let mut scene = Fixture::new();
-    let mut text = Process::start(scene.command(&["status", "--watch", "--interval", "20ms"]));
-    let mut json = Process::start(scene.command(&["--json", "status", "--watch", "--interval", "20ms"]));
+    let mut fixture = Fixture::new();
+    let mut text = Process::start(fixture.command(&["status", "--watch", "--interval", "20ms"]));
+    let mut json = Process::start(fixture.command(&["--json", "status", "--watch", "--interval", "20ms"]));
     json.out.line_with(r#""state":"leader""#);
     text.out.line_with("leader");
-    scene.node.process.kill();
+    fixture.node.process.kill();
     json.out.line_with(r#""state":"unreachable""#);
     text.out.line_with("down");
     json.signal("INT");
@@ -542,14 +547,14 @@ fn status_watch_survives_node_crash_and_ends_with_summary() {
     assert_eq!(lines.matches("HEALTH").count(), 1, "{lines}");
     assert!(lines.lines().skip(1).all(|line| line.starts_with("20") && line.contains("Z  ")), "{lines}");
     for wrong in [&["status", "--interval", "1s"][..], &["status", "--watch", "--interval", "0s"]] {
-        scene.ctl(wrong).expect(2);
+        fixture.ctl(wrong).expect(2);
     }
 }
 
 #[test]
 fn status_watch_redraws_in_place_on_terminal() {
-    let scene = Fixture::new();
-    let screen = Process::start(on_a_terminal(&scene, &["status", "--watch", "--interval", "20ms"]));
+    let fixture = Fixture::new();
+    let screen = Process::start(on_a_terminal(&fixture, &["status", "--watch", "--interval", "20ms"]));
     eventually("three drawings", || {
         let text = screen.out.text();
         let drawn = text.matches("\x1b[H\x1b[J").count();
@@ -565,19 +570,19 @@ fn status_times_out_quickly_on_paused_node() {
     let addr = cluster.addr(paused).to_string();
     for nodes in [addr.clone(), format!("{addr},{}", cluster.addr((paused + 1) % 3))] {
         // `status` normally takes one second. Retry, because a busy machine may delay a single run.
-        let ended = eventually("a status within four seconds", || {
+        let result = eventually("a status within four seconds", || {
             let mut command = raft_ctl();
             command.args(["status", "--nodes", &nodes]);
-            let begun = Instant::now();
-            let ended = run(command);
-            let took = begun.elapsed();
-            if took < Duration::from_secs(4) { Ok(ended) } else { Err(format!("{took:?}")) }
+            let start = Instant::now();
+            let result = run(command);
+            let took = start.elapsed();
+            if took < Duration::from_secs(4) { Ok(result) } else { Err(format!("{took:?}")) }
         });
         if nodes == addr {
-            ended.expect(3).expect_stderr(&["no node answers"]);
+            result.expect(3).expect_stderr(&["no node answers"]);
             continue;
         }
-        let table = ended.expect(0).stdout;
+        let table = result.expect(0).stdout;
         let row = table.lines().find(|line| line.contains(&addr)).unwrap_or_else(|| panic!("{table}"));
         assert!(row.starts_with(&Cluster::id(paused)) && row.contains("no answer"), "{table}");
         assert!(row.contains("did not answer within 1s"), "{table}");
@@ -632,10 +637,10 @@ fn response_from_non_raft_server_exits_5() {
 
 #[test]
 fn bench_prints_exactly_one_summary() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let load =
         ["bench", "--clients", "4", "--duration", "300ms", "--warm-up", "100ms", "--value", "64", "--keys", "50"];
-    let summary = scene.ctl(&[&["--json"], &load[..]].concat()).expect(0).json();
+    let summary = fixture.ctl(&[&["--json"], &load[..]].concat()).expect(0).json();
     assert_eq!((&summary["event"], &summary["interrupted"]), (&json!("summary"), &json!(false)));
     assert_eq!((&summary["errors"], &summary["clients"], &summary["value_bytes"]), (&json!(0), &json!(4), &json!(64)));
     let count = |field: &str| summary[field].as_u64().unwrap_or_else(|| panic!("no {field} in {summary}"));
@@ -644,21 +649,21 @@ fn bench_prints_exactly_one_summary() {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
         // N responses divide the run into N + 1 gaps. The longest gap is at least the average gap and at most the whole run.
-        let (pause, answers) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
+        let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
-        assert!((time / (answers + 1)..time + 10_000).contains(&pause), "{summary}");
+        assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");
     }
-    let text = scene.prints(&load);
+    let text = fixture.prints(&load);
     assert!(text.contains("writes") && text.contains("p99") && text.contains("pause"), "{text}");
-    assert!(http::listing(scene.node.addr, "").unwrap().keys().all(|key| key.starts_with("bench/")));
+    assert!(http::listing(fixture.node.addr, "").unwrap().keys().all(|key| key.starts_with("bench/")));
 }
 
 #[test]
 fn interrupted_bench_still_prints_summary() {
-    let scene = Fixture::new();
-    let command = scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]);
+    let fixture = Fixture::new();
+    let command = fixture.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]);
     let mut process = Process::start(command);
-    wait_until(|| !http::listing(scene.node.addr, "&prefix=bench").unwrap().is_empty());
+    wait_until(|| !http::listing(fixture.node.addr, "&prefix=bench").unwrap().is_empty());
     process.signal("INT");
     assert_eq!(process.wait_for_exit().code(), Some(130));
     let out = process.out.text();
@@ -670,10 +675,10 @@ fn interrupted_bench_still_prints_summary() {
 
 #[test]
 fn bench_prints_interval_report_on_sigusr1() {
-    let scene = Fixture::new();
+    let fixture = Fixture::new();
     let mut process =
-        Process::start(scene.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));
-    wait_until(|| !http::listing(scene.node.addr, "&prefix=bench").unwrap().is_empty());
+        Process::start(fixture.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));
+    wait_until(|| !http::listing(fixture.node.addr, "&prefix=bench").unwrap().is_empty());
     process.signal("USR1");
     process.out.line_with(r#""event":"interval""#);
     process.signal("TERM");

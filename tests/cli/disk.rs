@@ -22,9 +22,9 @@ fn write_until_failure(node: &TestNode) -> usize {
     for number in 0..1000 {
         let body = set_body(&format!("key/{number}"), &format!("value {number}"));
         match connection.request("POST", "/kv?timeout=5s", &[], body.as_bytes()) {
-            Ok(answer) if answer.status == 200 => {}
-            Ok(answer) => {
-                assert!(matches!(answer.status, 503 | 504), "{answer:?}");
+            Ok(response) if response.status == 200 => {}
+            Ok(response) => {
+                assert!(matches!(response.status, 503 | 504), "{response:?}");
                 return number;
             }
             Err(_) => return number,
@@ -37,8 +37,8 @@ fn write_until_failure(node: &TestNode) -> usize {
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
 fn timed(node: &TestNode, method: &str, path: &str, body: &str) -> (Response, Duration) {
     let began = Instant::now();
-    let answer = node.request(method, path, body);
-    (answer, began.elapsed())
+    let response = node.request(method, path, body);
+    (response, began.elapsed())
 }
 
 /// While the disk stalls, requests must time out, `/health` must report the stall, and SIGTERM must stop the node.
@@ -50,21 +50,21 @@ fn stalled_disk_does_not_delay_requests_beyond_timeout() {
     node.set("before", "1");
     node.get("/health").expect(200);
     let Some(injector) = FaultInjector::attach(&node, "fdatasync:delay_enter=600000000") else { return };
-    let soon = REQUEST_TIMEOUT; // a request that ignored its own timeout would take at least this long
+    let time_limit = REQUEST_TIMEOUT; // a request that ignored its own timeout would take at least this long
 
-    let (answer, took) = timed(&node, "POST", "/kv?timeout=300ms", &set_body("stuck", "2"));
-    assert!(answer.clone().expect(504).error().starts_with("outcome unknown"), "{answer:?}");
-    assert!(took < soon, "{took:?}");
+    let (response, took) = timed(&node, "POST", "/kv?timeout=300ms", &set_body("stuck", "2"));
+    assert!(response.clone().expect(504).error().starts_with("outcome unknown"), "{response:?}");
+    assert!(took < time_limit, "{took:?}");
     for path in ["/kv/before", "/kv?prefix=bef"] {
-        let (answer, took) =
+        let (response, took) =
             timed(&node, "GET", &format!("{path}{}consistency=stale", if path.contains('?') { '&' } else { '?' }), "");
-        assert!(answer.expect(200).text().contains(r#""before","value":"1""#) && took < soon, "{took:?}");
+        assert!(response.expect(200).text().contains(r#""before","value":"1""#) && took < time_limit, "{took:?}");
     }
     // Reads never return data that is not yet durable, even with `consistency=stale`.
     for path in ["/kv/stuck?consistency=stale&timeout=200ms", "/kv/before?timeout=200ms", "/kv?timeout=200ms"] {
-        let (answer, took) = timed(&node, "GET", path, "");
-        assert!(answer.clone().expect(503).error().contains("no answer in time"), "{answer:?}");
-        assert!(took < soon, "{path}: {took:?}");
+        let (response, took) = timed(&node, "GET", path, "");
+        assert!(response.clone().expect(503).error().contains("no answer in time"), "{response:?}");
+        assert!(took < time_limit, "{path}: {took:?}");
     }
     let health = eventually("a health that says why", || {
         let health = node.get("/health");
@@ -115,10 +115,10 @@ fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<
     let mut injector = FaultInjector::attach(&node, &format!("{call}:error={error}:when={at}"))?;
     let acknowledged = write_until_failure(&node);
     let status = node.process.wait_for_exit();
-    let said = node.process.err.text();
-    assert_eq!(status.code(), Some(6), "{said}");
+    let stderr = node.process.err.text();
+    assert_eq!(status.code(), Some(6), "{stderr}");
     let file = dir.path().join("n1/log/00000000000000000001.log");
-    assert!(said.contains(file.to_str().unwrap()) && said.contains("Input/output error"), "{said}");
+    assert!(stderr.contains(file.to_str().unwrap()) && stderr.contains("Input/output error"), "{stderr}");
     assert!(node.process.out.line_with(r#""event":"error""#).contains(r#""kind":"local""#));
     injector.0.wait_for_exit();
 
@@ -207,10 +207,10 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     let mut acknowledged = 0;
     let refused = loop {
         let body = set_body(&format!("key/{acknowledged}"), &value);
-        let answer =
+        let response =
             connection.request("POST", "/kv", &[], body.as_bytes()).expect("a full disk is no reason to hang up");
-        if answer.status != 200 {
-            break answer;
+        if response.status != 200 {
+            break response;
         }
         acknowledged += 1;
         assert!(acknowledged < 40, "24 MiB do not hold this");
@@ -225,11 +225,11 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     assert_eq!((&status["state"], &status["leaderId"], &status["health"]), (&json!("halted"), &json!(null), &health));
     let why = health.as_str().expect("a reason");
     assert!(why.contains("no space left") && why.contains(mount.0.to_str().unwrap()), "{why}");
-    for answer in
+    for response in
         [node.request("POST", "/kv", &set_body("a", "1")), node.get("/kv/key%2F0"), node.request("DELETE", "/kv/a", "")]
     {
-        assert!(answer.clone().expect(503).error().contains("no space left"), "{answer:?}");
-        assert!(answer.header("retry-after").is_some());
+        assert!(response.clone().expect(503).error().contains("no space left"), "{response:?}");
+        assert!(response.header("retry-after").is_some());
     }
     node.get("/metrics").expect(200);
     node.process.err.line_with("no space left");
@@ -281,8 +281,8 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
         let mut connection = Http::connect(addr).unwrap();
         for number in 0.. {
             let body = set_body(&format!("during/{number}"), "y");
-            let answer = connection.request("POST", "/kv", &[], body.as_bytes()).expect("it does not hang up");
-            if answer.status != 200 {
+            let response = connection.request("POST", "/kv", &[], body.as_bytes()).expect("it does not hang up");
+            if response.status != 200 {
                 return number;
             }
         }
@@ -327,8 +327,8 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let mut node = TestNode::start(command);
     node.wait_healthy();
     let reserve = mount.0.join("n1/log/reserve");
-    let kept = || fs::metadata(&reserve).map_or(0, |file| file.len());
-    let is_kept = || if kept() == 16 << 20 { Ok(()) } else { Err(kept().to_string()) };
+    let reserve_size = || fs::metadata(&reserve).map_or(0, |file| file.len());
+    let is_kept = || if reserve_size() == 16 << 20 { Ok(()) } else { Err(reserve_size().to_string()) };
     eventually("space that is kept back", is_kept);
     let value = "x".repeat(300 << 10);
     let mut connection = Http::connect(node.addr).unwrap();
@@ -353,13 +353,13 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let filler = mount.0.join("filler");
     let mut rest = File::create(&filler).unwrap();
     while rest.write_all(&[1; 1 << 16]).is_ok() {}
-    let said = || node.process.err.text().matches("the disk is full: used the reserve").count();
-    let before = said();
+    let reserve_uses = || node.process.err.text().matches("the disk is full: used the reserve").count();
+    let before = reserve_uses();
     for _ in 0..200 {
         write(last);
         last += 1;
     }
-    assert!(said() > before, "it was full");
+    assert!(reserve_uses() > before, "it was full");
     assert_eq!(node.stop().code(), Some(0));
     fs::remove_file(filler).unwrap();
     let node = TestNode::start(node_in(&mount.0, "n1"));

@@ -42,16 +42,16 @@ fn assert_serves(node: &TestNode) {
 fn send_raw_and_wait(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
     let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
-    let mut answer = Vec::new();
-    if connection.read_until_closed(&mut answer).is_err() {
+    let mut response = Vec::new();
+    if connection.read_until_closed(&mut response).is_err() {
         let _ = connection.finish_sending();
-        let _ = connection.read_until_closed(&mut answer);
+        let _ = connection.read_until_closed(&mut response);
     }
-    answer
+    response
 }
 
-fn status_of(answer: &[u8]) -> Option<u16> {
-    let text = std::str::from_utf8(answer.get(..12)?).ok()?;
+fn status_of(response: &[u8]) -> Option<u16> {
+    let text = std::str::from_utf8(response.get(..12)?).ok()?;
     text.strip_prefix("HTTP/1.1 ").or_else(|| text.strip_prefix("HTTP/1.0 "))?.parse().ok()
 }
 
@@ -74,9 +74,9 @@ fn non_http_input_is_rejected_or_disconnected() {
         b"GET http://[::1/ HTTP/1.1\r\n\r\n",
     ];
     for bytes in inputs {
-        let answer = send_raw(&node, bytes);
-        let status = status_of(&answer);
-        assert!(answer.is_empty() || status.is_some_and(|status| status < 500), "{bytes:?}: {answer:?}");
+        let response = send_raw(&node, bytes);
+        let status = status_of(&response);
+        assert!(response.is_empty() || status.is_some_and(|status| status < 500), "{bytes:?}: {response:?}");
         assert_serves(&node);
     }
 }
@@ -100,9 +100,12 @@ fn truncated_request_has_no_effect() {
     let (node, _dir) = alone();
     let whole = request("POST", "/kv", &[], set_body("half", "x").as_bytes());
     for end in 0..whole.len() {
-        let answer = send_raw(&node, &whole[..end]);
-        let status = status_of(&answer);
-        assert!(answer.is_empty() || status.is_some_and(|status| (400..500).contains(&status)), "{end}: {answer:?}");
+        let response = send_raw(&node, &whole[..end]);
+        let status = status_of(&response);
+        assert!(
+            response.is_empty() || status.is_some_and(|status| (400..500).contains(&status)),
+            "{end}: {response:?}"
+        );
     }
     assert_serves(&node);
     assert_eq!(node.value("half"), None);
@@ -121,10 +124,10 @@ fn oversized_request_head_is_rejected() {
         long,
     ];
     for head in heads {
-        let answer = send_raw(&node, head.as_bytes());
-        let status = status_of(&answer);
-        let text = String::from_utf8_lossy(&answer);
-        assert!(answer.is_empty() || status.is_some_and(|status| (400..500).contains(&status)), "{text}");
+        let response = send_raw(&node, head.as_bytes());
+        let status = status_of(&response);
+        let text = String::from_utf8_lossy(&response);
+        assert!(response.is_empty() || status.is_some_and(|status| (400..500).contains(&status)), "{text}");
         assert_serves(&node);
     }
 }
@@ -149,14 +152,14 @@ fn connections_beyond_open_file_limit_get_503() {
     let crowd: Vec<_> = (0..100).map(|_| Http::connect(node.addr).unwrap()).collect();
     let mut late = TcpStream::connect(node.addr).unwrap();
     late.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-    let mut answer = String::new();
-    late.read_to_string(&mut answer).unwrap();
-    assert!(answer.starts_with("HTTP/1.1 503 ") && answer.contains("too many connections"), "{answer}");
+    let mut response = String::new();
+    late.read_to_string(&mut response).unwrap();
+    assert!(response.starts_with("HTTP/1.1 503 ") && response.contains("too many connections"), "{response}");
     drop(crowd);
     // The node needs a moment to notice the closed connections.
     eventually("room for others", || {
-        let answer = http::send_request(node.addr, "GET", "/status", "").map_err(|error| error.to_string())?;
-        if answer.status == 200 { Ok(()) } else { Err(answer.status.to_string()) }
+        let response = http::send_request(node.addr, "GET", "/status", "").map_err(|error| error.to_string())?;
+        if response.status == 200 { Ok(()) } else { Err(response.status.to_string()) }
     });
     assert_serves(&node);
 }
@@ -218,8 +221,8 @@ fn applied_write_is_never_reported_as_overloaded() {
     let _readers = SlowReaders::of(&node);
     // Retry, because the node may briefly have free memory until the next slow reader connects.
     eventually("a read that is rejected", || match node.get("/kv/large") {
-        answer if answer.status == 503 && answer.error() == "overloaded" => Ok(()),
-        answer => Err(answer.status.to_string()),
+        response if response.status == 503 && response.error() == "overloaded" => Ok(()),
+        response => Err(response.status.to_string()),
     });
     let body = format!(r#"{{"key":"new","value":"{}","if_value":null}}"#, "\\u0000".repeat(1 << 20));
     assert_eq!(node.request("POST", "/kv", &body).expect(200).json()["value"].as_str().map(str::len), Some(1 << 20));
@@ -235,8 +238,8 @@ fn applied_write_is_never_reported_as_overloaded() {
     eventually("the same from raft-ctl", || {
         let mut ctl = raft_ctl();
         ctl.args(["--nodes", &node.addr.to_string(), "set", "new", "x", "--if-absent"]);
-        let said = run(ctl).expect(1).expect_stderr(&["condition failed", &format!("at version {version}")]).stderr;
-        if said.contains(&format!("new is at version {version}")) { Ok(()) } else { Err("it has the value") }
+        let stderr = run(ctl).expect(1).expect_stderr(&["condition failed", &format!("at version {version}")]).stderr;
+        if stderr.contains(&format!("new is at version {version}")) { Ok(()) } else { Err("it has the value") }
     });
     node.request("POST", "/kv", &set_body("small", "x")).expect(200);
     node.request("DELETE", "/kv/new", "").expect(200);
@@ -267,9 +270,9 @@ fn unfinished_large_bodies_do_not_starve_small_requests() {
     for connection in &mut unfinished {
         let _ = connection.send(end);
         match connection.read_response(false) {
-            Ok(answer) if answer.status == 200 => finished += 1,
-            Ok(answer) => {
-                assert!(answer.clone().expect(503).error().contains("overloaded"), "{answer:?}");
+            Ok(response) if response.status == 200 => finished += 1,
+            Ok(response) => {
+                assert!(response.clone().expect(503).error().contains("overloaded"), "{response:?}");
                 refused += 1;
             }
             Err(_) => {} // the node disconnected this client during the upload
@@ -338,8 +341,8 @@ const UPGRADE: [&str; 4] = [
 
 fn dial(node: &TestNode, headers: &[&str]) -> (Http, http::Response) {
     let mut connection = Http::connect(node.addr).unwrap();
-    let answer = connection.request("GET", "/peer", headers, b"").unwrap();
-    (connection, answer)
+    let response = connection.request("GET", "/peer", headers, b"").unwrap();
+    (connection, response)
 }
 
 #[test]
@@ -380,8 +383,8 @@ fn invalid_peer_handshake_is_rejected_with_reason() {
         ),
     ];
     for (headers, status, why) in rows {
-        let (_, answer) = dial(&node, headers);
-        assert!(answer.clone().expect(status).error().contains(why), "{headers:?}: {answer:?}");
+        let (_, response) = dial(&node, headers);
+        assert!(response.clone().expect(status).error().contains(why), "{headers:?}: {response:?}");
     }
     node.get("/status").expect(200);
 }
@@ -403,8 +406,8 @@ fn invalid_frame_disconnects_peer_without_memory_growth() {
     ];
     for bytes in &nonsense {
         let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
-        let (mut connection, answer) = dial(&node, &headers);
-        answer.expect(101);
+        let (mut connection, response) = dial(&node, &headers);
+        response.expect(101);
         connection.send(bytes).unwrap();
         assert_eq!(connection.until_closed().expect("it hangs up"), b"", "{bytes:?}");
         node.get("/status").expect(200);
@@ -428,8 +431,8 @@ fn node_survives_peers_that_stall_mid_frame() {
     let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
     let mut open = Vec::new();
     for _ in 0..50 {
-        let (mut connection, answer) = dial(&node, &headers);
-        answer.expect(101);
+        let (mut connection, response) = dial(&node, &headers);
+        response.expect(101);
         connection.send(b"\x00\x30\x00\x00\x01half").unwrap();
         open.push(connection);
     }
@@ -500,8 +503,8 @@ fn mutated_requests_never_cause_5xx() {
     for number in 0..300 {
         let template = templates[rng.next_u32() as usize % templates.len()].clone();
         let bytes = mutate(template, &mut rng);
-        let answer = send_raw_and_wait(&node, &bytes);
-        let text = String::from_utf8_lossy(&answer);
+        let response = send_raw_and_wait(&node, &bytes);
+        let text = String::from_utf8_lossy(&response);
         let statuses: Vec<_> = text.split("HTTP/1.").skip(1).map(|rest| rest.get(2..5).unwrap_or("cut")).collect();
         assert!(
             statuses.iter().all(|status| matches!(status.as_bytes()[0], b'1'..=b'4')),

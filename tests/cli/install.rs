@@ -69,9 +69,9 @@ fn completed(share: &Path, words: &[&str]) -> Vec<String> {
     let mut bash = Command::new("bash");
     bash.args(["--norc", "-c", COMPLETE, "bash"]).arg(share.join("bash-completion/completions").join(words[0]));
     bash.args(words).current_dir(share).env("HOSTFILE", share.join("hosts"));
-    let ended = run(bash).expect(0);
-    assert_eq!(ended.stderr, "", "{words:?}");
-    ended.stdout.lines().map(str::to_owned).collect()
+    let result = run(bash).expect(0);
+    assert_eq!(result.stderr, "", "{words:?}");
+    result.stdout.lines().map(str::to_owned).collect()
 }
 
 /// Returns true if bash is installed.

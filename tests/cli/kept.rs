@@ -78,7 +78,7 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;
     let mut connection = Http::connect(node.addr).unwrap();
-    for (name, method, path, body, status, answer) in [
+    for (name, method, path, body, status, expected) in [
         ("shop-17;since=4:1", "POST", "/kv", order, 200, r#"{"key":"order","value":"first","version":5}"#),
         (
             "shop-17;since=4:2",
@@ -93,7 +93,7 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     ] {
         let key = format!("idempotency-key: {name}");
         let again = connection.request(method, path, &[&key], body.as_bytes()).unwrap().expect(status);
-        assert_eq!(again.text().trim_end(), answer);
+        assert_eq!(again.text().trim_end(), expected);
     }
     connection.request("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
     assert_eq!(listing(node.addr, "").unwrap(), list(), "nothing was carried out again");
@@ -108,8 +108,8 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     for key in ["colour", "empty", "tail"] {
         while !replay.line().unwrap().contains(&format!(r#""key":"{key}""#)) {}
     }
-    let gone = String::from_utf8(watch(6).until_closed().unwrap()).unwrap();
-    assert!(gone.contains("changes before version 8 are not stored"), "{gone}");
+    let gone_event = String::from_utf8(watch(6).until_closed().unwrap()).unwrap();
+    assert!(gone_event.contains("changes before version 8 are not stored"), "{gone_event}");
 
     node.set("new", "1");
     assert_eq!(listing(node.addr, "").unwrap()["new"], ("1".to_owned(), 11), "the versions go on");

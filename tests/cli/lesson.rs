@@ -89,11 +89,11 @@ fn raft_tutorial_commands_print_documented_output() {
     let printed: Vec<_> = stdout.split('\u{1e}').collect();
     assert!(output.status.success(), "after {printed:#?}:\n{stderr}");
     assert_eq!(printed.len(), commands.len() + 1, "{printed:#?}");
-    for ((command, said), printed) in commands.iter().zip(&printed) {
+    for ((command, documented), printed) in commands.iter().zip(&printed) {
         // Compare only the header of the status table, because the nodes learn about the leader at varying times.
         let lines = if command == "raft-ctl status" { 1 } else { usize::MAX };
         let of = |text: &str| normalise(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
-        assert_eq!(of(printed), of(said), "{command} printed\n{printed}");
+        assert_eq!(of(printed), of(documented), "{command} printed\n{printed}");
     }
     let mut pictures = 0;
     for (command, _) in &commands {
@@ -217,8 +217,9 @@ fn pre_vote_is_logged_as_pre_vote_not_as_candidacy() {
     cluster(dir.path(), port, &["up", "2"]).expect(0);
     let log = |node| fs::read_to_string(dir.path().join(format!("new/deep/{node}.log"))).unwrap();
     let logs = log("n1") + &log("n2");
-    let (asked, stood) = (logs.find("asks for pre-votes, still in term 0"), logs.find("candidate in term 1"));
-    assert!(asked.is_some() && stood.is_some(), "{logs}");
+    let (pre_vote_at, candidate_at) =
+        (logs.find("asks for pre-votes, still in term 0"), logs.find("candidate in term 1"));
+    assert!(pre_vote_at.is_some() && candidate_at.is_some(), "{logs}");
     assert!(!logs.contains("candidate in term 0"), "{logs}");
 }
 
@@ -226,12 +227,12 @@ fn pre_vote_is_logged_as_pre_vote_not_as_candidacy() {
 fn chaos_script_counts_the_writes_of_each_cluster() {
     let mut command = shell(&root());
     command.arg("scripts/chaos.sh").args(["raft", "lowest async"]).env("ROUNDS", "2").env("SEED", "1");
-    let ended = run(command).expect(0);
+    let result = run(command).expect(0);
     let row = |name: &str| {
-        let line = ended.stdout.lines().find(|line| line.starts_with(name) && !line.contains(':')).unwrap_or_default();
+        let line = result.stdout.lines().find(|line| line.starts_with(name) && !line.contains(':')).unwrap_or_default();
         line[name.len()..].split_whitespace().map(str::to_owned).collect::<Vec<_>>()
     };
     let (raft, replica) = (row("raft "), row("lowest async"));
-    assert!(raft[0] != "0" && raft[0] == raft[1] && raft[2] == "0", "{}", ended.stdout);
-    assert!(replica[0] != "0" && replica[2] == replica[3], "{}", ended.stdout);
+    assert!(raft[0] != "0" && raft[0] == raft[1] && raft[2] == "0", "{}", result.stdout);
+    assert!(replica[0] != "0" && replica[2] == replica[3], "{}", result.stdout);
 }

@@ -23,24 +23,24 @@ fn link_local_address_needs_interface_in_every_tool() {
     let node = serve(with(raft_node(), &node));
     let at = |server: &Server| format!("[fe80::1%eth0]:{}", server.addr.port());
 
-    let ask = |inner: Command| run(net.on(2, &inner));
-    assert_eq!(ask(with(tcp_echo(), &["send", &at(&echo), "hello"])).expect(0).stdout, "hello\n");
+    let run_on_client = |inner: Command| run(net.on(2, &inner));
+    assert_eq!(run_on_client(with(tcp_echo(), &["send", &at(&echo), "hello"])).expect(0).stdout, "hello\n");
     let bench = ["bench", &at(&echo), "--conns", "2", "--duration", "100ms", "--warm-up", "0s", "--json"];
-    assert!(ask(with(tcp_echo(), &bench)).expect(0).json()["messages"].as_u64() > Some(0));
-    let asked = with(udp_send(), &[&at(&udp), "hello", "--wait-reply", "10s"]);
-    assert_eq!(ask(asked).expect(0).stdout, "hello\n");
-    ask(with(raft_ctl(), &["--nodes", &at(&node), "set", "k", "v"])).expect(0);
-    ask(with(raft_ctl(), &["--nodes", &format!("http://{}", at(&node)), "get", "k"])).expect(0);
+    assert!(run_on_client(with(tcp_echo(), &bench)).expect(0).json()["messages"].as_u64() > Some(0));
+    let udp_request = with(udp_send(), &[&at(&udp), "hello", "--wait-reply", "10s"]);
+    assert_eq!(run_on_client(udp_request).expect(0).stdout, "hello\n");
+    run_on_client(with(raft_ctl(), &["--nodes", &at(&node), "set", "k", "v"])).expect(0);
+    run_on_client(with(raft_ctl(), &["--nodes", &format!("http://{}", at(&node)), "get", "k"])).expect(0);
 
     // An address with a missing or unknown interface is rejected.
     for (bad, words, code) in [
         ("[fe80::1]:7000", ["[fe80::1%INTERFACE]:7000", "lo, eth0"], 2),
         ("[fe80::1%eth7]:7000", ["no network interface 'eth7'", "lo, eth0"], 6),
     ] {
-        ask(with(tcp_echo(), &["send", bad, "x"])).expect(code).expect_stderr(&words);
-        ask(with(tcp_echo(), &["serve", "--listen", bad])).expect(code).expect_stderr(&words);
-        ask(with(udp_send(), &[bad, "x"])).expect(code).expect_stderr(&words);
-        ask(with(udp_listen(), &["--listen", bad])).expect(code).expect_stderr(&words);
+        run_on_client(with(tcp_echo(), &["send", bad, "x"])).expect(code).expect_stderr(&words);
+        run_on_client(with(tcp_echo(), &["serve", "--listen", bad])).expect(code).expect_stderr(&words);
+        run_on_client(with(udp_send(), &[bad, "x"])).expect(code).expect_stderr(&words);
+        run_on_client(with(udp_listen(), &["--listen", bad])).expect(code).expect_stderr(&words);
     }
 }
 
@@ -79,18 +79,18 @@ fn absent_host_is_reported_as_unreachable_not_as_timeout() {
     run(net.on(1, &command)).expect(124).expect_stderr(&["no reply"]);
     // In the first loop, `udp-send` times out while the kernel is still resolving the address. In the second loop, it waits until the
     // kernel reports a failure.
-    for nobody in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
+    for absent_host in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
         let mut command = udp_send();
-        command.args([nobody, "anybody?", "--wait-reply", "200ms"]);
+        command.args([absent_host, "anybody?", "--wait-reply", "200ms"]);
         run(net.on(1, &command)).expect(3).expect_stderr(&[
-            nobody,
+            absent_host,
             "still not sent after 200ms",
             "no machine on the link",
         ]);
     }
-    for nobody in ["10.99.0.77:9000", "[fd00:99::77]:9000"] {
+    for absent_host in ["10.99.0.77:9000", "[fd00:99::77]:9000"] {
         let mut command = udp_send();
-        command.args(["--json", nobody, "anybody?", "--wait-reply", "60s"]);
+        command.args(["--json", absent_host, "anybody?", "--wait-reply", "60s"]);
         let mut process = crate::common::Process::start(net.on(1, &command));
         let error = within(Duration::from_secs(30), "the kernel's word", || {
             let events = process.out.events();
@@ -99,6 +99,6 @@ fn absent_host_is_reported_as_unreachable_not_as_timeout() {
         assert_eq!(process.wait_for_exit().code(), Some(3), "{error}");
         assert_eq!(error["kind"], "unreachable");
         let message = error["message"].as_str().unwrap();
-        assert!(message.contains(&format!("cannot reach {nobody}")), "{message}");
+        assert!(message.contains(&format!("cannot reach {absent_host}")), "{message}");
     }
 }

@@ -173,8 +173,8 @@ fn invalid_env_var_is_named_in_error() {
         ("INSECURE", "perhaps", "1 or 0"),
         ("PEER_IDS", "n2=a:1,n2=b:2", "n2 twice"),
     ] {
-        let ended = with(variable, value).expect(2).expect_stderr(&[variable, word]);
-        assert!(!ended.stderr.contains("for '--"), "{}", ended.stderr);
+        let result = with(variable, value).expect(2).expect_stderr(&[variable, word]);
+        assert!(!result.stderr.contains("for '--"), "{}", result.stderr);
     }
     let mut elsewhere = raft_node();
     elsewhere.args(["--id", "n1", "--listen", "127.0.0.1:0"]).env("DATA_DIR", "/dev/null/x");
@@ -188,8 +188,8 @@ fn invalid_env_var_is_named_in_error() {
     // An option overrides its environment variable, so the error names the option.
     let mut option = raft_node();
     option.args(["--id", "n1", "--peer", "n2"]).env("PEER_IDS", "n3");
-    let said = run(option).expect(2).expect_stderr(&["--peer", "'n2' has no port"]).stderr;
-    assert!(!said.contains("PEER_IDS"), "{said}");
+    let stderr = run(option).expect(2).expect_stderr(&["--peer", "'n2' has no port"]).stderr;
+    assert!(!stderr.contains("PEER_IDS"), "{stderr}");
 }
 
 // The data directory
@@ -308,9 +308,9 @@ fn joined_event_is_printed_after_join_and_after_restart() {
 
     let mut command = raft_node();
     command.args(["--id", "n3", "--listen", "127.0.0.1:0", "--join", "127.0.0.1:1"]).current_dir(text.path());
-    let waits = Process::start(command);
-    waits.err.line_with("cannot join");
-    assert!(!waits.out.text().contains("is a member"), "{}", waits.out.text());
+    let joining_process = Process::start(command);
+    joining_process.err.line_with("cannot join");
+    assert!(!joining_process.out.text().contains("is a member"), "{}", joining_process.out.text());
 }
 
 #[test]
@@ -444,12 +444,12 @@ fn corrupt_log_is_rejected_with_file_and_offset() {
     let at = bytes.windows(15).position(|window| window == b"written-value-2").expect("the value is in the log");
     bytes[at + 3] ^= 0x10;
     fs::write(&file, &bytes).unwrap();
-    let ended = run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[
+    let result = run(node_in(dir.path(), "n1")).expect(6).expect_stderr(&[
         file.to_str().unwrap(),
         "damaged at offset",
         "restore",
     ]);
-    let offset = ended.stderr.split("at offset ").nth(1).and_then(|rest| rest.split(':').next()).expect("an offset");
+    let offset = result.stderr.split("at offset ").nth(1).and_then(|rest| rest.split(':').next()).expect("an offset");
     let offset: usize = offset.parse().unwrap_or_else(|_| panic!("{offset:?} is no offset"));
     assert!(offset <= at && at - offset < 200, "the flipped byte is at {at}, the message says {offset}");
     assert!(fs::read(&file).unwrap() == bytes, "a refused log stays as it was found");
@@ -466,8 +466,8 @@ fn torn_log_tail_is_truncated_without_data_loss() {
     }
     fs::write(&file, &bytes).unwrap();
     let mut node = TestNode::start(node_in(dir.path(), "n1"));
-    let said = node.process.err.line_with("removed an incomplete write from the end of the log");
-    assert!(said.contains(file.to_str().unwrap()) && said.contains(&format!("offset={end}")), "{said}");
+    let log_line = node.process.err.line_with("removed an incomplete write from the end of the log");
+    assert!(log_line.contains(file.to_str().unwrap()) && log_line.contains(&format!("offset={end}")), "{log_line}");
     assert_all_there(&node);
     node.set("key5", "after the cut");
     assert_eq!(node.stop().code(), Some(0));
@@ -571,8 +571,8 @@ fn pending_request_is_answered_before_shutdown() {
     waiting.send(http::request("GET", "/kv/a?timeout=2s", &[], b"")).unwrap();
     wait_for_pending_request(&node);
     node.process.signal("TERM");
-    let answer = waiting.read_response(false).expect("an answer").expect(503);
-    assert_eq!(answer.error(), "no leader");
+    let response = waiting.read_response(false).expect("an answer").expect(503);
+    assert_eq!(response.error(), "no leader");
     assert_eq!(node.process.wait_for_exit().code(), Some(0));
 }
 
@@ -597,7 +597,7 @@ fn node_survives_stdout_closed_after_ready_line() {
     // With --json, the node prints its role after the ready line, so it writes to the closed pipe.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
     eventually("a healthy node", || match http::get(addr, "/health") {
-        Ok(answer) if answer.status == 200 => Ok(()),
+        Ok(response) if response.status == 200 => Ok(()),
         other => Err(format!("{other:?}")),
     });
     assert_eq!(http::send_request(addr, "POST", "/kv", &http::set_body("a", "1")).unwrap().status, 200);

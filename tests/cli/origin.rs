@@ -63,10 +63,10 @@ fn cross_origin_request_gets_403_on_every_endpoint() {
             ("GET", "/peer", ""),
             ("GET", "/nothing", ""),
         ] {
-            let answer = send(node.addr, method, path, &headers, body).expect(403);
+            let response = send(node.addr, method, path, &headers, body).expect(403);
             assert!(
-                answer.error().contains("a web page of another host or port"),
-                "{method} {path} {headers:?}: {answer:?}"
+                response.error().contains("a web page of another host or port"),
+                "{method} {path} {headers:?}: {response:?}"
             );
         }
     }
@@ -116,8 +116,8 @@ fn loopback_node_rejects_unknown_host_name_with_421() {
         let header = format!("host: {host}");
         for (method, path) in [("GET", "/kv/secret"), ("DELETE", "/kv/secret"), ("GET", "/status"), ("POST", "/leader")]
         {
-            let answer = send(node.addr, method, path, &[&header], "").expect(421);
-            assert!(answer.error().contains("--advertise") && answer.error().contains("localhost"), "{answer:?}");
+            let response = send(node.addr, method, path, &[&header], "").expect(421);
+            assert!(response.error().contains("--advertise") && response.error().contains("localhost"), "{response:?}");
         }
         // DNS rebinding: a page loaded from this host name sends same-origin requests, which must be rejected too.
         let same = [header.as_str(), &format!("origin: http://{host}"), "sec-fetch-site: same-origin"];
@@ -156,8 +156,8 @@ fn missing_duplicate_or_invalid_host_header_gets_400() {
         &["host: localhost, evil.example"],
         &["host: \u{e4}.example"],
     ] {
-        let answer = send(node.addr, "POST", "/kv", headers, &set_body("a", "1")).expect(400);
-        assert!(answer.error().contains("Host"), "{headers:?}: {answer:?}");
+        let response = send(node.addr, "POST", "/kv", headers, &set_body("a", "1")).expect(400);
+        assert!(response.error().contains("Host"), "{headers:?}: {response:?}");
     }
     assert_eq!(node.value("a"), None);
 }
@@ -197,12 +197,12 @@ fn exchange(mut browser: TcpStream, node: SocketAddr, lines: &Mutex<Vec<String>>
         let line = String::from_utf8_lossy(&request).lines().next()?.trim_end_matches(" HTTP/1.1").to_owned();
         let mut connection = TcpStream::connect(node).ok()?;
         connection.write_all(&request).ok()?;
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         connection.shutdown(std::net::Shutdown::Write).ok()?;
-        connection.read_to_end(&mut answer).ok()?;
-        let status = String::from_utf8_lossy(&answer).split(' ').nth(1)?.to_owned();
+        connection.read_to_end(&mut response).ok()?;
+        let status = String::from_utf8_lossy(&response).split(' ').nth(1)?.to_owned();
         lines.lock().unwrap_or_else(PoisonError::into_inner).push(format!("{line} {status}"));
-        browser.write_all(&answer).ok()?;
+        browser.write_all(&response).ok()?;
     }
 }
 

@@ -16,7 +16,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 }
 
 /// Gives the child one second to access a pipe that is not ready. Returns early if the child exits instead of waiting for the pipe.
-fn let_it_try(child: &Child) {
+fn wait_up_to_one_second(child: &Child) {
     let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).unwrap();
     poll(&mut [PollFd::new(&end, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 })).unwrap();
 }
@@ -28,7 +28,7 @@ fn through_full_pipe(mut command: Command) -> (String, Option<i32>) {
     while writer.write(&[0; 4096]).is_ok() {}
     let mut child = command.stdin(Stdio::null()).stdout(writer.try_clone().unwrap()).stderr(writer).spawn().unwrap();
     drop(command);
-    let_it_try(&child);
+    wait_up_to_one_second(&child);
     let mut text = String::new();
     reader.read_to_string(&mut text).unwrap();
     (text.trim_start_matches('\0').to_owned(), child.wait().unwrap().code())
@@ -75,13 +75,13 @@ fn tools_wait_for_input_on_non_blocking_stdin() {
                 let (reader, mut writer) = io::pipe().unwrap();
                 ioctl_fionbio(&reader, true).unwrap();
                 let child = command.stdin(reader).stdout(Stdio::piped()).spawn().unwrap();
-                let_it_try(&child);
+                wait_up_to_one_second(&child);
                 writer.write_all(b"late\n").unwrap();
                 drop(writer);
-                let ended = child.wait_with_output().unwrap();
+                let child_output = child.wait_with_output().unwrap();
                 assert!(
-                    ended.status.success() && String::from_utf8_lossy(&ended.stdout).contains(wanted),
-                    "{command:?}: {ended:?}"
+                    child_output.status.success() && String::from_utf8_lossy(&child_output.stdout).contains(wanted),
+                    "{command:?}: {child_output:?}"
                 );
             });
         }

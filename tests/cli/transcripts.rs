@@ -221,9 +221,13 @@ fn runs_as_written(page: &Page) {
     command.env("NETBELT_BIN", tools).env("XDG_STATE_HOME", dir.path()).env("XDG_DATA_HOME", dir.path());
     command.env_remove("RAFT_NODES").env_remove("DHT_BOOTSTRAP");
     command.stdout(output.try_clone().unwrap()).stderr(output);
-    let ended = command.status().unwrap();
+    let exit_status = command.status().unwrap();
     let printed = fs::read_to_string(&out).unwrap();
-    assert!(ended.success(), "{ended}: the transcript of {} did not come to its end:\n{script}\n{printed}", page.path);
+    assert!(
+        exit_status.success(),
+        "{exit_status}: the transcript of {} did not come to its end:\n{script}\n{printed}",
+        page.path
+    );
 
     let (missing, more) = differences(&steps, &printed, &compile_patterns(page.varies));
     assert!(missing.is_empty(), "{} shows what nobody printed: {missing:#?}\nprinted: {printed}", page.path);

@@ -41,11 +41,11 @@ impl StoppedNode {
         let file = self.dir.join(file);
         forge(&file);
         let name = file.to_str().unwrap().trim_end_matches("/netbelt.json");
-        let ended = run(node_in(self.root.path(), "n1"))
+        let result = run(node_in(self.root.path(), "n1"))
             .expect(6)
             .expect_stderr(&["written by a newer version of netbelt", name]);
         for wrong in ["damaged", "give it its name back", "restore", "remove", "replace"] {
-            assert!(!ended.stderr.contains(wrong), "{wrong:?} is bad advice:\n{}", ended.stderr);
+            assert!(!result.stderr.contains(wrong), "{wrong:?} is bad advice:\n{}", result.stderr);
         }
         if !self.files.contains_key(&file) && file.is_file() {
             fs::remove_file(&file).unwrap();
@@ -116,8 +116,8 @@ fn file_from_newer_version_is_reported_as_newer_not_damaged() {
 fn renamed_log_file_is_not_reported_as_newer() {
     let stopped = StoppedNode::new();
     fs::write(stopped.dir.join("log/old.log"), "").unwrap();
-    let ended = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "give it its name back"]);
-    assert!(!ended.stderr.contains("newer"), "{}", ended.stderr);
+    let result = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "give it its name back"]);
+    assert!(!result.stderr.contains("newer"), "{}", result.stderr);
 }
 
 #[test]
@@ -163,10 +163,10 @@ fn peer_handshake_requires_a_common_protocol_version() {
         connection.send(http::request("GET", "/peer", &headers, b"")).unwrap();
         connection.read_response(false).unwrap()
     };
-    let answer = dial("netbelt-raft/3").expect(426);
-    assert_eq!(answer.header("upgrade"), Some("netbelt-raft/2"));
+    let response = dial("netbelt-raft/3").expect(426);
+    assert_eq!(response.header("upgrade"), Some("netbelt-raft/2"));
     for part in ["netbelt 7.8.9", "netbelt-raft/3", env!("CARGO_PKG_VERSION"), "netbelt-raft/2"] {
-        assert!(answer.error().contains(part), "{answer:?}");
+        assert!(response.error().contains(part), "{response:?}");
     }
     assert!(dial("netbelt-raft/3, netbelt-raft/2").expect(421).error().contains("not n9"), "it is heard");
 }

@@ -50,8 +50,8 @@ fn help_and_version_print_to_stdout_and_exit_0() {
     for (mut tool, name) in every_tool() {
         tool.arg("--help");
         let help = run(tool).expect(0);
-        for promised in ["Usage:", "Examples:", "Exit codes:", "--json"] {
-            assert!(help.stdout.contains(promised), "{name} has no {promised} in:\n{}", help.stdout);
+        for expected in ["Usage:", "Examples:", "Exit codes:", "--json"] {
+            assert!(help.stdout.contains(expected), "{name} has no {expected} in:\n{}", help.stdout);
         }
         assert_eq!(help.stderr, "");
     }
@@ -102,9 +102,9 @@ fn every_tool_writes_its_completions_and_man_pages() {
 
 #[test]
 fn unknown_option_error_names_option_and_suggests_help() {
-    for ended in [node(&["--frob"]), ctl(&["--frob", "status"])] {
-        let ended = ended.expect(2).expect_stderr(&["--frob", "--help"]);
-        assert_eq!(ended.stdout, "");
+    for result in [node(&["--frob"]), ctl(&["--frob", "status"])] {
+        let result = result.expect(2).expect_stderr(&["--frob", "--help"]);
+        assert_eq!(result.stdout, "");
     }
     node(&["--electon-timeout", "1s..2s"]).expect(2).expect_stderr(&["--election-timeout"]);
 }

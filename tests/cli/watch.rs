@@ -103,9 +103,9 @@ fn watch_from_expired_version_gets_gone_event() {
     }
     let mut stream = Stream::open(&node, "/watch?after=0", "");
     assert_eq!(stream.next(), ["id: 0"]);
-    let gone = stream.next();
-    assert_eq!(gone[0], "event: gone");
-    let data: Value = serde_json::from_str(gone[1].strip_prefix("data: ").unwrap()).unwrap();
+    let gone_event = stream.next();
+    assert_eq!(gone_event[0], "event: gone");
+    let data: Value = serde_json::from_str(gone_event[1].strip_prefix("data: ").unwrap()).unwrap();
     let oldest = data["oldest"].as_u64().unwrap();
     assert!((2..=34).contains(&oldest) && data["error"].as_str().unwrap().contains("not stored"), "{data}");
     assert_eq!(stream.next(), ["id: gone"]);
@@ -131,8 +131,8 @@ fn read_change(lines: &[String]) -> (bool, u64) {
 fn reconnect_after_gone_event_gets_204() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
-    let answer = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
-    assert_eq!((answer.status, answer.body), (204, vec![]));
+    let response = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
+    assert_eq!((response.status, response.body), (204, vec![]));
     node.get("/watch?after=gone").expect(400);
     // A new EventSource sends no `Last-Event-ID`, so it gets a normal stream.
     assert_eq!(Stream::open(&node, "/watch", "").next(), ["id: 0"]);
@@ -153,12 +153,12 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     let node = TestNode::alone(dir.path());
     raise_priority(node.process.pid());
     let mut slow = Stream::open(&node, "/watch", "");
-    let mut attentive = Stream::open(&node, "/watch?prefix=k", "");
-    assert_eq!((slow.next(), attentive.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
+    let mut fast = Stream::open(&node, "/watch?prefix=k", "");
+    assert_eq!((slow.next(), fast.next()), (vec!["id: 0".to_owned()], vec!["id: 0".to_owned()]));
     slow.0.shrink_receive_buffer();
     // Write enough to fill the slow watcher's buffer, and then enough to exceed the node's change history (32 MiB).
     let (small, large) = ("v".repeat(15 << 10), "v".repeat(1 << 20));
-    let begun = Instant::now();
+    let start = Instant::now();
     for version in 1..=LATEST {
         if version > 60 && version % 2 == 0 {
             node.set("large", &large);
@@ -166,14 +166,14 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
         }
         node.set("k", &small);
         // Skip messages that contain only an ID. They mean that keys outside the prefix have changed.
-        let change = std::iter::repeat_with(|| attentive.next()).find(|message| message.len() > 1).unwrap();
+        let change = std::iter::repeat_with(|| fast.next()).find(|message| message.len() > 1).unwrap();
         assert_eq!(read_change(&change), (true, version), "it does not wait for the slow one");
     }
     // The slow watcher must receive consecutive versions up to the `gone` event.
     let mut last = 0;
     let oldest = loop {
         let message = match slow.try_next() {
-            Err(error) if error.kind() == ErrorKind::ConnectionReset && begun.elapsed() > CLIENT_STALL => return None,
+            Err(error) if error.kind() == ErrorKind::ConnectionReset && start.elapsed() > CLIENT_STALL => return None,
             message => message.unwrap(),
         };
         match read_change(&message) {
@@ -188,20 +188,20 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     assert!(last < 40, "{last} values of 15 KiB were on their way to somebody who does not read");
     assert_eq!(slow.next(), ["id: gone"]);
     assert_eq!(slow.0.until_closed().unwrap(), b"");
-    Some((node, dir, attentive, last, oldest))
+    Some((node, dir, fast, last, oldest))
 }
 
 #[test]
 fn slow_watcher_gets_gone_event_and_can_resume_from_oldest() {
     let attempts = std::iter::repeat_with(missed_changes).take(3);
-    let (node, _dir, attentive, last, oldest) = attempts.flatten().next().expect("a watcher that is not disconnected");
+    let (node, _dir, fast, last, oldest) = attempts.flatten().next().expect("a watcher that is not disconnected");
     let mut late = Stream::open(&node, "/watch", &format!("Last-Event-ID: {last}\r\n"));
     assert_eq!((late.next(), read_change(&late.next())), (vec![format!("id: {last}")], (false, oldest)));
     let mut again = Stream::open(&node, &format!("/watch?after={}", oldest - 1), "");
     assert_eq!(again.next(), [format!("id: {}", oldest - 1)]);
     assert!((oldest..=LATEST).all(|version| read_change(&again.next()) == (true, version)));
     // A watcher that disconnects while it is up to date misses nothing when it resumes.
-    drop(attentive);
+    drop(fast);
     node.set("k", "the last");
     let mut resumed = Stream::open(&node, "/watch", &format!("Last-Event-ID: {LATEST}\r\n"));
     resumed.next();
@@ -265,8 +265,8 @@ fn write_rate_stays_high_with_1000_watchers() {
     raise_priority(node.process.pid());
     let writes = || {
         let load = ["bench", "--clients", "16", "--reads", "0", "--warm-up", "0s", "--duration", "1s", "--json"];
-        let said = run(ctl(&node, &load)).expect(0).stdout;
-        let summary: Value = serde_json::from_str(said.lines().last().unwrap()).unwrap();
+        let stdout = run(ctl(&node, &load)).expect(0).stdout;
+        let summary: Value = serde_json::from_str(stdout.lines().last().unwrap()).unwrap();
         assert_eq!(summary["errors"], 0, "{summary}");
         summary["writes_per_s"].as_f64().unwrap()
     };
@@ -281,15 +281,15 @@ fn write_rate_stays_high_with_1000_watchers() {
         })
     };
     // Measure up to five times, because other load on the machine can distort the result.
-    let is_kept = |least: f64, prefix: fn(usize) -> String| {
+    let assert_rate_share = |least: f64, prefix: fn(usize) -> String| {
         let mut shares = Vec::new();
         while shares.last().is_none_or(|share| *share < least) {
             assert!(shares.len() < 5, "{shares:?} of the writes, and never {least}");
             shares.push(share_with(prefix) / writes());
         }
     };
-    is_kept(0.75, |number| format!("other/{number}/"));
-    is_kept(0.35, |_| String::new());
+    assert_rate_share(0.75, |number| format!("other/{number}/"));
+    assert_rate_share(0.35, |_| String::new());
 }
 
 #[test]
@@ -316,14 +316,14 @@ fn watcher_disconnect_is_detected_before_next_event() {
     assert_eq!(leaves.0.until_closed().unwrap(), b"", "not even a sign of life");
 
     // An ordinary request on a half-closed connection still gets its response.
-    let mut waits = Http::connect(node.addr).unwrap();
-    waits.send(http::request("GET", "/kv?stale=no", &[], b"")).unwrap();
-    waits.finish_sending().unwrap();
-    waits.read_response(false).unwrap().expect(400);
-    let mut waits = Http::connect(node.addr).unwrap();
-    waits.send(http::request("GET", "/kv", &[], b"")).unwrap();
-    waits.finish_sending().unwrap();
-    waits.read_response(false).unwrap().expect(200);
+    let mut half_closed = Http::connect(node.addr).unwrap();
+    half_closed.send(http::request("GET", "/kv?stale=no", &[], b"")).unwrap();
+    half_closed.finish_sending().unwrap();
+    half_closed.read_response(false).unwrap().expect(400);
+    let mut half_closed = Http::connect(node.addr).unwrap();
+    half_closed.send(http::request("GET", "/kv", &[], b"")).unwrap();
+    half_closed.finish_sending().unwrap();
+    half_closed.read_response(false).unwrap().expect(200);
 }
 
 fn ctl(node: &TestNode, arguments: &[&str]) -> Command {

@@ -223,8 +223,8 @@ fn diagram_uses_gossip_labels_and_no_raft_labels() {
 /// A node can be given a peer address at which no node runs.
 #[test]
 fn message_to_unused_address_is_lost() {
-    let [one, nobody, later] = [1, 2, 3].map(|number| SocketAddr::from(([10, 0, 0, number], 1)));
-    let spawn = Box::new(move |_, seed, _| Gossip::new([nobody, later], seed));
+    let [one, unused, later] = [1, 2, 3].map(|number| SocketAddr::from(([10, 0, 0, number], 1)));
+    let spawn = Box::new(move |_, seed, _| Gossip::new([unused, later], seed));
     let mut world = World::new(1, vec![one], spawn, Keep::Moments);
     while world.advance(Time::ZERO + Duration::from_secs(1)) {}
     world.add(later);
@@ -235,13 +235,13 @@ fn message_to_unused_address_is_lost() {
         _ => None,
     });
     let [own, later] = started.collect::<Vec<_>>()[..] else { panic!("{trace:?}") };
-    let nobody = 5 - later; // the two peers are numbered 2 and 3, in order of first appearance
+    let unused = 5 - later; // the two peers are numbered 2 and 3, in order of first appearance
     let count = |which: &dyn Fn(&What) -> bool| trace.iter().filter(|moment| which(&moment.what)).count();
     let lost = |node| count(&|what| matches!(what, What::Lost(f, Loss::Down) if (f.from, f.to) == (own, node)));
     let delivered = |node| count(&|what| matches!(what, What::Delivered(f) if f.to == node));
-    assert!(lost(nobody) > 3 && delivered(nobody) == 0 && lost(later) > 0 && delivered(later) > 0, "{trace:?}");
+    assert!(lost(unused) > 3 && delivered(unused) == 0 && lost(later) > 0 && delivered(later) > 0, "{trace:?}");
     let svg = draw_svg(1, &trace);
-    assert!(svg.contains(&format!("largest from n{own} to n{nobody}: number 0: the receiver is down")), "{svg}");
+    assert!(svg.contains(&format!("largest from n{own} to n{unused}: number 0: the receiver is down")), "{svg}");
 }
 
 /// Injects bugs to prove that the checker can fail.

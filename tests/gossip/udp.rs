@@ -106,9 +106,9 @@ async fn malformed_datagrams_are_ignored_and_counted() {
     assert_eq!((node.metrics.bad.get(), node.metrics.unsent.get()), (4, 0));
 
     outside.send_to(&datagram(Largest(5)), addr).await.unwrap();
-    let mut answer = [0; 64];
-    let (len, from) = timeout(TIMEOUT, outside.recv_from(&mut answer)).await.expect("it goes on").unwrap();
-    assert_eq!((&answer[..len], from), (&datagram(Largest(7))[..], addr));
+    let mut response = [0; 64];
+    let (len, from) = timeout(TIMEOUT, outside.recv_from(&mut response)).await.expect("it goes on").unwrap();
+    assert_eq!((&response[..len], from), (&datagram(Largest(7))[..], addr));
 }
 
 #[tokio::test]

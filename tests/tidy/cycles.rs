@@ -28,14 +28,14 @@ impl<'a> Crate<'a> {
     /// Returns the module that defines `path`, and the rest of the path within this module.
     pub(crate) fn defining_module<'p>(&self, path: &'p [String], depth: usize) -> Option<(&'a [String], &'p [String])> {
         let path = path.strip_prefix(&["crate".to_owned()])?;
-        let long = (0..=path.len()).rev().find(|long| self.files.contains_key(&path[..*long]))?;
-        let (module, (_, names)) = self.files.get_key_value(&path[..long])?;
-        let rest = &path[long..];
+        let len = (0..=path.len()).rev().find(|len| self.files.contains_key(&path[..*len]))?;
+        let (module, (_, names)) = self.files.get_key_value(&path[..len])?;
+        let rest = &path[len..];
         let Some(name) = rest.first().filter(|name| *name != "*") else { return Some((module, rest)) };
-        let handed = names.iter().find(|named| named.alias.as_ref() == Some(name));
-        match handed {
-            Some(handed) if depth < 9 && handed.path[0] == "crate" => {
-                let (module, left) = self.defining_module(&handed.path, depth + 1)?;
+        let import = names.iter().find(|named| named.alias.as_ref() == Some(name));
+        match import {
+            Some(import) if depth < 9 && import.path[0] == "crate" => {
+                let (module, left) = self.defining_module(&import.path, depth + 1)?;
                 // An imported module consumes its segment of the path. The name of an imported item stays in the rest of the path.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
@@ -149,15 +149,15 @@ fn cycles_of(files: &[(&str, &str)]) -> Vec<String> {
 
 #[test]
 fn cycle_of_two_files_is_reported_with_line_numbers() {
-    let circles = cycles_of(&[
+    let cycles = cycles_of(&[
         ("", "mod room;"),
         ("room", "mod desk; mod lamp; pub use lamp::Lamp;"),
         ("room::desk", "use super::{Lamp, chair::Leg};\n\nfn on(lamp: &Lamp) {}"),
         ("room::lamp", "// A lamp.\npub struct Lamp;\nfn under() { crate::room::desk::on(&Lamp) }"),
     ]);
-    let told = "2 files in a circle:\n    room::desk.rs uses room::lamp.rs: Lamp (line 1)\n    \
+    let expected = "2 files in a circle:\n    room::desk.rs uses room::lamp.rs: Lamp (line 1)\n    \
                 room::lamp.rs uses room::desk.rs: on (line 3)\n";
-    assert_eq!(circles, [told], "a name that the parent hands on belongs to the file that defines it");
+    assert_eq!(cycles, [expected], "a name that the parent hands on belongs to the file that defines it");
 }
 
 #[test]
@@ -211,8 +211,8 @@ fn ranges_struct_updates_globs_and_macros_can_cause_cycles() {
     }
     let globs = [("", "mod a; mod b;"), ("a", "use crate::b::*;"), ("b", "use crate::a::*;")];
     assert_eq!(cycles_of(&globs).len(), 1, "each takes what the other has");
-    let told = "macro_rules! told { () => { crate::b::N } }";
-    let macros = [("", "#[macro_use] mod a; mod b;"), ("a", told), ("b", "const N: u8 = told!();")];
+    let definition = "macro_rules! told { () => { crate::b::N } }";
+    let macros = [("", "#[macro_use] mod a; mod b;"), ("a", definition), ("b", "const N: u8 = told!();")];
     assert_eq!(cycles_of(&macros).len(), 1, "a macro uses what it writes, and is used where it is called");
     let field = [("", ""), ("a", "fn f(x: X) { x.b::<N>() }\nuse crate::b;"), ("b", "fn g(x: X) { x.a.f() }")];
     assert_eq!(cycles_of(&field), [""; 0], "behind one dot stands what belongs to a value");

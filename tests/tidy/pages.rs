@@ -165,13 +165,13 @@ fn paths_and_links_in_docs_exist() {
 #[test]
 fn unresolvable_rust_path_is_detected() {
     let (library, foreign) = (library(true), external_crates());
-    let leads = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
-    let there =
+    let is_resolved = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
+    let existing =
         ["net::driver", "net::disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];
-    for word in there {
-        assert!(leads(word), "{word} is there");
+    for word in existing {
+        assert!(is_resolved(word), "{word} is there");
     }
-    let gone = [
+    let missing = [
         "wire::raft",
         "net::disk::beginning",
         "story::Band",
@@ -183,8 +183,8 @@ fn unresolvable_rust_path_is_detected() {
         "Nobody::step",
         "net::disk::Log::gathers",
     ];
-    for word in gone {
-        assert!(!leads(word), "{word} is not there");
+    for word in missing {
+        assert!(!is_resolved(word), "{word} is not there");
     }
     let no_paths = ["ff02::fb", "fe80::1", "::1", "net", "a::b-c"];
     assert!(no_paths.iter().all(|word| path(word).is_none()));

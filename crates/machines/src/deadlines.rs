@@ -113,8 +113,8 @@ mod tests {
 
     /// Sets a deadline. Returns the new timer duration in seconds, or `None` if the timer was not changed.
     fn set(bench: &mut Bench<Alarms>, key: char, seconds: u64) -> Option<u64> {
-        let did = bench.step(Input::Requested((key, seconds)));
-        did.timers.get(&()).map(|length| length.end().as_secs())
+        let effects = bench.step(Input::Requested((key, seconds)));
+        effects.timers.get(&()).map(|length| length.end().as_secs())
     }
 
     #[test]

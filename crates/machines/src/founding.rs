@@ -86,8 +86,8 @@ mod tests {
 
     #[test]
     fn peer_vouches_only_if_it_knows_current_incarnation() {
-        for said in [NEW, BEGUN] {
-            assert_eq!(verdict(1, &Introduction { knows: Some(1), ..said }), Verdict::Vouched);
+        for introduction in [NEW, BEGUN] {
+            assert_eq!(verdict(1, &Introduction { knows: Some(1), ..introduction }), Verdict::Vouched);
         }
         for knows in [None, Some(7)] {
             assert_eq!(verdict(1, &Introduction { knows, ..NEW }), Verdict::NotYet);

@@ -29,10 +29,10 @@ pub fn with_runtime<T: Send + 'static>(
     let handle = runtime.handle().clone();
     // The runtime is sent to the thread after the thread has started. If the closure owned the runtime, a failed spawn would drop it, and
     // dropping a runtime inside another runtime panics.
-    let (give, take) = mpsc::channel::<Runtime>();
-    match spawn(name, move || run(&take.recv().expect("the runtime follows"))) {
+    let (sender, receiver) = mpsc::channel::<Runtime>();
+    match spawn(name, move || run(&receiver.recv().expect("the runtime follows"))) {
         Ok(thread) => {
-            give.send(runtime).expect("the thread waits for it");
+            sender.send(runtime).expect("the thread waits for it");
             Ok((handle, thread))
         }
         Err(error) => {
@@ -70,9 +70,9 @@ pub async fn blocking<T: Send + 'static>(
     name: &str,
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
-    let (tell, told) = oneshot::channel();
-    spawn(name, move || drop(tell.send(work())))?; // the caller may have stopped waiting
-    told.await.unwrap_or_else(|_| Err(io::Error::other("its thread has panicked")))
+    let (sender, receiver) = oneshot::channel();
+    spawn(name, move || drop(sender.send(work())))?; // the caller may have stopped waiting
+    receiver.await.unwrap_or_else(|_| Err(io::Error::other("its thread has panicked")))
 }
 
 /// Resolves `host` and returns all its addresses, each with `port`.

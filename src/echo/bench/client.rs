@@ -98,14 +98,14 @@ impl Client {
             Err(error) => return self.record_error(&error.into()),
         };
         loop {
-            let ended = match self.shared.load.exchange {
+            let result = match self.shared.load.exchange {
                 Exchange::Echo => self.run_echo(schedule.as_mut()).await,
                 Exchange::Reconnect => self.echo_on_new_connection(schedule.as_mut()).await,
                 Exchange::OneWay | Exchange::Counted => Box::pin(self.send_only(schedule.as_mut())).await,
                 Exchange::Reverse => Box::pin(self.receive_only()).await,
             };
-            if let Err(trouble) = ended {
-                self.record_error(&trouble);
+            if let Err(failure) = result {
+                self.record_error(&failure);
                 tokio::time::sleep(BENCH_PAUSE).await;
             }
         }
@@ -115,11 +115,11 @@ impl Client {
         lock(&self.shared.tallies[self.number % self.shared.tallies.len()])
     }
 
-    fn record_error(&self, trouble: &ClientError) {
+    fn record_error(&self, error: &ClientError) {
         let measuring = self.shared.measuring.load(Ordering::Relaxed);
         let mut tally = self.tally();
         tally.errors += u64::from(measuring);
-        tally.first_error.get_or_insert_with(|| trouble.to_string());
+        tally.first_error.get_or_insert_with(|| error.to_string());
     }
 
     fn record_latency(&self, due: Instant, now: Instant) {
@@ -185,7 +185,7 @@ impl Client {
         let (mut input, output) = self.connect_with(one_way::SEND).await?.into_split();
         let watched = registry.add(output);
         let mut rest = 0;
-        let ended = loop {
+        let failure = loop {
             match connection::discard(&mut input, &watched).await {
                 Ok(0) => break ClientError::Closed,
                 Ok(read) => {
@@ -196,7 +196,7 @@ impl Client {
             }
         };
         self.unregister(&watched);
-        Err(if watched.timed_out() { ClientError::ReadTimedOut(load.timeout) } else { ended })
+        Err(if watched.timed_out() { ClientError::ReadTimedOut(load.timeout) } else { failure })
     }
 
     /// Adds up the counts that the server reports, until the connection fails.
@@ -243,13 +243,13 @@ impl Client {
                 _ => Err(ClientError::UnexpectedReply),
             }
         };
-        let ended = tokio::select! {
+        let result = tokio::select! {
             biased; // the read side gives the better reason for a failure
-            ended = read => ended,
-            ended = write => ended,
+            result = read => result,
+            result = write => result,
         };
         self.unregister(&watched);
-        if watched.timed_out() { Err(ClientError::WriteTimedOut(load.timeout)) } else { ended }
+        if watched.timed_out() { Err(ClientError::WriteTimedOut(load.timeout)) } else { result }
     }
 
     /// Sends messages and checks their echoes on one connection, until the connection fails.
@@ -268,10 +268,10 @@ impl Client {
             read_offset: 0,
             schedule,
         };
-        let ended = poll_fn(|cx| flow.poll(&mut input, cx)).await;
+        let result = poll_fn(|cx| flow.poll(&mut input, cx)).await;
         self.unregister(&watched);
         self.set_oldest_pending_if_unset(Instant::now()); // the wait for a reply continues during the reconnect
-        if watched.timed_out() { Err(ClientError::TimedOut(load.timeout)) } else { ended }
+        if watched.timed_out() { Err(ClientError::TimedOut(load.timeout)) } else { result }
     }
 
     /// Opens a new connection, exchanges one message, and closes the connection.
@@ -282,7 +282,7 @@ impl Client {
             None => Instant::now(),
         };
         self.set_oldest_pending_if_unset(due);
-        let asked = async {
+        let exchange = async {
             let mut stream = self.reconnect().await.map_err(ClientError::Connect)?;
             stream.write_all(message).await?;
             let mut reply = vec![0; message.len()];
@@ -295,8 +295,8 @@ impl Client {
             }
             if reply == message[..] { Ok(()) } else { Err(different(&reply)) }
         };
-        let ended = tokio::time::timeout(load.timeout, asked).await;
-        ended.map_err(|_| ClientError::TimedOut(load.timeout))??;
+        let result = tokio::time::timeout(load.timeout, exchange).await;
+        result.map_err(|_| ClientError::TimedOut(load.timeout))??;
         self.set_oldest_pending(None);
         self.record_latency(due, Instant::now());
         Ok(())
@@ -353,7 +353,7 @@ impl Flow<'_> {
             self.watched.set_waiting(!self.due.is_empty());
             self.client.set_oldest_pending(self.due.front().copied());
             self.write(cx)?;
-            let came = SCRATCH.with_borrow_mut(|scratch| {
+            let has_read = SCRATCH.with_borrow_mut(|scratch| {
                 let mut buffer = ReadBuf::new(scratch);
                 match Pin::new(&mut *input).poll_read(cx, &mut buffer) {
                     Poll::Ready(Ok(())) => self.process_reply(buffer.filled()).map(|()| true),
@@ -361,7 +361,7 @@ impl Flow<'_> {
                     Poll::Pending => Ok(false),
                 }
             })?;
-            if !came {
+            if !has_read {
                 return Poll::Pending;
             }
         }
@@ -369,20 +369,20 @@ impl Flow<'_> {
 
     /// Adds the messages that are due to the window, until the window is full.
     fn fill_window(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
-        let room = self.client.shared.load.window - self.due.len();
+        let free_slots = self.client.shared.load.window - self.due.len();
         let before = self.due.len();
         match &mut self.schedule {
             Some(schedule) => {
-                for _ in 0..room {
+                for _ in 0..free_slots {
                     match schedule.poll_next(cx) {
                         Poll::Ready(due) => self.due.push_back(due?),
                         Poll::Pending => break,
                     }
                 }
             }
-            None if room > 0 => {
+            None if free_slots > 0 => {
                 let now = Instant::now();
-                self.due.extend(std::iter::repeat_n(now, room));
+                self.due.extend(std::iter::repeat_n(now, free_slots));
             }
             None => {}
         }

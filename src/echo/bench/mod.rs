@@ -120,9 +120,9 @@ impl Bench {
         let open = self.shared.registry.open();
         let infos: Vec<_> = open.iter().filter_map(|watched| TcpInfo::of(watched.stream())).collect();
         let count = u32::try_from(infos.len()).ok().filter(|count| *count > 0)?;
-        let ended = self.shared.retransmits.load(Ordering::Relaxed);
+        let closed_retransmits = self.shared.retransmits.load(Ordering::Relaxed);
         Some(TcpInfo {
-            retransmits: ended + infos.iter().map(|info| info.retransmits).sum::<u64>(),
+            retransmits: closed_retransmits + infos.iter().map(|info| info.retransmits).sum::<u64>(),
             rtt: infos.iter().map(|info| info.rtt).sum::<Duration>() / count,
             cwnd: infos.iter().map(|info| info.cwnd).sum::<u64>() / u64::from(count),
         })

@@ -186,10 +186,10 @@ impl Guard {
         loop {
             if is_launched
                 && !has_exited
-                && let Some(ended) = reap_all_but(command)
+                && let Some(exit) = reap_all_but(command)
             {
                 has_exited = true;
-                self.send(GuardMessage::Exited(ended)).await;
+                self.send(GuardMessage::Exited(exit)).await;
             }
             let deadline = self.lease_end.instant().filter(|_| !is_over);
             let kill_at = tokio::select! {
@@ -239,9 +239,9 @@ async fn exec_error(mut launcher: Receiver) -> Option<i32> {
 /// the kernel does not reuse the ID of its process group.
 fn reap_all_but(command: Pid) -> Option<CommandExit> {
     let command = unistd::Pid::from_raw(command.as_raw_pid());
-    let look = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
     loop {
-        match waitid(Id::All, look) {
+        match waitid(Id::All, flags) {
             Ok(WaitStatus::Exited(pid, code)) if pid == command => return Some(CommandExit::Code(code)),
             Ok(WaitStatus::Signaled(pid, signal, _)) if pid == command => {
                 return Some(CommandExit::Signal(signal as i32));
@@ -269,8 +269,8 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
     let copied = io::stdin().as_fd().try_clone_to_owned();
     let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
-    let told = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
-    match told {
+    let reported = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
+    match reported {
         Ok(()) => Failure::new(Kind::Command { code: 126 }, ""), // the elector logs the error
         Err(_) => cannot_run(program, &error),
     }
@@ -286,7 +286,7 @@ pub(super) fn check_program(program: &OsStr) -> Result<(), Failure> {
         access(path, Access::EXEC_OK)?;
         if is_file { Ok(()) } else { Err(io::Error::from(io::ErrorKind::PermissionDenied)) }
     };
-    let looked = if program.as_encoded_bytes().contains(&b'/') {
+    let result = if program.as_encoded_bytes().contains(&b'/') {
         found(Path::new(program))
     } else {
         let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
@@ -294,7 +294,7 @@ pub(super) fn check_program(program: &OsStr) -> Result<(), Failure> {
         let mut all = std::env::split_paths(&path).map(|dir| found(&dir.join(program)));
         all.find(Result::is_ok).unwrap_or_else(none)
     };
-    looked.map_err(|error| cannot_run(program, &error))
+    result.map_err(|error| cannot_run(program, &error))
 }
 
 fn cannot_run(program: &OsStr, error: &io::Error) -> Failure {

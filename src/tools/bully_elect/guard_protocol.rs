@@ -134,8 +134,8 @@ mod tests {
             GuardMessage::ExecFailed(11),
             GuardMessage::SpawnFailed(12),
         ];
-        for said in all {
-            assert_eq!(said.line().trim_end().parse(), Ok(said));
+        for message in all {
+            assert_eq!(message.line().trim_end().parse(), Ok(message));
         }
         for until in [LeaseEnd(Moment(1)), LeaseEnd(Moment::NEVER)] {
             assert_eq!(until.line().trim_end().parse(), Ok(until));

@@ -130,27 +130,27 @@ impl GuardedCommand {
     pub(super) async fn next(&mut self) -> CommandEvent {
         loop {
             // Allow more time while the guard starts. This is safe, because no command is running yet that could outlive the lease.
-            let patience =
+            let ack_timeout =
                 self.spec.ack_timeout.max(if self.family.group.is_none() { GUARD_START } else { Duration::ZERO });
-            let ack_deadline = self.unacknowledged.map(|(_, told)| told + patience);
-            let said = tokio::select! {
+            let ack_deadline = self.unacknowledged.map(|(_, sent_at)| sent_at + ack_timeout);
+            let message = tokio::select! {
                 biased;
-                said = next_line(&mut self.lines, &mut self.line) => said,
+                message = next_line(&mut self.lines, &mut self.line) => message,
                 _ = self.guard_pidfd.readable() => None,
                 () = at(ack_deadline) => {
                     tracing::warn!("the guard of the command does not respond: ending the command");
                     return CommandEvent::GuardFailed;
                 }
             };
-            match said {
+            match message {
                 Some(GuardMessage::Started(pid)) => {
                     self.family.group = Pid::from_raw(pid);
                     return CommandEvent::Started(pid);
                 }
                 Some(GuardMessage::LeaseAck(moment)) => self.on_lease_ack(moment),
-                Some(GuardMessage::Exited(ended)) => {
-                    self.exit = Some(ended);
-                    return CommandEvent::Exited(ended);
+                Some(GuardMessage::Exited(exit)) => {
+                    self.exit = Some(exit);
+                    return CommandEvent::Exited(exit);
                 }
                 Some(GuardMessage::LeaseExpired) => return CommandEvent::LeaseExpired,
                 Some(GuardMessage::ExecFailed(error)) => return CommandEvent::ExecFailed(error),
@@ -171,7 +171,7 @@ impl GuardedCommand {
         // The guard acknowledges leases in the order in which they were sent.
         self.unacknowledged = match self.unacknowledged {
             Some((first, _)) if first == moment && self.lease_end != moment => Some((self.lease_end, Instant::now())),
-            Some((first, told)) if first != moment && self.lease_end != moment => Some((first, told)),
+            Some((first, sent_at)) if first != moment && self.lease_end != moment => Some((first, sent_at)),
             Some(_) | None => None,
         };
     }
@@ -184,9 +184,9 @@ impl GuardedCommand {
         let deadline = Instant::now() + GUARD_TIMEOUT;
         // Wait for the guard to report the exit status. The guard exits when the socket is closed afterwards.
         while self.exit.is_none() {
-            let said = tokio::time::timeout_at(deadline, next_line(&mut self.lines, &mut self.line)).await;
-            match said {
-                Ok(Some(GuardMessage::Exited(ended))) => self.exit = Some(ended),
+            let message = tokio::time::timeout_at(deadline, next_line(&mut self.lines, &mut self.line)).await;
+            match message {
+                Ok(Some(GuardMessage::Exited(exit))) => self.exit = Some(exit),
                 Ok(Some(
                     GuardMessage::Started(_)
                     | GuardMessage::LeaseAck(_)

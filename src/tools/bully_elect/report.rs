@@ -79,20 +79,20 @@ impl Reporter {
     }
 
     /// Reports that the command and all its descendants have exited.
-    pub(super) fn command_ended(&self, term: u64, ended: Option<CommandExit>, by: EndedBy) {
-        let who = match by {
+    pub(super) fn command_ended(&self, term: u64, exit: Option<CommandExit>, by: EndedBy) {
+        let cause = match by {
             EndedBy::Itself => "itself",
             EndedBy::Elector => "elector",
             EndedBy::Guard => "guard",
         };
-        let (code, signal) = match ended {
+        let (code, signal) = match exit {
             Some(CommandExit::Code(code)) => (Some(code), None),
             Some(CommandExit::Signal(signal)) => (None, Some(signal)),
             None => (None, None),
         };
-        let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": who });
+        let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": cause });
         self.print(&json, || {
-            let how = match ended {
+            let how = match exit {
                 Some(CommandExit::Code(code)) => format!("exit code {code}"),
                 Some(CommandExit::Signal(signal)) => format!("signal {signal}"),
                 None => "unknown exit code".to_owned(),

@@ -95,13 +95,13 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     ));
     ready::announce(output, NAME, Some(&args.id.0), addr, args.ready_file.as_deref())?;
 
-    let (refused, mut is_refused) = oneshot::channel();
+    let (rejection_sender, mut rejection_receiver) = oneshot::channel();
     let starting = {
-        let (handle, stop, patience) = (handle.clone(), stop.clone(), args.timeout.min(CONNECT_TIMEOUT));
+        let (handle, stop, timeout) = (handle.clone(), stop.clone(), args.timeout.min(CONNECT_TIMEOUT));
         let ready_file = args.ready_file.clone();
         async move {
-            let taken = async {
-                roster.may_start(patience).await?;
+            let start_up = async {
+                roster.may_start(timeout).await?;
                 if let Some(known) = known {
                     wait_for_founding(&known).await;
                 }
@@ -114,14 +114,14 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                 biased;
                 why = roster.until_duplicate() => why,
                 why = async {
-                    match taken.await {
+                    match start_up.await {
                         Ok(()) => future::pending().await,
                         Err(why) => why,
                     }
                 } => why,
             };
             ready::forget(ready_file.as_deref());
-            let _ = refused.send(why); // read at the end of this function
+            let _ = rejection_sender.send(why); // read at the end of this function
             stop.cancel();
         }
     };
@@ -133,18 +133,18 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
             SupervisorContext { handle, epoch, events: event_receiver, reporter, command_state, stop },
         )
     };
-    let (ended, mut end) = oneshot::channel();
+    let (exit_sender, mut exit_receiver) = oneshot::channel();
     let supervised = {
         let ending = stop.clone();
         async move {
             let code = supervisor.run().await;
             ending.cancel();
-            let _ = ended.send(code); // read at the end of this function
+            let _ = exit_sender.send(code); // read at the end of this function
         }
     };
     let supervised = tokio::spawn(supervised);
     let grace = args.grace;
-    let farewell = async move {
+    let on_stop = async move {
         ready::stopping();
         if tokio::time::timeout(grace + DRAIN, supervised).await.is_err() {
             tracing::error!("this node exits although its command still runs: the guard will end the command");
@@ -157,15 +157,15 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         halted = Some(error.to_string());
         halt_stop.cancel();
     };
-    node::run(driver, server, stop, farewell, halt).await.map_err(|error| Failure::local(error.to_string()))?;
+    node::run(driver, server, stop, on_stop, halt).await.map_err(|error| Failure::local(error.to_string()))?;
     reporter.finish().await;
     if let Some(why) = halted {
         return Err(Failure::local(why));
     }
-    if let Ok(why) = is_refused.try_recv() {
+    if let Ok(why) = rejection_receiver.try_recv() {
         return Err(Failure::new(Kind::Peer, why));
     }
-    match end.try_recv().ok().flatten() {
+    match exit_receiver.try_recv().ok().flatten() {
         Some(code) if code != 0 => Err(Failure::new(Kind::Command { code }, "")),
         Some(_) | None => Ok(()),
     }
@@ -180,9 +180,9 @@ async fn bind(args: &Args) -> Result<(TcpListener, SocketAddr), Failure> {
         insecure: args.insecure,
         ready_file: args.ready_file.as_deref(),
     };
-    let trouble = [(args.cut, "--cut"), (!args.delay.is_zero(), "--delay"), (args.loss > 0.0, "--loss")];
-    let trouble = trouble.into_iter().find_map(|(is_given, name)| is_given.then_some(name));
-    let may_be_exposed = |addr| match trouble {
+    let fault_option = [(args.cut, "--cut"), (!args.delay.is_zero(), "--delay"), (args.loss > 0.0, "--loss")];
+    let fault_option = fault_option.into_iter().find_map(|(is_given, name)| is_given.then_some(name));
+    let may_be_exposed = |addr| match fault_option {
         None => Ok(()),
         Some(name) => Err(Failure::usage(format!(
             "{name} works only on a loopback address, but other machines can reach {addr}: listen on 127.0.0.1, or omit {name}"

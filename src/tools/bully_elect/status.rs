@@ -97,8 +97,8 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
         let (mut last, mut has_answered) = ("the time was too short for an answer".to_owned(), false);
         let wanted = options.leader.map_or_else(|| "a leader".to_owned(), |id| format!("node {id} as the leader"));
         loop {
-            let patience = STATUS_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-            let answer = TABLE.fetch(&options.node, patience).await;
+            let timeout = STATUS_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
+            let answer = TABLE.fetch(&options.node, timeout).await;
             has_answered |= answer.is_ok();
             match answer {
                 Ok(status) => match status["leaderId"].as_u64().map(Id) {
@@ -112,7 +112,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                     }
                 },
                 // An attempt just before the deadline may fail only because its timeout was short. Keep the earlier result then.
-                Err(why) if patience == STATUS_TIMEOUT || patience >= WAIT_PAUSE && !has_answered => last = why,
+                Err(why) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = why,
                 Err(_) => {}
             }
             if Instant::now() + WAIT_PAUSE >= deadline {

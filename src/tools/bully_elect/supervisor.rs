@@ -114,10 +114,10 @@ impl Supervisor {
         });
         let SupervisorContext { handle, epoch, events, reporter, command_state, stop } = context;
         let (lease_sender, lease_receiver) = watch::channel(Lease(None));
-        let watches = handle.clone();
+        let watch_handle = handle.clone();
         // Publish the lease after every step of the machine, so that the guard receives each renewal promptly.
         tokio::spawn(async move {
-            let look = move |machine: &Bully| {
+            let publish_lease = move |machine: &Bully| {
                 let leads = machine.role() == RoleName::Leader;
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
@@ -130,7 +130,7 @@ impl Supervisor {
                 lease_sender.send_if_modified(|before| std::mem::replace(before, now) != now);
                 None::<()>
             };
-            let _ = watches.until(look).await; // returns when the driver stops
+            let _ = watch_handle.until(publish_lease).await; // returns when the driver stops
         });
         let start_delay = if config.quorum { Duration::ZERO } else { config.grace + config.margin() };
         let handover_timeout = config.timeout.min(DRAIN / 2);
@@ -173,7 +173,7 @@ impl Supervisor {
     }
 
     async fn follow(&mut self) -> Option<u8> {
-        let Some(order) = self.spec.clone() else {
+        let Some(spec) = self.spec.clone() else {
             while self.next_leadership().await.is_some() {}
             return None;
         };
@@ -182,7 +182,7 @@ impl Supervisor {
             let mut restarts = Restarts { start_at: Instant::now() + self.start_delay, delay: *RESTART_PAUSE.start() };
             let mut failures = 0;
             loop {
-                match self.run_command(&order, term, restarts.start_at).await {
+                match self.run_command(&spec, term, restarts.start_at).await {
                     EndReason::Stopped => return None,
                     // A stop signal to the whole service also reaches the command, so this exit is part of the shutdown.
                     EndReason::Exited(_) if self.stop.is_cancelled() => return None,
@@ -193,7 +193,7 @@ impl Supervisor {
                     EndReason::NewTerm(newer) => term = newer,
                     EndReason::ExecFailed(error) => {
                         let error = io::Error::from_raw_os_error(error);
-                        let (code, why) = describe_exec_error(&order.command[0], &error);
+                        let (code, why) = describe_exec_error(&spec.command[0], &error);
                         tracing::error!("{why}");
                         failures += 1;
                         if !self.restart {
@@ -209,7 +209,7 @@ impl Supervisor {
                         failures = 0;
                         restarts.plan(Instant::now());
                     }
-                    EndReason::Exited(ended) => return Some(shell_exit_code(ended)),
+                    EndReason::Exited(exit) => return Some(shell_exit_code(exit)),
                     EndReason::Guard(_) => {
                         self.give_up_leadership(Duration::ZERO).await;
                         continue 'idle;
@@ -247,16 +247,16 @@ impl Supervisor {
     }
 
     /// Starts the command at `start_at`, supervises it during `term`, and returns the reason why it ended.
-    async fn run_command(&mut self, order: &CommandSpec, term: Term, start_at: Instant) -> EndReason {
+    async fn run_command(&mut self, spec: &CommandSpec, term: Term, start_at: Instant) -> EndReason {
         tokio::select! {
             biased;
             why = interrupted(self.id, &mut self.events, &self.stop, term) => return why,
             () = tokio::time::sleep_until(start_at) => {}
         }
         // Check the current lease, because the leadership may have ended since the event was sent.
-        let Lease(Some((led, until))) = *self.lease.borrow_and_update() else { return EndReason::SteppedDown };
-        if led != term {
-            return EndReason::NewTerm(led);
+        let Lease(Some((lease_term, until))) = *self.lease.borrow_and_update() else { return EndReason::SteppedDown };
+        if lease_term != term {
+            return EndReason::NewTerm(lease_term);
         }
         let mark = match entropy() {
             Ok(mark) => format!("bully-{mark:016x}"),
@@ -265,7 +265,7 @@ impl Supervisor {
                 return EndReason::Guard(EndedBy::Elector);
             }
         };
-        let mut running = match GuardedCommand::start(order, term.0, mark, until) {
+        let mut running = match GuardedCommand::start(spec, term.0, mark, until) {
             Ok(running) => running,
             Err(error) => {
                 tracing::error!("cannot start the guard of the command: {error}");
@@ -274,7 +274,7 @@ impl Supervisor {
         };
         let mut has_started = false;
         let why = loop {
-            let news = tokio::select! {
+            let event = tokio::select! {
                 biased;
                 why = interrupted(self.id, &mut self.events, &self.stop, term) => break why,
                 until = renewed(&mut self.lease, term) => match until {
@@ -284,21 +284,21 @@ impl Supervisor {
                     }
                     Err(why) => break why,
                 },
-                news = running.next() => news,
+                event = running.next() => event,
             };
-            match news {
+            match event {
                 CommandEvent::Started(pid) => {
                     has_started = true;
                     self.command_state.send_replace(Some(CommandState { pid, term: term.0 }));
                     self.reporter.command_started(term.0, pid);
                 }
-                CommandEvent::Exited(ended) => break EndReason::Exited(ended),
+                CommandEvent::Exited(exit) => break EndReason::Exited(exit),
                 CommandEvent::ExecFailed(error) => break EndReason::ExecFailed(error),
                 CommandEvent::LeaseExpired => break EndReason::Guard(EndedBy::Guard),
                 CommandEvent::GuardFailed => break EndReason::Guard(EndedBy::Elector),
             }
         };
-        let ended = running.terminate().await;
+        let exit = running.terminate().await;
         self.command_state.send_replace(None);
         if has_started {
             let by = match why {
@@ -308,7 +308,7 @@ impl Supervisor {
                     EndedBy::Elector
                 }
             };
-            self.reporter.command_ended(term.0, ended, by);
+            self.reporter.command_ended(term.0, exit, by);
         }
         why
     }
@@ -351,7 +351,7 @@ async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Momen
         return Err(EndReason::Stopped);
     }
     match *lease.borrow_and_update() {
-        Lease(Some((led, until))) if led == term => Ok(until),
+        Lease(Some((lease_term, until))) if lease_term == term => Ok(until),
         Lease(Some((newer, _))) => Err(EndReason::NewTerm(newer)),
         Lease(None) => Err(EndReason::SteppedDown),
     }
@@ -363,8 +363,8 @@ fn is_handover_done(machine: &Bully, id: Id) -> bool {
 }
 
 /// Converts an exit status to the exit code that a shell would report.
-fn shell_exit_code(ended: CommandExit) -> u8 {
-    match ended {
+fn shell_exit_code(exit: CommandExit) -> u8 {
+    match exit {
         CommandExit::Code(code) => u8::try_from(code).unwrap_or(1),
         CommandExit::Signal(signal) => u8::try_from(128 + signal).unwrap_or(255),
     }

@@ -61,9 +61,9 @@ impl Family {
                 );
             }
             // Require two empty scans in a row, because a scan can miss a process that starts while the scan runs.
-            let looked = self.scan();
-            let is_empty = looked.as_ref().map_or_else(|| !self.has_group(), Vec::is_empty);
-            seen = looked.unwrap_or_default();
+            let processes = self.scan();
+            let is_empty = processes.as_ref().map_or_else(|| !self.has_group(), Vec::is_empty);
+            seen = processes.unwrap_or_default();
             self.signal_processes(&seen, is_killed, &mut signalled);
             empty_scans = if is_empty { empty_scans + 1 } else { 0 };
             if empty_scans == 2 {

@@ -46,12 +46,12 @@ impl BootstrapOptions {
 /// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
 pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
     // The first global unicast address (RFC 4291, 2.4). It only serves to check for a route, and no packet is sent.
-    let somewhere = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
+    let global_addr = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
     match addr {
         SocketAddr::V4(_) => vec![Family::V4],
         SocketAddr::V6(v6) if !v6.ip().is_unspecified() => vec![Family::V6],
         SocketAddr::V6(_) => {
-            let has_v6 = names.iter().any(|name| name.starts_with('[')) || local_toward(somewhere).is_ok();
+            let has_v6 = names.iter().any(|name| name.starts_with('[')) || local_toward(global_addr).is_ok();
             if has_v6 { vec![Family::V4, Family::V6] } else { vec![Family::V4] }
         }
     }
@@ -68,36 +68,36 @@ pub(in crate::tools) async fn stay_joined(
     remembered: Vec<SocketAddr>,
     is_own: impl Fn(SocketAddr) -> bool,
 ) {
-    let mut way = node.bootstrap_state().subscribe();
-    let (mut pause, mut told) = (*BOOTSTRAP_BACKOFF.start(), String::new());
+    let mut state = node.bootstrap_state().subscribe();
+    let (mut backoff, mut last_warning) = (*BOOTSTRAP_BACKOFF.start(), String::new());
     loop {
-        if way.wait_for(|way| !way.has_joined()).await.is_err() {
+        if state.wait_for(|state| !state.has_joined()).await.is_err() {
             return;
         }
         let mut found = JoinSet::new();
         for name in names.clone() {
             found.spawn(async move { (resolve(&name).await, name) });
         }
-        let (mut entrances, mut trouble) = (Vec::new(), Vec::new());
+        let (mut endpoints, mut problem) = (Vec::new(), Vec::new());
         // Query each node as soon as its name is resolved, because DNS may be slow for the other names.
         while let Some(Ok((found, name))) = found.join_next().await {
             match found {
-                Err(error) => trouble.push(error.to_string()),
+                Err(error) => problem.push(error.to_string()),
                 Ok(addrs) => {
-                    let before = entrances.len();
-                    entrances.extend(addrs.into_iter().filter(|addr| !is_own(*addr)).map(Endpoint::from));
-                    if entrances.len() > before {
-                        trouble.push(format!("no node answers at {name}"));
-                        if node.handle.request(Command::Bootstrap(entrances.clone())).await.is_err() {
+                    let before = endpoints.len();
+                    endpoints.extend(addrs.into_iter().filter(|addr| !is_own(*addr)).map(Endpoint::from));
+                    if endpoints.len() > before {
+                        problem.push(format!("no node answers at {name}"));
+                        if node.handle.request(Command::Bootstrap(endpoints.clone())).await.is_err() {
                             return;
                         }
-                        node.bootstrap_state().send_modify(|way| way.has_addresses = true);
+                        node.bootstrap_state().send_modify(|state| state.has_addresses = true);
                     }
                 }
             }
         }
-        trouble.sort(); // make the message independent of the order of DNS responses
-        let trouble = match &trouble[..] {
+        problem.sort(); // make the message independent of the order of DNS responses
+        let problem = match &problem[..] {
             [one] => one.clone(),
             [one, others @ ..] => {
                 let others = counted(others.len() as u64, "other bootstrap node");
@@ -105,24 +105,25 @@ pub(in crate::tools) async fn stay_joined(
             }
             [] => return, // the list has no node other than this one
         };
-        node.bootstrap_state().send_modify(|way| way.error.clone_from(&trouble));
-        if tokio::time::timeout(pause, way.wait_for(BootstrapState::has_joined)).await.is_ok() {
-            pause = *BOOTSTRAP_BACKOFF.start();
+        node.bootstrap_state().send_modify(|state| state.error.clone_from(&problem));
+        if tokio::time::timeout(backoff, state.wait_for(BootstrapState::has_joined)).await.is_ok() {
+            backoff = *BOOTSTRAP_BACKOFF.start();
             continue;
         }
         let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
-        if !remembered.is_empty() && pause > *BOOTSTRAP_BACKOFF.start() && knows_none().await.unwrap_or(false) {
-            let all = entrances.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
+        if !remembered.is_empty() && backoff > *BOOTSTRAP_BACKOFF.start() && knows_none().await.unwrap_or(false) {
+            let all = endpoints.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
             if node.handle.request(Command::Bootstrap(all)).await.is_err() {
                 return;
             }
-            node.bootstrap_state().send_modify(|way| (way.has_addresses, way.bypassed_nodes) = (true, Some(entrances)));
+            node.bootstrap_state()
+                .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
         }
         // Do not warn after the first attempt, because the other nodes may still be starting.
-        if pause > *BOOTSTRAP_BACKOFF.start() && told != trouble && way.borrow().known.is_empty() {
-            tracing::warn!("{trouble}. Retrying until a node answers");
-            told = trouble;
+        if backoff > *BOOTSTRAP_BACKOFF.start() && last_warning != problem && state.borrow().known.is_empty() {
+            tracing::warn!("{problem}. Retrying until a node answers");
+            last_warning = problem;
         }
-        pause = (2 * pause).min(*BOOTSTRAP_BACKOFF.end());
+        backoff = (2 * backoff).min(*BOOTSTRAP_BACKOFF.end());
     }
 }

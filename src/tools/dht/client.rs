@@ -57,10 +57,10 @@ pub(in crate::tools) struct Client {
 
 impl Client {
     /// Starts the node. The hops of traced searches are printed to `output`.
-    pub(in crate::tools) async fn start(reach: &NetworkOptions, output: &Output) -> Result<Self, Failure> {
-        let bootstrap_names = reach.entrance.names();
+    pub(in crate::tools) async fn start(options: &NetworkOptions, output: &Output) -> Result<Self, Failure> {
+        let bootstrap_names = options.entrance.names();
         let started = Instant::now();
-        let udp = match &reach.listen {
+        let udp = match &options.listen {
             Some(listen) => Udp::bind(listen, &resolve(listen).await?),
             // Fall back to IPv4 if the host has no IPv6.
             None => Udp::bind("a free port", &[(Ipv6Addr::UNSPECIFIED, 0).into(), (Ipv4Addr::UNSPECIFIED, 0).into()]),
@@ -71,10 +71,10 @@ impl Client {
             .map_err(|error| Failure::local(format!("cannot read the address of the socket: {error}")))?;
         let networks = families(addr, &bootstrap_names).into_iter().map(|family| (family, None)).collect();
         let machine = Kademlia::new(Config { read_only: true, networks, port: addr.port(), ..Config::new(entropy()?) });
-        let (answers, tracer) = (Dispatcher::new(), output.clone());
-        let taken = answers.clone();
+        let (dispatcher, tracer) = (Dispatcher::new(), output.clone());
+        let event_dispatcher = dispatcher.clone();
         let on_event = move |event| {
-            if let Some(Event::Answered { hop, .. }) = taken.dispatch(event) {
+            if let Some(Event::Answered { hop, .. }) = event_dispatcher.dispatch(event) {
                 trace::print_hop(&hop, &tracer);
             }
         };
@@ -88,11 +88,11 @@ impl Client {
             }
         });
         handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
-        let node = NodeHandle::new(handle, answers);
+        let node = NodeHandle::new(handle, dispatcher);
         tokio::spawn(stay_joined(node.clone(), bootstrap_names.clone(), node_cache::nodes(&bootstrap_names), |_| {
             false
         }));
-        Ok(Self { node, bootstrap_names, started, timeout: reach.timeout })
+        Ok(Self { node, bootstrap_names, started, timeout: options.timeout })
     }
 
     /// Caches the nodes that have responded, for later commands. Warns if cached nodes were needed and no bootstrap node has responded.
@@ -111,19 +111,19 @@ impl Client {
     /// because of the time limit.
     pub(in crate::tools) async fn search(&self, search: Search, trace: bool) -> Result<Found, Failure> {
         let deadline = Instant::now() + self.step_timeout()?;
-        let mut way = self.node.bootstrap_state().subscribe();
-        let _ = timeout_at(deadline, way.wait_for(|way| way.has_addresses)).await; // the loop below reports a timeout
+        let mut state = self.node.bootstrap_state().subscribe();
+        let _ = timeout_at(deadline, state.wait_for(|state| state.has_addresses)).await; // the loop below reports a timeout
         loop {
             let left = deadline.saturating_duration_since(Instant::now());
             if left.is_zero() {
-                return Err(no_response_error(&way.borrow()));
+                return Err(no_response_error(&state.borrow()));
             }
             let found = self.node.search(search.clone(), left, trace).await?;
             if found.answered > 0 {
                 return Ok(found);
             }
             let pause = deadline.min(Instant::now() + *BOOTSTRAP_BACKOFF.start());
-            let _ = timeout_at(pause, way.changed()).await; // retry early if the node has found a contact
+            let _ = timeout_at(pause, state.changed()).await; // retry early if the node has found a contact
         }
     }
 
@@ -154,12 +154,12 @@ impl Client {
 }
 
 /// Returns the error for a search to which no node has responded.
-fn no_response_error(way: &BootstrapState) -> Failure {
-    let trouble = if way.error.is_empty() { "no node answered in time" } else { &way.error };
-    if way.has_addresses {
-        let message = format!("{trouble}. Check that a node runs there, or start one with dht-node");
+fn no_response_error(state: &BootstrapState) -> Failure {
+    let reason = if state.error.is_empty() { "no node answered in time" } else { &state.error };
+    if state.has_addresses {
+        let message = format!("{reason}. Check that a node runs there, or start one with dht-node");
         Failure::new(Kind::Unreachable, message)
     } else {
-        Failure::new(Kind::NameNotFound, trouble)
+        Failure::new(Kind::NameNotFound, reason)
     }
 }

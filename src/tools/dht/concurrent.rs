@@ -32,18 +32,19 @@ where
         ProgressStyle::with_template("[{bar:30}] {pos}/{len} chunks, {elapsed}").expect("the template is valid");
     let bar = bar.with_style(style.progress_chars("=> ")).with_finish(ProgressFinish::AndClear); // also clears the bar after an error
     let mut results: Vec<Option<R>> = all.iter().map(|_| None).collect();
-    let (mut left, mut under_way, mut done) = (all.into_iter().enumerate(), JoinSet::new(), 0);
-    let mut at_once = MIN_CONCURRENCY;
+    let (mut left, mut in_flight, mut done) = (all.into_iter().enumerate(), JoinSet::new(), 0);
+    let mut concurrency = MIN_CONCURRENCY;
     loop {
-        while under_way.len() < at_once
+        while in_flight.len() < concurrency
             && let Some((at, one)) = left.next()
         {
             let (began, result) = (Instant::now(), work(one));
-            under_way.spawn(async move { (at, result.await, began.elapsed()) });
+            in_flight.spawn(async move { (at, result.await, began.elapsed()) });
         }
-        let Some(ended) = under_way.join_next().await else { break };
+        let Some(ended) = in_flight.join_next().await else { break };
         let (at, result, took) = ended.expect("no task is cancelled, and none panics");
-        at_once = if took < SLOW { at_once + 1 } else { at_once - 1 }.clamp(MIN_CONCURRENCY, DHT_CHUNKS_AT_ONCE);
+        concurrency =
+            if took < SLOW { concurrency + 1 } else { concurrency - 1 }.clamp(MIN_CONCURRENCY, DHT_CHUNKS_AT_ONCE);
         results[at] = Some(result.map_err(|failure| (done, failure))?);
         done += 1;
         bar.inc(1);

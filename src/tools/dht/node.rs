@@ -68,25 +68,25 @@ impl Dispatcher {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
             Event::Found { id, found } => {
-                if let Some(Waiting::Found(tell)) = waiting(id) {
-                    let _ = tell.send(*found); // the caller may have stopped waiting
+                if let Some(Waiting::Found(sender)) = waiting(id) {
+                    let _ = sender.send(*found); // the caller may have stopped waiting
                 }
                 None
             }
             Event::Stored { id, stored } => {
-                if let Some(Waiting::Stored(tell)) = waiting(id) {
-                    let _ = tell.send(stored);
+                if let Some(Waiting::Stored(sender)) = waiting(id) {
+                    let _ = sender.send(stored);
                 }
                 None
             }
             Event::Bootstrapped { family, .. } => {
-                self.0.bootstrap.send_if_modified(|way| way.lost.remove(&family) | way.known.insert(family));
+                self.0.bootstrap.send_if_modified(|state| state.lost.remove(&family) | state.known.insert(family));
                 Some(event)
             }
             // The machine repeats this event, so return only the first one.
             Event::Alone { family } => {
-                let is_news = |way: &mut BootstrapState| way.known.remove(&family) && way.lost.insert(family);
-                self.0.bootstrap.send_if_modified(is_news).then_some(event)
+                let mark_lost = |state: &mut BootstrapState| state.known.remove(&family) && state.lost.insert(family);
+                self.0.bootstrap.send_if_modified(mark_lost).then_some(event)
             }
             Event::Answered { .. }
             | Event::Queried { .. }
@@ -121,10 +121,10 @@ impl NodeHandle {
         timeout: Duration,
         trace: bool,
     ) -> Result<Found, Failure> {
-        let (tell, told) = oneshot::channel();
-        let id = self.dispatcher.register(Waiting::Found(tell));
+        let (sender, receiver) = oneshot::channel();
+        let id = self.dispatcher.register(Waiting::Found(sender));
         self.send(Command::Search { id, search, timeout, trace }).await?;
-        told.await.map_err(|_| stopped_error())
+        receiver.await.map_err(|_| stopped_error())
     }
 
     /// Stores `what` on the nodes in `places`, within `timeout`.
@@ -134,10 +134,10 @@ impl NodeHandle {
         places: Vec<Place>,
         timeout: Duration,
     ) -> Result<Stored, Failure> {
-        let (tell, told) = oneshot::channel();
-        let id = self.dispatcher.register(Waiting::Stored(tell));
+        let (sender, receiver) = oneshot::channel();
+        let id = self.dispatcher.register(Waiting::Stored(sender));
         self.send(Command::Store { id, what, places, timeout }).await?;
-        told.await.map_err(|_| stopped_error())
+        receiver.await.map_err(|_| stopped_error())
     }
 
     async fn send(&self, command: Command) -> Result<(), Failure> {

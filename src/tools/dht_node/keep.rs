@@ -35,8 +35,8 @@ pub(super) fn read(path: &Path) -> Result<Vec<Item>, Failure> {
 /// Republishes the values in the file every [`DHT_RENEWAL`], and never returns. `items` is the initial content of the file.
 pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, node: &NodeHandle, reporter: &Reporter) {
     if !is_first {
-        let mut way = node.bootstrap_state().subscribe();
-        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, way.wait_for(|way| !way.known.is_empty())).await; // after a timeout, continue without other nodes
+        let mut state = node.bootstrap_state().subscribe();
+        let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue without other nodes
     }
     // Newer versions from the network that could not be added to the file.
     let mut unsaved = Vec::new();

@@ -71,16 +71,16 @@ impl Tool for Args {
         let reporter = Reporter::start(&events, self.common.verbose > 0);
         let reporter =
             reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
-        let (answers, mut told) = (Dispatcher::new(), reporter.clone());
-        let taken = answers.clone();
+        let (dispatcher, mut event_reporter) = (Dispatcher::new(), reporter.clone());
+        let event_dispatcher = dispatcher.clone();
         let on_event = move |event| {
-            if let Some(event) = taken.dispatch(event) {
-                told.event(&event);
+            if let Some(event) = event_dispatcher.dispatch(event) {
+                event_reporter.event(&event);
             }
         };
         let (driver, handle) = Driver::new(machine, entropy()?, Duration::ZERO, NoJournal, udp.clone(), on_event);
         handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
-        let node = NodeHandle::new(handle.clone(), answers);
+        let node = NodeHandle::new(handle.clone(), dispatcher);
 
         if !addr.ip().is_loopback() && !self.read_only {
             tracing::warn!(
@@ -99,13 +99,13 @@ impl Tool for Args {
         let saving_values = values.map(|file| tokio::spawn(file.keep(handle.clone(), stop.clone())));
         let saving_state = file.map(|file| tokio::spawn(file.keep(state, handle.clone(), stop.clone())));
         let (fail, failed) = oneshot::channel();
-        let (of, receiving) = (stop.clone(), handle.clone());
+        let (server_stop, receiving) = (stop.clone(), handle.clone());
         let server = tokio::spawn(async move {
             tokio::select! {
-                () = of.cancelled() => {}
+                () = server_stop.cancelled() => {}
                 Err(error) = udp.receive(&receiving) => {
                     let _ = fail.send(error.to_string()); // `failed` is awaited at the end of this function
-                    of.cancel();
+                    server_stop.cancel();
                 }
             }
         });
@@ -120,14 +120,14 @@ impl Tool for Args {
             tokio::spawn(async move { keep::renew(&path, items, is_first, &node, &reporter).await });
         }
         let summary = reporter.clone();
-        let farewell = async move {
+        let shutdown = async move {
             ready::stopping();
             for saving in saving_values.into_iter().chain(saving_state) {
                 let _ = saving.await; // the task logs its own errors
             }
             let _ = handle.inspect(move |node| summary.totals("summary", node, metrics.bad.get())).await;
         };
-        let ended = node::run(driver, server, stop, farewell, |_| {}).await;
+        let ended = node::run(driver, server, stop, shutdown, |_| {}).await;
         ended.map_err(|error| Failure::local(error.to_string()))?;
         reporter.finish().await;
         match failed.await {

@@ -138,8 +138,8 @@ impl Args {
             let name = name.parse().map_err(|error: name::InvalidName| Failure::usage(error.to_string()))?;
             (Some(name), self.value.as_deref())
         };
-        if let Some(taken @ (Wanted::Key(_) | Wanted::Target(_))) = &name {
-            let what = if matches!(taken, Wanted::Key(_)) { "a key" } else { "the id of an immutable value" };
+        if let Some(reserved @ (Wanted::Key(_) | Wanted::Target(_))) = &name {
+            let what = if matches!(reserved, Wanted::Key(_)) { "a key" } else { "the id of an immutable value" };
             return Err(Failure::usage(format!("dht-get would read this name as {what}: choose another name")));
         }
         let value = read(value)?;

@@ -103,16 +103,16 @@ pub(super) async fn mutable(
 ) -> Result<PutResult, Failure> {
     let target = mutable_target(key.verifying_key().as_bytes(), &salt);
     let found = find(client, Search::Item { target, salt: salt.clone(), first: false }).await?;
-    let there = found.item.as_ref().and_then(Item::seq);
+    let current_seq = found.item.as_ref().and_then(Item::seq);
     let no = |message: String| Err(Failure::new(Kind::No, message));
-    match (cas, there) {
+    match (cas, current_seq) {
         (Some(cas), Some(seq)) if cas != seq => {
             return no(format!("the current value has seq {seq}, not {cas}: nothing was stored"));
         }
         (Some(cas), None) => return no(format!("there is no value with seq {cas} to overwrite: nothing was stored")),
         (Some(_) | None, _) => {}
     }
-    let Some(above) = there.unwrap_or(-1).checked_add(1) else {
+    let Some(above) = current_seq.unwrap_or(-1).checked_add(1) else {
         return no("the current value has the highest possible seq, so it cannot be overwritten".to_owned());
     };
     store(client, Item::mutable(key, salt, above.max(now()), value), found, cas, min_copies).await

@@ -166,29 +166,29 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     let (done, measured) = oneshot::channel();
     let Setup { nodes, seed, dead, silent, liars, .. } = setup;
     let work = move || {
-        let began = Instant::now();
+        let start = Instant::now();
         let network = Network::stand(setup);
-        let stood = Instant::now();
+        let join_end = Instant::now();
         let (figures, hops) = network.measure();
-        let _ = done.send((figures, hops, stood - began, stood.elapsed())); // the command may have been interrupted
+        let _ = done.send((figures, hops, join_end - start, join_end.elapsed())); // the command may have been interrupted
     };
     threads::spawn("network", work)
         .map_err(|error| Failure::local(format!("cannot start a thread for the network: {error}")))?;
-    let (figures, hops, stands, took) =
+    let (figures, hops, join_time, measure_time) =
         measured.await.map_err(|_| Failure::local("the simulation has crashed with the message above"))?;
     results.trace_lines(&hops.iter().map(hop_line).collect::<Vec<_>>())?;
     let memory = peak_memory();
     let mut json =
         json!({ "event": "network", "nodes": nodes, "seed": seed, "dead": dead, "silent": silent, "liars": liars });
     sweep::merge_fields(&mut json, &json!(figures));
-    json["join_seconds"] = json!(stands.as_secs_f64());
-    json["seconds"] = json!(took.as_secs_f64());
+    json["join_seconds"] = json!(join_time.as_secs_f64());
+    json["seconds"] = json!(measure_time.as_secs_f64());
     json["memory_bytes"] = json!(memory);
     results.result(&json, || {
         let memory = memory.map_or_else(String::new, |bytes| format!(", {} MB of memory", bytes / 1_000_000));
-        let (stands, took) = (stands.as_secs_f64(), took.as_secs_f64());
+        let (join_time, measure_time) = (join_time.as_secs_f64(), measure_time.as_secs_f64());
         format!(
-            "{nodes} nodes joined in {stands:.1} s, and the measurement took {took:.1} s{memory}\n{}",
+            "{nodes} nodes joined in {join_time:.1} s, and the measurement took {measure_time:.1} s{memory}\n{}",
             describe(&figures)
         )
     })
@@ -211,7 +211,7 @@ fn hop_line(hop: &Hop) -> String {
 }
 
 fn describe(figures: &Figures) -> String {
-    let say = |sample: &Sample, percents: &[usize]| {
+    let percentiles = |sample: &Sample, percents: &[usize]| {
         let values = percents.iter().filter_map(|percent| Some((percent, sample.percentile(*percent)?)));
         let words: Vec<_> = values.map(|(percent, value)| format!("p{percent} {}", short(value))).collect();
         if words.is_empty() { "nothing measured".to_owned() } else { words.join(", ") }
@@ -219,8 +219,9 @@ fn describe(figures: &Figures) -> String {
     let mean = |sample: &Sample| sample.mean().map_or_else(|| "-".to_owned(), |mean| format!("{mean:.2}"));
     let Figures { gets, found, gone, .. } = figures;
     let mut text = format!("tables   {} nodes in each\n", mean(&figures.table));
-    let mut row =
-        |name: &str, says: String| writeln!(text, "{name:<8} {says}").expect("writing to a string cannot fail");
+    let mut row = |name: &str, description: String| {
+        writeln!(text, "{name:<8} {description}").expect("writing to a string cannot fail")
+    };
     if let Some((messages, bytes)) = figures.idle_messages.zip(figures.idle_bytes) {
         row("idle", format!("each node sends {messages:.2} messages and {bytes:.0} bytes per second"));
     }
@@ -233,8 +234,8 @@ fn describe(figures: &Figures) -> String {
         ),
     );
     row("gets", format!("found {found} of the {gets} values that a running node has; {gone} values have no copy left"));
-    row("", format!("time to the first copy in ms: {}", say(&figures.value_ms, &[50, 95, 99])));
-    row("", format!("the same in round trips: {}", say(&figures.value_trips, &[50, 95])));
+    row("", format!("time to the first copy in ms: {}", percentiles(&figures.value_ms, &[50, 95, 99])));
+    row("", format!("the same in round trips: {}", percentiles(&figures.value_trips, &[50, 95])));
     row(
         "lookups",
         format!(
@@ -244,9 +245,9 @@ fn describe(figures: &Figures) -> String {
         ),
     );
     row("", format!("{} of the closest eight running nodes found", mean(&figures.closest)));
-    row("", format!("messages: {}", say(&figures.messages, &[50, 95])));
-    row("", format!("bytes: {}", say(&figures.bytes, &[50, 95])));
-    row("", format!("time until all eight answered in ms: {}", say(&figures.lookup_ms, &[50, 95, 99])));
+    row("", format!("messages: {}", percentiles(&figures.messages, &[50, 95])));
+    row("", format!("bytes: {}", percentiles(&figures.bytes, &[50, 95])));
+    row("", format!("time until all eight answered in ms: {}", percentiles(&figures.lookup_ms, &[50, 95, 99])));
     text.truncate(text.trim_end().len());
     text
 }

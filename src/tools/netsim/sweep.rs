@@ -210,8 +210,8 @@ impl<S: Experiment> Job<'_, S> {
             format!("netsim {command} --seed {seed} --{named} {nodes} --until {until} --faults {kinds}{chosen}");
         let draws = S::draws(seed, plan);
         let json = json!({ "violation": violation.what, "seed": seed, "draws": draws, "replay": replay });
-        let told = if results.is_json() { results.line(&json.to_string()) } else { Ok(()) };
-        match told {
+        let print_result = if results.is_json() { results.line(&json.to_string()) } else { Ok(()) };
+        match print_result {
             Ok(()) => Failure::new(
                 Kind::No,
                 format!(

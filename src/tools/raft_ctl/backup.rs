@@ -54,8 +54,8 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 
 async fn compact(cluster: &Cluster, output: &Output) -> Result<(), Failure> {
     let path = "/snapshot".to_owned();
-    let ask = Request { method: Method::POST, path, body: Bytes::new(), idempotency_key: None, if_version: None };
-    let answer = expect_ok(&cluster.send(ask).await?, "the snapshot")?;
+    let request = Request { method: Method::POST, path, body: Bytes::new(), idempotency_key: None, if_version: None };
+    let answer = expect_ok(&cluster.send(request).await?, "the snapshot")?;
     output.result(&answer, || match answer["snapshotIndex"].as_u64() {
         Some(index) => format!("ok, contains all entries up to {index}"),
         None => "ok".to_owned(), // the node stopped before it could report the index
@@ -66,8 +66,8 @@ async fn back_up(cluster: &Cluster, out: &Path, options: &Options, output: &Outp
     let stale = options.stale;
     let to_stdout = is_stdout(out);
     let (file, bytes) = (out.display().to_string(), Cell::new(0));
-    let ended = signals::interruptible(write(cluster, out, options, &bytes, output)).await;
-    if let Ok(Summary { through, last, .. }) = &ended
+    let result = signals::interruptible(write(cluster, out, options, &bytes, output)).await;
+    if let Ok(Summary { through, last, .. }) = &result
         && stale
         && through < last
     {
@@ -76,7 +76,7 @@ async fn back_up(cluster: &Cluster, out: &Path, options: &Options, output: &Outp
              Stop the node and use raft-node dump to include them"
         );
     }
-    match &ended {
+    match &result {
         Ok(Summary { header, keys, through, .. }) if to_stdout => {
             tracing::info!(
                 "{keys} keys, version {}, {} bytes, all entries up to {through}",
@@ -104,7 +104,7 @@ async fn back_up(cluster: &Cluster, out: &Path, options: &Options, output: &Outp
         }
         Err(_) => {}
     }
-    ended.map(drop)
+    result.map(drop)
 }
 
 struct Summary {

@@ -91,9 +91,9 @@ impl ResponseStats {
         Self { times, latest: Instant::now(), longest_pause: Duration::ZERO }
     }
 
-    fn record(&mut self, started: Instant, ended: Instant) {
-        self.times.saturating_record(ended.duration_since(started).as_nanos() as u64);
-        self.end_pause(ended);
+    fn record(&mut self, started: Instant, finished: Instant) {
+        self.times.saturating_record(finished.duration_since(started).as_nanos() as u64);
+        self.end_pause(finished);
     }
 
     fn end_pause(&mut self, now: Instant) {
@@ -186,11 +186,11 @@ impl BenchClient {
         loop {
             let node = self.nodes[self.next_node % self.nodes.len()].clone();
             self.next_node += 1;
-            let asked = match Connection::open(&node, SERVER, self.cluster.timeout).await {
+            let failure = match Connection::open(&node, SERVER, self.cluster.timeout).await {
                 Ok(mut connection) => self.send_requests(&mut connection).await,
                 Err(error) => error,
             };
-            self.tally.borrow_mut().error(asked.to_string());
+            self.tally.borrow_mut().error(failure.to_string());
             tokio::time::sleep(ERROR_DELAY).await;
             if self.options.target == Target::Leader
                 && let Ok(leader) = status::leader(&self.cluster).await
@@ -207,7 +207,7 @@ impl BenchClient {
         loop {
             let key = self.rng.next_u64() % u64::from(self.options.keys);
             let is_read = (self.rng.next_u32() as f64) < self.options.reads * f64::from(u32::MAX);
-            let asked = if is_read {
+            let result = if is_read {
                 path.clear();
                 let _ = write!(path, "/kv/bench%2F{key}"); // writing to a `String` cannot fail
                 connection.get(&path, started).await
@@ -216,11 +216,11 @@ impl BenchClient {
                 let _ = write!(body, r#"{{"key":"bench/{key}","value":"{}"}}"#, self.value);
                 connection.post("/kv", body.as_bytes(), started).await
             };
-            let answer = match asked {
+            let answer = match result {
                 Ok(answer) => answer,
                 Err(error) => return error,
             };
-            let ended = Instant::now();
+            let finished = Instant::now();
             let good = answer.status == StatusCode::OK || (is_read && answer.status == StatusCode::NOT_FOUND);
             if !good {
                 let body = String::from_utf8_lossy(answer.body).trim_end().to_owned();
@@ -232,9 +232,9 @@ impl BenchClient {
             let mut tally = self.tally.borrow_mut();
             if tally.measuring {
                 let answers = if is_read { &mut tally.reads } else { &mut tally.writes };
-                answers.record(started, ended);
+                answers.record(started, finished);
             }
-            started = ended;
+            started = finished;
         }
     }
 }

@@ -84,16 +84,16 @@ impl ClientName {
 }
 
 /// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
-pub(super) async fn write(cluster: &Cluster, mut ask: Request) -> Result<Response, Failure> {
+pub(super) async fn write(cluster: &Cluster, mut request: Request) -> Result<Response, Failure> {
     let mut name = ClientName::lease(cluster).await?;
-    ask.idempotency_key = Some(name.next_key());
-    let answer = cluster.send(ask.clone()).await?;
+    request.idempotency_key = Some(name.next_key());
+    let answer = cluster.send(request.clone()).await?;
     if !is_idempotency_key_rejected(&answer) {
         return Ok(answer);
     }
     name.renew(cluster).await?;
-    ask.idempotency_key = Some(name.next_key());
-    cluster.send(ask).await
+    request.idempotency_key = Some(name.next_key());
+    cluster.send(request).await
 }
 
 /// Opens and locks the first name file that no other process is using.

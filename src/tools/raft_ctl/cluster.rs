@@ -69,7 +69,7 @@ impl Request {
 impl Cluster {
     /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
     /// no leader, or leaves the outcome unknown. The idempotency key ensures that a retried write is applied only once.
-    pub(super) async fn send(&self, ask: Request) -> Result<Response, Failure> {
+    pub(super) async fn send(&self, request: Request) -> Result<Response, Failure> {
         let (mut last, mut unknown) = (None, None);
         let end = Instant::now() + self.timeout;
         for (place, node) in self.nodes.iter().enumerate() {
@@ -79,7 +79,7 @@ impl Cluster {
             }
             // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
             let share = left / (self.nodes.len() - place) as u32;
-            match self.send_to_node(node, &ask, share).await {
+            match self.send_to_node(node, &request, share).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
                 // An earlier node may have applied the write, so report the outcome as unknown.
@@ -89,8 +89,8 @@ impl Cluster {
                     tracing::debug!("{error}");
                     last = last.or(Some(Err(error)));
                 }
-                Err(error @ ClientError::Protocol { .. }) if ask.is_change() => return Err(failure(&error, true)),
-                Err(error) if ask.is_change() => unknown = unknown.or(Some(Err(error))),
+                Err(error @ ClientError::Protocol { .. }) if request.is_change() => return Err(failure(&error, true)),
+                Err(error) if request.is_change() => unknown = unknown.or(Some(Err(error))),
                 Err(error) => last = Some(Err(error)),
             }
         }
@@ -103,19 +103,19 @@ impl Cluster {
     pub(super) async fn send_to_node(
         &self,
         node: &str,
-        ask: &Request,
+        request: &Request,
         timeout: Duration,
     ) -> Result<Response, ClientError> {
         let mut client = Client::connect(node, SERVER).await?;
         // The node's timeout is slightly shorter than the client's, so that the node can still respond with the reason.
-        let separator = if ask.path.contains('?') { '&' } else { '?' };
-        let path = if ["/kv", "/members", "/leader"].iter().any(|path| ask.path.starts_with(path)) {
-            format!("{}{separator}timeout={}ms", ask.path, timeout.as_millis().max(1))
+        let separator = if request.path.contains('?') { '&' } else { '?' };
+        let path = if ["/kv", "/members", "/leader"].iter().any(|path| request.path.starts_with(path)) {
+            format!("{}{separator}timeout={}ms", request.path, timeout.as_millis().max(1))
         } else {
-            ask.path.clone()
+            request.path.clone()
         };
-        let patience = timeout + Duration::from_millis(500);
-        client.ask(ask.method.clone(), &path, ask.body.clone(), &ask.headers(), patience).await
+        let client_timeout = timeout + Duration::from_millis(500);
+        client.ask(request.method.clone(), &path, request.body.clone(), &request.headers(), client_timeout).await
     }
 }
 

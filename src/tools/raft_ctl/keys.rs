@@ -50,8 +50,8 @@ pub(super) async fn delete(
     output: &Output,
 ) -> Result<(), Failure> {
     let path = format!("/kv/{}", encoded(key));
-    let ask = Request::write(Method::DELETE, path, Bytes::new()).if_version(if_version);
-    let answer = expect_done(&write(cluster, ask).await?, key)?;
+    let request = Request::write(Method::DELETE, path, Bytes::new()).if_version(if_version);
+    let answer = expect_done(&write(cluster, request).await?, key)?;
     if answer["deleted"] == json!(true) {
         output.result(&answer, || format!("deleted {}", escaped(key)))
     } else {

@@ -53,15 +53,15 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
         write_all(cluster, &backup, &progress).await?;
         if options.force { delete_others(cluster, &backup, &progress).await } else { Ok(()) }
     };
-    let ended = tokio::select! {
-        ended = work => ended,
+    let result = tokio::select! {
+        result = work => result,
         signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
     };
     // Read the counts first, because finishing a progress bar sets its position to the end.
     let (keys, deleted) = (progress.bar.position(), progress.deleted.position());
     progress.bar.finish_and_clear();
-    let interrupted = matches!(&ended, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
-    if ended.is_ok() || interrupted {
+    let interrupted = matches!(&result, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
+    if result.is_ok() || interrupted {
         let summary = json!({
             "event": "summary", "keys": keys, "of": total, "deleted": deleted, "interrupted": interrupted
         });
@@ -72,7 +72,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
             })?;
         }
     }
-    ended.map_err(|failure| match keys {
+    result.map_err(|failure| match keys {
         0 => failure,
         _ => Failure::new(
             failure.kind,
@@ -200,8 +200,8 @@ impl WriterPool {
     async fn submit(&mut self, write: Write) -> Result<(), Failure> {
         tokio::select! {
             biased;
-            Some(ended) = self.writers.join_next() => {
-                ended.expect("a writer does not panic").and_then(|()| Err(Failure::local("a writer ended early")))
+            Some(result) = self.writers.join_next() => {
+                result.expect("a writer does not panic").and_then(|()| Err(Failure::local("a writer ended early")))
             }
             given = self.queue.send(write) => given.map_err(|_| Failure::local("no writer is left")),
         }
@@ -209,8 +209,8 @@ impl WriterPool {
 
     async fn finish(mut self) -> Result<(), Failure> {
         drop(self.queue);
-        while let Some(ended) = self.writers.join_next().await {
-            ended.expect("a writer does not panic")?;
+        while let Some(result) = self.writers.join_next().await {
+            result.expect("a writer does not panic")?;
         }
         Ok(())
     }

@@ -66,12 +66,12 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     let in_place = std::io::stdout().is_terminal() && !is_dumb && !output.is_json();
     // The timeout must be short enough that a stuck node does not delay the table, and long enough for a slow node.
-    let patience = interval.clamp(STATUS_TIMEOUT / 4, STATUS_TIMEOUT);
+    let timeout = interval.clamp(STATUS_TIMEOUT / 4, STATUS_TIMEOUT);
     let mut rounds = 0_u64;
-    let ended = loop {
+    let stop_signal = loop {
         let round = async {
             let next = Instant::now() + interval;
-            let nodes = fetch_all(cluster, patience).await;
+            let nodes = fetch_all(cluster, timeout).await;
             let ts = now();
             if output.is_json() {
                 for (addr, status) in &nodes {
@@ -110,7 +110,7 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
     if output.is_json() {
         output.line(&json!({ "event": "summary", "rounds": rounds, "interrupted": true }).to_string())?;
     }
-    Err(Failure::new(Kind::Interrupted { signal: ended }, ""))
+    Err(Failure::new(Kind::Interrupted { signal: stop_signal }, ""))
 }
 
 fn interval(text: &str) -> Result<Duration, String> {
@@ -259,11 +259,11 @@ fn leader_in(status: &Value) -> Option<Leader> {
 /// `default_timeout`, unless `--timeout` is set.
 async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     let default_timeout = cluster.given_timeout.unwrap_or(default_timeout);
-    let (mut nodes, mut asked, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
-    let mut to_ask = cluster.nodes.clone();
+    let (mut nodes, mut requested, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
+    let mut pending = cluster.nodes.clone();
     loop {
-        for addr in to_ask.drain(..) {
-            if asked.insert(addr.clone()) {
+        for addr in pending.drain(..) {
+            if requested.insert(addr.clone()) {
                 let cluster = cluster.clone();
                 answers.spawn(async move { (addr.clone(), fetch(&cluster, &addr, default_timeout).await) });
             }
@@ -271,28 +271,28 @@ async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
         let Some(answer) = answers.join_next().await else { return nodes };
         let (addr, status) = answer.expect("to ask does not panic");
         let members = status.as_ref().ok().and_then(|status| status["members"].as_array()).into_iter().flatten();
-        to_ask.extend(members.filter_map(|member| member["addr"].as_str()).map(str::to_owned));
+        pending.extend(members.filter_map(|member| member["addr"].as_str()).map(str::to_owned));
         nodes.insert(addr, status);
     }
 }
 
 pub(super) async fn fetch(cluster: &Cluster, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
-    let silent = |why: String| StatusError { is_stuck: false, why };
+    let status_error = |why: String| StatusError { is_stuck: false, why };
     let no_answer = || StatusError {
         is_stuck: true,
         why: format!("{addr} did not answer within {}", humantime::format_duration(timeout)),
     };
-    let ask = Request::get("/status", false);
-    let answer = match tokio::time::timeout(timeout, cluster.send_to_node(addr, &ask, timeout)).await {
+    let request = Request::get("/status", false);
+    let answer = match tokio::time::timeout(timeout, cluster.send_to_node(addr, &request, timeout)).await {
         Ok(Ok(answer)) => answer,
         Ok(Err(ClientError::TimedOut { .. })) | Err(_) => return Err(no_answer()),
-        Ok(Err(error)) => return Err(silent(error.to_string())),
+        Ok(Err(error)) => return Err(status_error(error.to_string())),
     };
     if answer.status != StatusCode::OK {
-        return Err(silent(format!("{addr} answers {}", answer.status)));
+        return Err(status_error(format!("{addr} answers {}", answer.status)));
     }
     let status = serde_json::from_slice(&answer.body);
-    status.map_err(|error| silent(format!("{addr} is not a raft-node: {error}")))
+    status.map_err(|error| status_error(format!("{addr} is not a raft-node: {error}")))
 }
 
 #[cfg(test)]
@@ -308,8 +308,8 @@ mod tests {
         let (long, short) = ("the same reason ".repeat(10), "no leader");
         let status =
             |id: &str, health: &str| json!({ "nodeId": id, "leaderId": "n1", "health": health, "members": [] });
-        let told = warnings(&nodes(&[status("n1", &long), status("n2", short), status("n3", &long)]));
-        assert_eq!(told, [format!("n1, n3: {long}")]);
+        let lines = warnings(&nodes(&[status("n1", &long), status("n2", short), status("n3", &long)]));
+        assert_eq!(lines, [format!("n1, n3: {long}")]);
     }
 
     #[test]
@@ -320,7 +320,7 @@ mod tests {
                     "term": term, "lastTerm": last_term, "lastIndex": last_index })
         };
         // The deposed leader has more entries and a higher current term, but its last entry is from an older term.
-        let told = warnings(&nodes(&[status("deposed", 9, 2, 90), status("newest", 3, 3, 50)]));
-        assert!(told.len() == 1 && told[0].contains("continue with newest"), "{told:?}");
+        let lines = warnings(&nodes(&[status("deposed", 9, 2, 90), status("newest", 3, 3, 50)]));
+        assert!(lines.len() == 1 && lines[0].contains("continue with newest"), "{lines:?}");
     }
 }

@@ -52,13 +52,13 @@ struct Watch<'a> {
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::new()?;
     let mut watch = Watch { cluster, options, output, after: options.after, changes: 0 };
-    let ended = tokio::select! {
-        ended = watch.follow() => ended,
+    let result = tokio::select! {
+        result = watch.follow() => result,
         () = closed::stdout() => Err(Failure::new(Kind::ClosedPipe, "")),
         signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
     };
-    let interrupted = matches!(&ended, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
-    if ended.is_ok() || interrupted {
+    let interrupted = matches!(&result, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
+    if result.is_ok() || interrupted {
         let (changes, version) = (watch.changes, watch.after);
         if output.is_json() {
             let summary = json!({
@@ -69,7 +69,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
             tracing::info!("{changes} changes. Continue with --after {version}");
         }
     }
-    ended
+    result
 }
 
 impl Watch<'_> {

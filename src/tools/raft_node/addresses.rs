@@ -36,7 +36,7 @@ impl Args {
 
     /// Returns the address at which peers reach this node, which listens on `addr`. `--advertise` takes precedence. For a wildcard `addr`,
     /// this node's own `--peer` entry is used if there is one.
-    pub(super) async fn place(&self, addr: SocketAddr) -> ServerAddress {
+    pub(super) async fn server_address(&self, addr: SocketAddr) -> ServerAddress {
         if let Some(advertise) = &self.advertise {
             return ServerAddress::Said(advertise.clone());
         }

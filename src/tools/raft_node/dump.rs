@@ -81,9 +81,9 @@ async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
         };
         tracing::warn!("not known to be committed, but {what}: {} ({hint})", entries(committed, last));
     }
-    let said = format!("{keys} keys, version {version}, {bytes} bytes, all entries of {id} up to {}", through.0);
+    let description = format!("{keys} keys, version {version}, {bytes} bytes, all entries of {id} up to {}", through.0);
     if is_stdout(&options.out) {
-        tracing::info!("{said}");
+        tracing::info!("{description}");
         return Ok(());
     }
     let file = options.out.display().to_string();
@@ -92,7 +92,7 @@ async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
         "cluster": header.cluster.map(RandomId), "through": through.0, "committed": committed.0, "last": last.0,
         "interrupted": false
     });
-    output.result(&summary, || format!("{file}: {said}"))
+    output.result(&summary, || format!("{file}: {description}"))
 }
 
 /// The state that was read from a data directory.

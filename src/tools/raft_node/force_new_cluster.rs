@@ -84,14 +84,14 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
     let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let (keys, version) = (state.store().len(), state.store().version());
-    let refused = |error: DataDirError| data_dir_failure(&error);
-    let log = remains.new_log().map_err(refused)?;
+    let to_failure = |error: DataDirError| data_dir_failure(&error);
+    let log = remains.new_log().map_err(to_failure)?;
     let configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     if let Err(error) = write_log(&log, state.moved_to(new_cluster.0), last, hard_state, configuration) {
         remains.give_up();
         return Err(error);
     }
-    let kept = remains.replace(&format!("before-{cluster}"), incarnation, PROTOCOL).map_err(refused)?;
+    let kept = remains.replace(&format!("before-{cluster}"), incarnation, PROTOCOL).map_err(to_failure)?;
 
     let names: Vec<_> = others.keys().map(NodeId::as_str).collect();
     let names = names.join(", ");
@@ -131,11 +131,11 @@ async fn check_other_members(
     last: Position,
     others: &BTreeMap<NodeId, String>,
 ) -> Result<(), Failure> {
-    let asked = others.iter().filter(|(_, addr)| !addr.is_empty()).map(|(name, addr)| {
+    let requests = others.iter().filter(|(_, addr)| !addr.is_empty()).map(|(name, addr)| {
         let (name, addr) = (*name, addr.clone());
         (name, addr.clone(), tokio::spawn(async move { status(&addr).await }))
     });
-    for (name, addr, answer) in asked.collect::<Vec<_>>() {
+    for (name, addr, answer) in requests.collect::<Vec<_>>() {
         let Some(status) = answer.await.ok().flatten() else { continue };
         if status["clusterId"] != json!(cluster) {
             continue; // the node at this address is not in the old cluster
@@ -164,11 +164,11 @@ async fn check_other_members(
 }
 
 async fn status(addr: &str) -> Option<Value> {
-    let ask = async {
+    let request = async {
         let mut client = Client::connect(addr, Args::NAME).await.ok()?;
         client.ask(Method::GET, "/status", Bytes::new(), &[], STATUS_TIMEOUT).await.ok()
     };
-    let answer = tokio::time::timeout(STATUS_TIMEOUT, ask).await.ok().flatten()?;
+    let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await.ok().flatten()?;
     serde_json::from_slice(&answer.body).ok()
 }
 

@@ -68,13 +68,13 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
         let join = origin::name("--join", "JOIN");
         tracing::info!("{join} has no effect, because {id} already belongs to a cluster");
     }
-    let is_in = move |machine: &RaftKv| {
+    let is_member = move |machine: &RaftKv| {
         let raft = machine.raft();
         raft.leader().is_some() && raft.configuration().contains(id)
     };
-    let has_joined = match node.inspect(is_in).await {
-        Ok(false) => retry_join(node.until(move |machine| is_in(machine).then_some(())), &at, &dialler).await,
-        looked => looked.map(drop),
+    let has_joined = match node.inspect(is_member).await {
+        Ok(false) => retry_join(node.until(move |machine| is_member(machine).then_some(())), &at, &dialler).await,
+        result => result.map(drop),
     };
     if has_joined.is_err() {
         return;
@@ -88,24 +88,24 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
 
 /// Repeats the join request until the future `joined` completes, which means that the node has joined or stopped.
 async fn retry_join(
-    is_in: impl Future<Output = Result<(), Stopped>>,
+    joined: impl Future<Output = Result<(), Stopped>>,
     at: &str,
     dialler: &Dialler,
 ) -> Result<(), Stopped> {
-    let mut is_in = pin!(is_in);
+    let mut joined = pin!(joined);
     let mut progress = ProgressLog::default();
     loop {
-        let mut asked = pin!(try_join(at, dialler, &mut progress));
+        let mut attempt = pin!(try_join(at, dialler, &mut progress));
         tokio::select! {
             biased;
-            () = &mut asked => {}
-            found = &mut is_in => {
+            () = &mut attempt => {}
+            found = &mut joined => {
                 found?;
-                asked.await; // the response is still needed: it provides the cluster ID and this node's address
+                attempt.await; // the response is still needed: it provides the cluster ID and this node's address
                 return Ok(());
             }
         }
-        if let Ok(found) = tokio::time::timeout(JOIN_PAUSE, &mut is_in).await {
+        if let Ok(found) = tokio::time::timeout(JOIN_PAUSE, &mut joined).await {
             return found;
         }
     }
@@ -146,14 +146,14 @@ async fn send_join_request(at: &str, dialler: &Dialler) -> Result<(RandomId, Str
     let incarnation = dialler.members.known_peers().incarnation();
     let body = json!({ "id": dialler.id.as_str(), "addr": addr, "incarnation": incarnation });
     // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
-    let patience = REQUEST_TIMEOUT + JOIN_PAUSE;
-    let answer = client.ask(Method::POST, "/members", Bytes::from(body.to_string()), &[], patience).await;
+    let timeout = REQUEST_TIMEOUT + JOIN_PAUSE;
+    let answer = client.ask(Method::POST, "/members", Bytes::from(body.to_string()), &[], timeout).await;
     let answer = answer.map_err(|error| error.to_string())?;
-    let said: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
+    let response_json: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
     if !answer.status.is_success() {
-        return Err(said["error"].as_str().unwrap_or("no reason given").to_owned());
+        return Err(response_json["error"].as_str().unwrap_or("no reason given").to_owned());
     }
-    let cluster = said["cluster"].as_str().and_then(|cluster| cluster.parse().ok());
+    let cluster = response_json["cluster"].as_str().and_then(|cluster| cluster.parse().ok());
     let cluster = cluster.ok_or_else(|| "its cluster has no leader yet".to_owned())?;
     dialler.members.reached_at(addr.clone());
     Ok((cluster, addr))

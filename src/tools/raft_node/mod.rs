@@ -46,7 +46,7 @@ impl Tool for Args {
             return force_new_cluster::run(Survivor::of(&self), output).await;
         }
         let (listener, addr) = self.bind().await?;
-        let place = self.place(addr).await;
+        let place = self.server_address(addr).await;
         let advertised = match &place {
             ServerAddress::Said(at) => Some(at.clone()),
             ServerAddress::Listening(addr) => (!addr.ip().is_unspecified()).then(|| addr.to_string()),
@@ -105,11 +105,11 @@ impl Tool for Args {
         tokio::spawn(membership::learn_cluster(handle.clone(), dialler.members.clone()));
         tokio::spawn(membership::follow(dialler.clone()));
         let api = Api::new(handle.clone(), info, subscribers.clone(), first_request()?, halted.clone());
-        let (asked, shortened) = (handle.clone(), api.clone());
+        let (size_handle, compaction_api) = (handle.clone(), api.clone());
         tokio::spawn(full_disk::compact(
             reserve,
-            async move || asked.inspect(|machine| machine.state().snapshot_bytes()).await,
-            async move || shortened.compact().await,
+            async move || size_handle.inspect(|machine| machine.state().snapshot_bytes()).await,
+            async move || compaction_api.compact().await,
         ));
         let server = api.clone().serve(listener, stop.clone());
 
@@ -118,14 +118,14 @@ impl Tool for Args {
             tokio::spawn(membership::join(at, handle, dialler, output.clone()));
         }
 
-        let (watching, patience) = (subscribers.clone(), *self.election_timeout.end());
-        let farewell = async move {
+        let (watchers, transfer_timeout) = (subscribers.clone(), *self.election_timeout.end());
+        let on_stop = async move {
             ready::stopping();
-            watching.dismiss_watchers();
-            api.transfer_leadership(patience).await;
+            watchers.dismiss_watchers();
+            api.transfer_leadership(transfer_timeout).await;
             if let Some(why) = disk_metrics.stall_reason() {
                 tracing::warn!("{why}. Stopping without waiting for the disk");
-                watching.give_up();
+                watchers.give_up();
             }
         };
         let halt = |error: &disk::Error| {
@@ -133,8 +133,8 @@ impl Tool for Args {
             drop(halted.set(error.to_string()));
             subscribers.give_up();
         };
-        let ended = node::run(driver, server, stop, farewell, halt).await;
-        ended.map_err(|error| Failure::local(error.to_string()))
+        let result = node::run(driver, server, stop, on_stop, halt).await;
+        result.map_err(|error| Failure::local(error.to_string()))
     }
 }
 

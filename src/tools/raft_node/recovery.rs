@@ -60,10 +60,10 @@ impl Args {
     /// have changed since the founding, only logs a warning.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
-            let told = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
-            if let Some(told) = told.filter(|told| !told.is_empty() && told != given) {
+            let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
+            if let Some(stored) = stored.filter(|stored| !stored.is_empty() && stored != given) {
                 tracing::warn!(
-                    "{} gives {given} as the address of {id}, and the cluster gives {told}. Using {given}",
+                    "{} gives {given} as the address of {id}, and the cluster gives {stored}. Using {given}",
                     peers_option_name()
                 );
             }
@@ -146,13 +146,13 @@ pub(super) fn read(remains: &Remains) -> Result<LogContents, Failure> {
     let dir = &remains.log();
     let mut applied = Index(0);
     // A snapshot covers only committed entries, so even an incomplete snapshot proves that its last entry is committed.
-    let look = |record: &Record| {
+    let on_record = |record: &Record| {
         if let Record::SnapshotBegin(checkpoint) = record {
             applied = applied.max(checkpoint.last.index);
         }
     };
     let open = || Log::read(dir).map_err(|error| disk_failure(&error));
-    let (_, recovery) = replay_log(&config.initial, dir, open, look)?;
+    let (_, recovery) = replay_log(&config.initial, dir, open, on_record)?;
     let machine = recovery.finish(config, u64::MAX).map_err(|error| recovery_failure(dir, &error))?;
     let raft = machine.raft();
     let is_alone = raft.configuration().voters().eq([id]);

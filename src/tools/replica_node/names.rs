@@ -45,8 +45,8 @@ impl NameDiscovery {
         let mut progress = ProgressLog::default();
         while args.rule == Rule::Vote && !self.roster.unnamed().is_empty() {
             let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
-            let waits = format!("{} waits until the nodes at {} report their names", args.id, unnamed.join(", "));
-            progress.report(&waits, false);
+            let message = format!("{} waits until the nodes at {} report their names", args.id, unnamed.join(", "));
+            progress.report(&message, false);
             tokio::time::sleep(NAME_RETRY_INTERVAL).await;
             self.request_names(args, false).await?;
         }
@@ -78,9 +78,9 @@ impl NameDiscovery {
     /// Requests each missing name once. A duplicate ID or an incompatible version is an error only if `is_first` is true. In later rounds
     /// the problem may be temporary.
     async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
-        for (addr, told) in self.roster.ask_names(&self.place).await {
+        for (addr, lookup) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);
-            match told {
+            match lookup {
                 NameLookup::Name(name) => self.introduce(&addr, name).await,
                 NameLookup::Own => {
                     tracing::info!("{addr} is this node itself, so {} can omit it", peers_option_name());
@@ -129,8 +129,8 @@ impl NameDiscovery {
 
     /// Uses the names from an earlier run for the peers that did not respond.
     async fn use_stored_names(&mut self) {
-        let silent: Vec<_> = self.roster.unnamed().into_keys().collect();
-        for addr in silent {
+        let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
+        for addr in unnamed {
             let name = self.stored_names.of(&addr).and_then(|name| name.parse::<NodeId>().ok());
             if let Some(name) = name.filter(|name| !self.roster.peers().contains_key(name)) {
                 self.introduce(&addr, name).await;

@@ -125,7 +125,7 @@ pub(super) fn check_members(
                 tracing::warn!("{error}"); // only --rule vote depends on the stored members
                 Ok(())
             }
-            begun => begun.map_err(|error| data_dir_failure(&error)),
+            result => result.map_err(|error| data_dir_failure(&error)),
         };
     }
     let names = |members: &BTreeMap<String, String>| members.keys().cloned().collect::<Vec<_>>().join(", ");

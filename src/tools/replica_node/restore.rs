@@ -104,10 +104,10 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     }
     let total = writes.len();
     let tally = Arc::new(Tally::default());
-    let ended = interruptible(write_all(options, writes, &tally)).await;
+    let result = interruptible(write_all(options, writes, &tally)).await;
     let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
     let (written, deleted, kept) = (count(&tally.written), count(&tally.deleted), count(&tally.kept));
-    ended.map_err(|failure| {
+    result.map_err(|failure| {
         let done = written + deleted + kept;
         Failure::new(
             failure.kind,
@@ -160,8 +160,8 @@ async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Res
         let writer = Writer { node: options.node.clone(), force: options.force, connection: None };
         writers.spawn(writer.run(Arc::clone(&queue), Arc::clone(tally)));
     }
-    while let Some(ended) = writers.join_next().await {
-        ended.expect("a writer does not panic")?;
+    while let Some(result) = writers.join_next().await {
+        result.expect("a writer does not panic")?;
     }
     Ok(())
 }

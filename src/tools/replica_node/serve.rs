@@ -93,18 +93,28 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         args.peers.iter().flatten().map(|peer| peer.addr.clone()).collect(),
     ));
     let new_id = RandomId(entropy()?);
-    let (of, kin, to_place, is_first) = (Arc::clone(&roster), handle.clone(), place.clone(), !has_begun);
+    let (task_roster, task_handle, task_address, is_first) =
+        (Arc::clone(&roster), handle.clone(), place.clone(), !has_begun);
     tokio::spawn(
-        ClusterIdTask { cluster, roster: of, handle: kin, place: to_place, new_id, is_first, role_changed }.run(),
+        ClusterIdTask {
+            cluster,
+            roster: task_roster,
+            handle: task_handle,
+            place: task_address,
+            new_id,
+            is_first,
+            role_changed,
+        }
+        .run(),
     );
     let (save_error, cannot_save) = watch::channel(None);
     let saver = Saver { files: rejected.clone(), handle: handle.clone(), reporter: reporter.clone(), save_error };
     tokio::spawn(saver.run(event_receiver));
-    let called = args.listen.as_deref().into_iter().chain(args.advertise.as_deref());
+    let own_addrs = args.listen.as_deref().into_iter().chain(args.advertise.as_deref());
     let info = NodeInfo {
         id: args.id,
         addr: own.clone(),
-        names: names(called, args.id),
+        names: names(own_addrs, args.id),
         roster: Arc::clone(&roster),
         may_cut: args.cut,
         allow_origin: args.allow_origin.clone(),
@@ -115,34 +125,34 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         not_saved: cannot_save,
     };
     let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone());
-    let (asked, shortened) = (handle.clone(), api.clone());
+    let (size_handle, compaction_api) = (handle.clone(), api.clone());
     tokio::spawn(full_disk::compact(
         reserve,
-        async move || asked.inspect(|machine| machine.state().snapshot_bytes()).await,
-        async move || shortened.compact().await,
+        async move || size_handle.inspect(|machine| machine.state().snapshot_bytes()).await,
+        async move || compaction_api.compact().await,
     ));
     let server = api.clone().serve(listener, stop.clone());
     ready::announce(output, NAME, Some(args.id.as_str()), addr, args.ready_file.as_deref())?;
 
-    let patience = DRAIN.min(*args.election_timeout.end());
-    let (refused, mut is_refused) = oneshot::channel();
+    let handover_timeout = DRAIN.min(*args.election_timeout.end());
+    let (error_sender, mut error_receiver) = oneshot::channel();
     let names_by_addr = BTreeMap::new();
     let named = NameDiscovery { roster, handle, place, stored_names, dir: Arc::clone(&dir), has_begun, names_by_addr };
-    let stop_refused = stop.clone();
+    let stop_on_error = stop.clone();
     tokio::spawn(async move {
         if let Err(why) = start(named, Arc::new(args), own).await {
-            let _ = refused.send(why); // read at the end of this function
-            stop_refused.cancel();
+            let _ = error_sender.send(why); // read at the end of this function
+            stop_on_error.cancel();
         }
     });
-    let leaving = subscribers.clone();
-    let farewell = async move {
+    let watchers = subscribers.clone();
+    let on_stop = async move {
         ready::stopping();
-        leaving.feed.end();
-        api.hand_over(patience).await;
+        watchers.feed.end();
+        api.hand_over(handover_timeout).await;
         if let Some(why) = disk.stall_reason() {
             tracing::warn!("{why}: stopping without the requests that wait for the disk");
-            leaving.give_up();
+            watchers.give_up();
         }
     };
     let halt = |error: &disk::Error| {
@@ -150,10 +160,10 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         drop(halted.set(error.to_string()));
         subscribers.give_up();
     };
-    node::run(driver, server, stop, farewell, halt).await.map_err(|error| Failure::local(error.to_string()))?;
+    node::run(driver, server, stop, on_stop, halt).await.map_err(|error| Failure::local(error.to_string()))?;
     reporter.finish().await;
     drop(dir);
-    is_refused.try_recv().map_or(Ok(()), Err) // a start-up error is sent before the shutdown begins
+    error_receiver.try_recv().map_or(Ok(()), Err) // a start-up error is sent before the shutdown begins
 }
 
 /// Discovers the names of the peers, checks that no peer rejects this node, and then starts the machine.

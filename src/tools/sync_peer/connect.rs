@@ -63,7 +63,7 @@ struct Connection {
 /// The connections of one directory to its peers.
 pub(super) struct Connections {
     home: Home,
-    news: Sender<Input>,
+    to_engine: Sender<Input>,
     memory: Arc<Semaphore>,
     /// Rate limits for sending and for receiving, in this order.
     rates: Arc<[RateLimiter; 2]>,
@@ -76,10 +76,10 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(home: Home, news: Sender<Input>, rates: Arc<[RateLimiter; 2]>) -> Self {
+    pub(super) fn new(home: Home, to_engine: Sender<Input>, rates: Arc<[RateLimiter; 2]>) -> Self {
         Self {
             home,
-            news,
+            to_engine,
             memory: Arc::new(Semaphore::new(MAX_INBOX_BYTES)),
             rates,
             next: AtomicU64::new(1),
@@ -267,7 +267,7 @@ impl Connections {
         let bytes = Arc::new(AtomicUsize::new(0));
         let cut = CancellationToken::new();
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
-        if self.news.send(Input::Joined { peer, outbox }).is_err() {
+        if self.to_engine.send(Input::Joined { peer, outbox }).is_err() {
             return; // the engine has stopped
         }
         let seals = Session::noise(Arc::clone(&state), MAX_MESSAGE + 1);
@@ -283,7 +283,7 @@ impl Connections {
             }
             why => tracing::debug!("the connection to peer {peer} was closed: {why:?}"),
         }
-        let _ = self.news.send(Input::Left { peer, connection });
+        let _ = self.to_engine.send(Input::Left { peer, connection });
     }
 
     async fn write(
@@ -309,7 +309,7 @@ impl Connections {
             }
             frames.clear();
             bytes.fetch_sub(sizes, Ordering::Relaxed);
-            let _ = self.news.send(Input::Writable); // the engine may have stopped
+            let _ = self.to_engine.send(Input::Writable); // the engine may have stopped
         }
         Ok(())
     }
@@ -327,7 +327,7 @@ impl Connections {
                 let message = Message::decode(bytes).map_err(protocol_error)?;
                 let size = u32::try_from(message.size().min(MAX_INBOX_BYTES)).expect("messages are short");
                 let permit = Arc::clone(&self.memory).acquire_many_owned(size).await.map_err(io::Error::other)?;
-                if self.news.send(Input::Received { peer, connection, message, permit }).is_err() {
+                if self.to_engine.send(Input::Received { peer, connection, message, permit }).is_err() {
                     return Ok(());
                 }
             }

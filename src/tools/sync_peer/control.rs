@@ -32,16 +32,16 @@ impl SocketDir {
 }
 
 /// Binds the control socket, and spawns a task that serves requests until the process exits.
-pub(super) fn serve(dir: &Path, news: Sender<Input>) -> io::Result<()> {
+pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
     let place = SocketDir::of(dir)?;
     let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
     let listener = UnixListener::bind(place.path())?;
     fs::set_permissions(place.path(), Permissions::from_mode(0o600))?;
     tokio::spawn(async move {
         while let Ok((stream, _)) = listener.accept().await {
-            let news = news.clone();
+            let to_engine = to_engine.clone();
             tokio::spawn(async move {
-                if let Err(error) = serve_connection(stream, &news).await {
+                if let Err(error) = serve_connection(stream, &to_engine).await {
                     tracing::debug!("cannot answer a request of another command: {error}");
                 }
             });
@@ -50,13 +50,13 @@ pub(super) fn serve(dir: &Path, news: Sender<Input>) -> io::Result<()> {
     Ok(())
 }
 
-async fn serve_connection(stream: UnixStream, news: &Sender<Input>) -> io::Result<()> {
+async fn serve_connection(stream: UnixStream, to_engine: &Sender<Input>) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
     let (mut reads, mut line) = (BufReader::new(reads.take(MAX_REQUEST_BYTES)), Vec::new());
     reads.read_until(b'\n', &mut line).await?;
-    let question = serde_json::from_slice(&line)?;
-    let (asker, answer) = oneshot::channel();
-    let _ = news.send(Input::Request { question, asker }); // if the engine has stopped, `answer` fails below
+    let request = serde_json::from_slice(&line)?;
+    let (reply_to, answer) = oneshot::channel();
+    let _ = to_engine.send(Input::Request { request, reply_to }); // if the engine has stopped, `answer` fails below
     let answer: Response = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Err("sync-peer run stopped before it answered".to_owned())),
         _ = reads.read_u8() => return Ok(()), // the client has disconnected
@@ -67,7 +67,7 @@ async fn serve_connection(stream: UnixStream, news: &Sender<Input>) -> io::Resul
 }
 
 /// Sends a request to the process that synchronises `dir`. Returns `None` if no such process runs.
-pub(super) async fn send(dir: &Path, question: &Request) -> io::Result<Option<Response>> {
+pub(super) async fn send(dir: &Path, request: &Request) -> io::Result<Option<Response>> {
     let place = SocketDir::of(dir)?;
     let mut stream = match UnixStream::connect(place.path()).await {
         Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
@@ -75,7 +75,7 @@ pub(super) async fn send(dir: &Path, question: &Request) -> io::Result<Option<Re
         }
         stream => stream?,
     };
-    let mut text = serde_json::to_vec(question)?;
+    let mut text = serde_json::to_vec(request)?;
     text.push(b'\n');
     stream.write_all(&text).await?;
     let mut answer = Vec::new();

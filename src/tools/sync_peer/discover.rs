@@ -94,38 +94,38 @@ async fn wait_readable(socket: Option<&UdpSocket>) {
 
 /// Announces that this peer listens on `port`, and connects to the peers that it discovers. Of two peers, the one with the smaller id
 /// connects.
-pub(super) async fn discover(meeting: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
+pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
     let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);
-    let (mut called, mut has_twin) = (BTreeMap::new(), false);
+    let (mut last_dialled, mut has_warned) = (BTreeMap::new(), false);
     loop {
         tokio::select! {
             () = sleep_until(next) => {
-                group.announce(&beacon(&meeting).announce(port, nonce())).await;
+                group.announce(&beacon(&connections).announce(port, nonce())).await;
                 next = Instant::now() + pause;
                 pause = (2 * pause).min(*ANNOUNCE_INTERVALS.end());
             }
             (len, from) = group.receive(&mut buffer) => {
-                let beacon = beacon(&meeting);
+                let beacon = beacon(&connections);
                 let Some((peer, at)) = beacon.recognise(&buffer[..len]) else { continue };
                 let peer = DeviceId(peer);
-                if peer == meeting.home().id() {
+                if peer == connections.home().id() {
                     let is_own = at == port && own_addresses().map_or(true, |own| own.contains(&from.ip()));
-                    if !is_own && !std::mem::replace(&mut has_twin, true) {
-                        tracing::warn!("{}", duplicate_id_warning(&meeting, with_port(from, at)));
+                    if !is_own && !std::mem::replace(&mut has_warned, true) {
+                        tracing::warn!("{}", duplicate_id_warning(&connections, with_port(from, at)));
                     }
                     continue;
                 }
-                if meeting.is_connected(peer) {
+                if connections.is_connected(peer) {
                     continue;
                 }
-                if meeting.home().id() < peer {
+                if connections.home().id() < peer {
                     // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.
-                    if called.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *ANNOUNCE_INTERVALS.start() / 2) {
+                    if last_dialled.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *ANNOUNCE_INTERVALS.start() / 2) {
                         continue;
                     }
-                    let (meeting, addr) = (Arc::clone(&meeting), with_port(from, at));
-                    tokio::spawn(async move { meeting.connect_discovered(addr).await });
+                    let (connections, addr) = (Arc::clone(&connections), with_port(from, at));
+                    tokio::spawn(async move { connections.connect_discovered(addr).await });
                 } else {
                     next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start()); // announce soon, so that the other peer can connect
                 }
@@ -135,10 +135,10 @@ pub(super) async fn discover(meeting: Arc<Connections>, port: u16, interface: Op
 }
 
 /// Returns the warning for another directory with the same id. Two such directories replace each other's connections.
-fn duplicate_id_warning(meeting: &Connections, there: SocketAddr) -> String {
-    let dir = meeting.home().root.display();
+fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
+    let dir = connections.home().root.display();
     format!(
-        "{there} has the same id as {dir}, because one of them is a copy, and only one of them can be synchronised. Stop the copy, run \
+        "{other_addr} has the same id as {dir}, because one of them is a copy, and only one of them can be synchronised. Stop the copy, run \
          sync-peer init --new-id there, and pair it again"
     )
 }
@@ -149,12 +149,12 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
     host
 }
 
-fn beacon(meeting: &Connections) -> Beacon {
-    let trusted = meeting.home().trusted().unwrap_or_default();
+fn beacon(connections: &Connections) -> Beacon {
+    let trusted = connections.home().trusted().unwrap_or_default();
     // Include the local id, so that a copy of this directory also recognises the announcement.
-    let ids = trusted.into_keys().chain([meeting.home().id()]);
+    let ids = trusted.into_keys().chain([connections.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
-    Beacon::new(&meeting.home().key, &keys)
+    Beacon::new(&connections.home().key, &keys)
 }
 
 fn interfaces() -> Vec<Ipv4Addr> {

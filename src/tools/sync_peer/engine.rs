@@ -63,8 +63,8 @@ pub(super) enum Input {
     Writable,
     /// A request from a local `sync-peer` command.
     Request {
-        question: Request,
-        asker: oneshot::Sender<Response>,
+        request: Request,
+        reply_to: oneshot::Sender<Response>,
     },
     /// Closes the engine and ends the thread.
     Stop,
@@ -119,10 +119,10 @@ pub(super) fn run(
     on_event: impl Fn(&Event<'_>),
     mut on_status: impl FnMut(SyncStatus),
 ) -> io::Result<()> {
-    let (mut outboxes, mut questions) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
+    let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
     let mut recent = RecentNotices::default();
     let mut scan_began = Some(epoch);
-    let (mut rescan_at, mut clean_at, mut tell_at) =
+    let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
     loop {
         let mut wait = match engine.work(clock(epoch))? {
@@ -150,7 +150,7 @@ pub(super) fn run(
             }
         }
         while let Some(notice) = engine.next_notice() {
-            questions.iter_mut().for_each(|question| question.on_notice(&notice));
+            pending_requests.iter_mut().for_each(|request| request.on_notice(&notice));
             on_event(&Event::Notice(&notice));
             recent.push(notice);
         }
@@ -160,26 +160,26 @@ pub(super) fn run(
         {
             on_event(&Event::Scanned { files: engine.files(), took: began.elapsed() });
         }
-        for question in questions.iter_mut().filter(|_| is_idle) {
-            if question.advance(&mut engine)? {
+        for request in pending_requests.iter_mut().filter(|_| is_idle) {
+            if request.advance(&mut engine)? {
                 wait = Some(Duration::ZERO);
             }
         }
-        let now = (is_idle || Instant::now() >= tell_at).then(|| current_status(&engine, outboxes.keys()));
-        questions.retain_mut(|question| !question.try_respond(now.as_ref().filter(|_| is_idle)));
+        let now = (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys()));
+        pending_requests.retain_mut(|request| !request.try_respond(now.as_ref().filter(|_| is_idle)));
         if let Some(now) = now {
-            tell_at = Instant::now() + STATUS_INTERVAL;
+            status_at = Instant::now() + STATUS_INTERVAL;
             on_status(now);
         }
         let next_at = rescan_at.min(clean_at).saturating_duration_since(Instant::now());
         let first = match inbox.recv_timeout(wait.map_or(next_at, |wait| wait.min(next_at))) {
-            Ok(news) => Some(news),
+            Ok(input) => Some(input),
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
         // Handle inputs in batches, so that the engine processes their work together. Every input that leaves the channel must be handled.
-        for news in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
-            match news {
+        for input in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
+            match input {
                 Input::Joined { peer, outbox } => {
                     if outboxes.insert(peer, outbox).is_some() {
                         engine.leave(peer);
@@ -221,12 +221,12 @@ pub(super) fn run(
                     }
                 }
                 Input::Writable => {}
-                Input::Request { question, asker } => {
-                    if matches!(question, Request::Trust) {
+                Input::Request { request, reply_to } => {
+                    if matches!(request, Request::Trust) {
                         reload_trusted(home, &mut engine, &mut outboxes, &on_event);
                     }
                     let now = current_status(&engine, outboxes.keys());
-                    questions.push(PendingRequest::new(question, asker, &mut engine, &now, &recent));
+                    pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
                 }
                 Input::Stop => return engine.close(),
             }
@@ -277,36 +277,36 @@ fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a Dev
 
 /// Watches the directory for changes until the engine stops. Blocks the calling thread. While the watcher fails, requests periodic full
 /// scans.
-pub(super) fn watch(disk: &Disk, news: &Sender<Input>) {
-    let mut told = None;
-    while let Err(error) = watch_until_it_fails(disk, news) {
+pub(super) fn watch(disk: &Disk, to_engine: &Sender<Input>) {
+    let mut last_warning = None;
+    while let Err(error) = watch_until_it_fails(disk, to_engine) {
         let why = error.to_string();
-        if told.as_ref() != Some(&why) {
+        if last_warning.as_ref() != Some(&why) {
             tracing::warn!("changes are found only once a minute: {why}");
-            told = Some(why);
+            last_warning = Some(why);
         }
         let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-        if news.send(Input::Changed(all, wall_time())).is_err() {
+        if to_engine.send(Input::Changed(all, wall_time())).is_err() {
             return;
         }
         std::thread::park_timeout(UNWATCHED_SCAN_INTERVAL);
     }
 }
 
-fn watch_until_it_fails(disk: &Disk, news: &Sender<Input>) -> io::Result<()> {
+fn watch_until_it_fails(disk: &Disk, to_engine: &Sender<Input>) -> io::Result<()> {
     let is_ignored = |_: &crate::merge::RelPath| false;
     Store::make(disk)?; // on the first start, the engine may not have created the store yet
     let mut watcher = crate::folder::Watcher::new(disk, is_ignored)?;
     // Request a full scan to find changes from before the watcher started.
     let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-    let _ = news.send(Input::Changed(all, wall_time()));
+    let _ = to_engine.send(Input::Changed(all, wall_time()));
     loop {
         if let Some(warning) = watcher.warning() {
             tracing::warn!("{warning}");
         }
         watcher.wait()?;
         let changes: Vec<_> = watcher.changes(disk, is_ignored)?.into_iter().collect();
-        if news.send(Input::Changed(changes, wall_time())).is_err() {
+        if to_engine.send(Input::Changed(changes, wall_time())).is_err() {
             return Ok(());
         }
     }

@@ -79,10 +79,10 @@ async fn open_contents<'a>(
 }
 
 /// Returns the reason why `entry` cannot be shown as text.
-fn why_not_text(contents: &Contents<'_, Disk>, entry: &Entry, why_gone: &'static str) -> &'static str {
+fn why_not_text(contents: &Contents<'_, Disk>, entry: &Entry, missing_reason: &'static str) -> &'static str {
     match entry {
         Entry::File { size, .. } if *size > MAX_TEXT_BYTES => "it is longer than 4 MiB",
-        Entry::File { content, size, .. } if !contents.has(*content, *size).unwrap_or(false) => why_gone,
+        Entry::File { content, size, .. } if !contents.has(*content, *size).unwrap_or(false) => missing_reason,
         _ => "it is not a text file",
     }
 }
@@ -150,12 +150,12 @@ pub(super) async fn diff(
     let disk = Disk::open(dir).map_err(read_error(dir))?;
     let is_short = |entry: &&Entry| patch && size_of(entry).is_some_and(|size| size <= MAX_TEXT_BYTES);
     let all = old.iter().chain(new.iter()).filter(|(path, _)| old.at(path) != new.at(path));
-    let (contents, why_gone) =
+    let (contents, missing_reason) =
         open_contents(&Home::open(dir)?, &disk, &history, all.map(|(_, node)| &node.entry).filter(is_short)).await?;
-    let mut gone = BTreeMap::<_, Vec<&RelPath>>::new();
+    let mut deleted = BTreeMap::<_, Vec<&RelPath>>::new();
     for (path, node) in old.iter().filter(|(path, _)| new.at(path).is_none()) {
         if let Entry::File { content, size: 1.., .. } = node.entry {
-            gone.entry(content).or_default().push(path);
+            deleted.entry(content).or_default().push(path);
         }
     }
     let paths: BTreeSet<_> = old.iter().chain(new.iter()).map(|(path, _)| path).collect();
@@ -163,7 +163,7 @@ pub(super) async fn diff(
     for path in paths {
         let (before, after) = (old.at(path).map(|node| &node.entry), new.at(path).map(|node| &node.entry));
         let source = match (before, after) {
-            (None, Some(Entry::File { content, .. })) => gone.get_mut(content).and_then(Vec::pop),
+            (None, Some(Entry::File { content, .. })) => deleted.get_mut(content).and_then(Vec::pop),
             _ => None,
         };
         moved.extend(source);
@@ -211,7 +211,8 @@ pub(super) async fn diff(
                 _ if before.or(after).is_some_and(Entry::is_directory) => {}
                 (old, _) => {
                     let entry = if old.is_none() { before } else { after };
-                    let why = entry.map_or("it is not a text file", |entry| why_not_text(&contents, entry, why_gone));
+                    let why =
+                        entry.map_or("it is not a text file", |entry| why_not_text(&contents, entry, missing_reason));
                     output.line(&format!("  ({why})"))?;
                 }
             }
@@ -247,7 +248,7 @@ pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &
     if fs::read_dir(out).map_err(|error| path_error("read", out, &error))?.next().is_some() {
         return Err(Failure::usage(format!("{} is not empty: choose a new or empty directory", out.display())));
     }
-    let (contents, why_gone) =
+    let (contents, missing_reason) =
         open_contents(&Home::open(dir)?, &disk, &history, tree.iter().map(|(_, node)| &node.entry)).await?;
     let (mut files, mut bytes, mut missing, mut modes) = (0_u64, 0_u64, Vec::new(), Vec::new());
     for (path, node) in tree.iter() {
@@ -284,7 +285,9 @@ pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &
         fs::set_permissions(path, Permissions::from_mode(*mode)).map_err(|error| path_error("write", path, &error))?;
     }
     for path in &missing {
-        output.result(&path_event("skip", path, json!({ "why": why_gone })), || format!("{path}: {why_gone}"))?;
+        output.result(&path_event("skip", path, json!({ "why": missing_reason })), || {
+            format!("{path}: {missing_reason}")
+        })?;
     }
     let json = json!({ "event": "checkout", "files": files, "bytes": bytes, "missing": missing.len() });
     output.result(&json, || format!("{}, {} in {}", counted(files, "file"), counted(bytes, "byte"), out.display()))?;
@@ -331,7 +334,7 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
 /// Prints each line of a file with the device and the time of the change that added it.
 pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
-    let (people, disk) = (DeviceNames::of(&home)?, Disk::open(dir).map_err(read_error(dir))?);
+    let (device_names, disk) = (DeviceNames::of(&home)?, Disk::open(dir).map_err(read_error(dir))?);
     if history.tree().at(path).is_some_and(|node| node.entry.is_directory()) {
         return Err(Failure::usage(format!("'{path}' is a directory: sync-peer log lists the changes in it")));
     }
@@ -339,14 +342,14 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
     if versions.is_empty() {
         return Err(unknown_path_error(path));
     }
-    let (contents, why_gone) =
+    let (contents, missing_reason) =
         open_contents(&home, &disk, &history, versions.iter().filter_map(|event| event.change.entry.as_ref())).await?;
     let read = |event: &Event| {
         let entry = event.change.entry.as_ref().expect("versions are files");
         contents.read_up_to(MAX_TEXT_BYTES, entry).map(text_of).map_err(read_error(dir))
     };
     let newest = read(&versions[0])?.ok_or_else(|| {
-        let why = versions[0].change.entry.as_ref().map_or("", |entry| why_not_text(&contents, entry, why_gone));
+        let why = versions[0].change.entry.as_ref().map_or("", |entry| why_not_text(&contents, entry, missing_reason));
         Failure::new(
             Kind::No,
             format!("cannot show the lines of '{path}', because {why}: sync-peer log lists its changes"),
@@ -371,18 +374,22 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
         let device = &event.author.device;
         let json = json!({
             "event": "line", "line": number, "id": event.id.to_string(), "time": event.time.to_string(),
-            "device": device.to_string(), "name": people.given_name(device), "text": line, "or_before": cut_at == Some(*owner),
+            "device": device.to_string(), "name": device_names.given_name(device), "text": line, "or_before": cut_at == Some(*owner),
         });
         output.result(&json, || {
-            let (who, when) = (people.name(device), format_time(event.time));
+            let (author, when) = (device_names.name(device), format_time(event.time));
             let mark = if cut_at == Some(*owner) { '^' } else { ' ' };
-            format!("{}{mark} {who:<8}  {when}  {}", short_id(&event.id), escape::harmless(line))
+            format!("{}{mark} {author:<8}  {when}  {}", short_id(&event.id), escape::harmless(line))
         })?;
     }
     if let Some(owner) = cut_at.filter(|owner| owners.contains(owner)) {
         let (oldest, why) = (
             format_time(versions[owner].time),
-            why_not_text(&contents, versions[owner + 1].change.entry.as_ref().expect("versions are files"), why_gone),
+            why_not_text(
+                &contents,
+                versions[owner + 1].change.entry.as_ref().expect("versions are files"),
+                missing_reason,
+            ),
         );
         tracing::warn!(
             "lines marked ^ are from {oldest} or earlier; the version before that cannot be shown, because {why}"
@@ -393,7 +400,7 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
 
 /// Prints which rule selected the current version of `path`.
 pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+    let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let (rules, _) = Disk::open(dir).and_then(|disk| IgnoreRules::read(&disk)).map_err(read_error(dir))?;
     let tree = history.tree();
     let is_directory = tree.at(path).is_some_and(|node| node.entry.is_directory());
@@ -401,7 +408,7 @@ pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
         let text = format!("{path} is ignored here by a rule in .syncignore or .sync/ignore");
         return output.result(&path_event("why", path, json!({ "rule": "ignored" })), || text);
     }
-    let said = |id: &EventId| {
+    let describe = |id: &EventId| {
         let Some(event) = history.get(id) else { return String::new() };
         let what = match &event.change.entry {
             None => "deleted it".to_owned(),
@@ -409,9 +416,9 @@ pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
             Some(Entry::Directory { .. }) => "created a directory".to_owned(),
             Some(Entry::Symlink { target }) => format!("created a link to {}", String::from_utf8_lossy(target)),
         };
-        format!("{what}: {}", people.author_and_time(&event))
+        format!("{what}: {}", device_names.author_and_time(&event))
     };
-    let list = |ids: &[EventId]| ids.iter().map(|id| format!("\n  {}", said(id))).collect::<String>();
+    let list = |ids: &[EventId]| ids.iter().map(|id| format!("\n  {}", describe(id))).collect::<String>();
     let json = |rule: &str, winner: Option<&EventId>, others: &[EventId]| -> Value {
         let others: Vec<_> = others.iter().map(ToString::to_string).collect();
         path_event("why", path, json!({ "rule": rule, "winner": winner.map(ToString::to_string), "others": others }))
@@ -431,7 +438,7 @@ pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
             };
             let text = format!(
                 "Several peers changed {path} at the same time. This change won, because {because}:\n  {}\nThe other changes:{}",
-                said(&winner),
+                describe(&winner),
                 list(&others)
             );
             (json(name, Some(&winner), &others), text)

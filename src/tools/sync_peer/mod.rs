@@ -198,9 +198,9 @@ async fn wait(
         (false, []) => request::id_strings(trusted.keys()),
         (false, peers) => request::id_strings(peers),
     };
-    let question = Request::Wait { peers: peers.clone(), yes_delete };
+    let request = Request::Wait { peers: peers.clone(), yes_delete };
     let answer = tokio::select! {
-        answer = timeout(time, synchronise::send_request(home, &question)) => answer,
+        answer = timeout(time, synchronise::send_request(home, &request)) => answer,
         now = wait_until_blocked(home, &peers) => return Err(synchronise::blocked_error(&now)),
     };
     let Ok(answer) = answer else { return Err(wait_timeout_error(home, &peers).await) };
@@ -242,15 +242,15 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
 }
 
 async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
-    let asked = timeout(Duration::from_secs(1), synchronise::send_request(home, &Request::Status)).await;
-    let now = asked.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default();
+    let response = timeout(Duration::from_secs(1), synchronise::send_request(home, &Request::Status)).await;
+    let now = response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default();
     if status::is_blocked(&now, peers) {
         return synchronise::blocked_error(&now);
     }
-    let (there, lacks) = (&now["peers"], |peer: &&String| now["peers"][peer.as_str()] != true);
+    let (peer_states, lacks) = (&now["peers"], |peer: &&String| now["peers"][peer.as_str()] != true);
     let late: Vec<_> = peers.iter().filter(lacks).collect();
-    let away: Vec<_> = late.iter().filter(|peer| there[peer.as_str()].is_null()).map(|peer| &peer[..8]).collect();
-    if peers.is_empty() && there.as_object().is_some_and(serde_json::Map::is_empty) {
+    let away: Vec<_> = late.iter().filter(|peer| peer_states[peer.as_str()].is_null()).map(|peer| &peer[..8]).collect();
+    if peers.is_empty() && peer_states.as_object().is_some_and(serde_json::Map::is_empty) {
         let dir = home.root.display();
         return Failure::new(
             Kind::Unreachable,
@@ -275,13 +275,13 @@ async fn restore(
     time: Duration,
     output: &Output,
 ) -> Result<(), Failure> {
-    let question = Request::Restore { path: hex::of(path.as_bytes()), at };
+    let request = Request::Restore { path: hex::of(path.as_bytes()), at };
     let late = |_| {
         let why = "timed out, perhaps because a peer must send the old version: raise --timeout";
         Failure::new(Kind::Deadline, why)
     };
     let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::request_or_run(home, question, limits)).await.map_err(late)??;
+    let answer = timeout(time, synchronise::request_or_run(home, request, limits)).await.map_err(late)??;
     let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
     for one in done["restored"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
@@ -294,14 +294,14 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
         let why = "forget does not accept the whole directory, because all peers would lose all files: pass its paths";
         return Err(Failure::usage(why));
     }
-    let question = Request::Forget { path: hex::of(path.as_bytes()) };
+    let request = Request::Forget { path: hex::of(path.as_bytes()) };
     let late = |_| {
         let why = "timed out before everything was deleted: sync-peer run completes the deletion, and sync-peer status \
                    shows what prevents it";
         Failure::new(Kind::Deadline, why)
     };
     let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::request_or_run(home, question, limits)).await.map_err(late)??;
+    let answer = timeout(time, synchronise::request_or_run(home, request, limits)).await.map_err(late)??;
     let done = answer.map_err(|why| Failure::new(Kind::No, format!("'{path}': {why}")))?;
     for one in done["forgotten"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
@@ -314,8 +314,8 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
 }
 
 async fn clean(home: &Home, keep: Keep, is_dry: bool, output: &Output) -> Result<(), Failure> {
-    let question = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
-    let answer: Response = synchronise::request_or_run(home, question, Limits::new(None, keep)).await?;
+    let request = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
+    let answer: Response = synchronise::request_or_run(home, request, Limits::new(None, keep)).await?;
     let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
     let number = |key: &str| done[key].as_u64().unwrap_or_default();
     let (contents, bytes, left) = (number("contents"), number("bytes"), number("left"));

@@ -71,17 +71,17 @@ pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> 
         Some(addr) => timeout(options.timeout, dial(home, addr, &hint)).await,
         None => timeout(options.timeout, find(home, &options, &hint, output)).await,
     };
-    let mut met = found.map_err(|_| {
+    let mut connection = found.map_err(|_| {
         let hint = hint.lock().unwrap_or_else(PoisonError::into_inner);
         let hint = if hint.is_empty() { ": try again, or raise --timeout" } else { hint.as_str() };
         Failure::new(Kind::Deadline, format!("found no other sync-peer pair in time, so no peer was added{hint}"))
     })??;
     let broken = |error: io::Error| Failure::new(Kind::Closed, format!("{error}. No peer was added: try again"));
-    let code = timeout(HANDSHAKE_TIMEOUT, met.agree_on_code())
+    let code = timeout(HANDSHAKE_TIMEOUT, connection.agree_on_code())
         .await
         .map_err(|_| late("the other side did not answer"))?
         .map_err(broken)?;
-    if met.peer == home.id() {
+    if connection.peer == home.id() {
         let dir = home.root.display();
         let why = "both directories have the same key, because one is a copy of the other";
         return Err(Failure::new(
@@ -95,9 +95,10 @@ pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> 
         tcflush(io::stdin(), QueueSelector::IFlush)
             .map_err(|error| Failure::local(format!("cannot use the terminal: {error}")))?;
     }
-    output.result(&json!({ "event": "code", "code": format!("{:06}", code.0), "id": met.peer.to_string() }), || {
-        format!("{code}\nDoes the other side show the same code? Type yes or no:")
-    })?;
+    output.result(
+        &json!({ "event": "code", "code": format!("{:06}", code.0), "id": connection.peer.to_string() }),
+        || format!("{code}\nDoes the other side show the same code? Type yes or no:"),
+    )?;
     // Wait for both answers. A "no" from either side ends the wait at once.
     let mut answer = pin!(read_confirmation());
     let (mut own, mut theirs) = (None, None);
@@ -105,36 +106,36 @@ pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> 
         tokio::select! {
             answered = &mut answer, if own.is_none() => {
                 let is_same = answered.map_err(|error| Failure::local(format!("cannot read your answer: {error}. No peer was added")))?;
-                met.send(PairingMessage::Verdict(is_same)).await.map_err(broken)?;
+                connection.send(PairingMessage::Verdict(is_same)).await.map_err(broken)?;
                 own = Some(is_same);
             }
-            said = met.receive(), if theirs.is_none() => theirs = Some(said.map_err(broken)? == PairingMessage::Verdict(true)),
+            received = connection.receive(), if theirs.is_none() => theirs = Some(received.map_err(broken)? == PairingMessage::Verdict(true)),
             () = sleep_until(until) => return Err(late(if own.is_none() { "you did not answer" } else { "the other side did not answer" })),
         }
     }
     let (own, theirs) = (own != Some(false), theirs != Some(false));
     if !own || !theirs {
-        let who = if own { "the other side" } else { "you" };
+        let side = if own { "the other side" } else { "you" };
         return Err(Failure::new(
             Kind::Peer,
             format!(
-                "{who} answered that the codes differ: a third device may have connected, or may intercept the connection. No peer was \
+                "{side} answered that the codes differ: a third device may have connected, or may intercept the connection. No peer was \
                  added; run sync-peer pair again on both sides at the same time"
             ),
         ));
     }
     let mut peers = home.trusted()?;
-    peers.entry(met.peer).or_insert(Access::ReadWrite);
+    peers.entry(connection.peer).or_insert(Access::ReadWrite);
     home.set_trusted(&peers)?;
     if let Some(name) = &options.name {
-        home.set_name(met.peer, name)?;
+        home.set_name(connection.peer, name)?;
     }
     if let Some(addr) = &options.addr {
-        home.record_addr(met.peer, addr)?;
+        home.record_addr(connection.peer, addr)?;
     }
     let name = options.name.as_deref();
-    output.result(&json!({ "event": "paired", "id": met.peer.to_string(), "name": name }), || {
-        format!("{} trusts {}", home.root.display(), name.map_or_else(|| met.peer.to_string(), str::to_owned))
+    output.result(&json!({ "event": "paired", "id": connection.peer.to_string(), "name": name }), || {
+        format!("{} trusts {}", home.root.display(), name.map_or_else(|| connection.peer.to_string(), str::to_owned))
     })
 }
 
@@ -162,15 +163,15 @@ async fn find(
     let mut buffer = [0; 64];
     let mut next = Instant::now();
     // Handshakes run concurrently, so that a client that sends nothing cannot block other clients.
-    let (mut shaking, mut called) = (JoinSet::new(), BTreeSet::new());
+    let (mut handshakes, mut dialled) = (JoinSet::new(), BTreeSet::new());
     loop {
-        let heard = async {
+        let announcement = async {
             match &group {
                 Some(group) => group.receive(&mut buffer).await,
                 None => std::future::pending().await,
             }
         };
-        let has_room = shaking.len() < MAX_HANDSHAKES;
+        let has_room = handshakes.len() < MAX_HANDSHAKES;
         tokio::select! {
             () = sleep_until(next) => {
                 if let Some(group) = &group {
@@ -180,9 +181,9 @@ async fn find(
             }
             (stream, _) = acceptor.next(), if has_room => {
                 let home = home.clone();
-                shaking.spawn(async move { (None, handshake(&home, stream, End::Listens).await) });
+                handshakes.spawn(async move { (None, handshake(&home, stream, End::Listens).await) });
             }
-            (len, from) = heard => match parse_announcement(&buffer[..len]) {
+            (len, from) = announcement => match parse_announcement(&buffer[..len]) {
                 Some((.., others)) if others != folder[..8] => {
                     let other = "a device on the network pairs a different folder name: change one name with sync-peer init DIR --folder NAME";
                     record_hint(hint, other);
@@ -190,22 +191,22 @@ async fn find(
                 // The side with the smaller random number connects.
                 Some((theirs, port, _)) if number < theirs && has_room => {
                     let (home, to) = (home.clone(), with_port(from, port));
-                    if called.insert(to) {
-                        shaking.spawn(async move {
-                            let met = match timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[to])).await {
+                    if dialled.insert(to) {
+                        handshakes.spawn(async move {
+                            let connection = match timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[to])).await {
                                 Ok(Ok(stream)) => handshake(&home, stream, End::Dials).await,
                                 _ => Err(io::Error::from(io::ErrorKind::TimedOut).into()),
                             };
-                            (Some(to), met)
+                            (Some(to), connection)
                         });
                     }
                 }
                 _ => {}
             },
-            Some(Ok((to, met))) = shaking.join_next() => {
-                called.retain(|called| Some(*called) != to); // allow a retry after the next announcement
-                match met {
-                    Ok(met) => return Ok(met),
+            Some(Ok((to, connection))) = handshakes.join_next() => {
+                dialled.retain(|dialled| Some(*dialled) != to); // allow a retry after the next announcement
+                match connection {
+                    Ok(connection) => return Ok(connection),
                     Err(error) => record_hint(hint, &format!("another device tried to pair: {error}")),
                 }
             }
@@ -272,23 +273,23 @@ impl PairingConnection {
         getrandom::fill(&mut nonce).map_err(io::Error::other)?;
         let (mut pairing, mut next) = Pairing::new(self.end, self.binding, nonce);
         loop {
-            if let Some(saying) = next {
-                self.send(saying).await?;
+            if let Some(message) = next {
+                self.send(message).await?;
             }
             let (answer, code) = pairing.receive(self.receive().await?).map_err(io::Error::other)?;
             next = answer;
             if let Some(code) = code {
-                if let Some(saying) = next {
-                    self.send(saying).await?;
+                if let Some(message) = next {
+                    self.send(message).await?;
                 }
                 return Ok(code);
             }
         }
     }
 
-    async fn send(&mut self, saying: PairingMessage) -> io::Result<()> {
+    async fn send(&mut self, message: PairingMessage) -> io::Result<()> {
         let mut frames = BytesMut::new();
-        self.seals.seal(&mut frames, &saying);
+        self.seals.seal(&mut frames, &message);
         self.stream.write_all(&frames).await
     }
 
@@ -306,7 +307,7 @@ impl PairingConnection {
 
 /// Reads lines from stdin until the user types yes or no. Returns true for yes.
 async fn read_confirmation() -> io::Result<bool> {
-    let (tell, told) = oneshot::channel();
+    let (sender, receiver) = oneshot::channel();
     let read = move || {
         let mut lines = stdio::stdin().lines();
         let answer = loop {
@@ -318,8 +319,8 @@ async fn read_confirmation() -> io::Result<bool> {
                 Err(error) => break Err(io::Error::other(error.to_string())),
             }
         };
-        let _ = tell.send(answer); // the pairing may already have ended
+        let _ = sender.send(answer); // the pairing may already have ended
     };
     drop(threads::spawn("answer", read)?);
-    told.await.map_err(io::Error::other)?
+    receiver.await.map_err(io::Error::other)?
 }

@@ -131,7 +131,7 @@ pub(super) fn conflicts(dir: &Path, output: &Output) -> Result<(), Failure> {
 }
 
 pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+    let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let path = logged_path(&history, path);
     let is_wanted = |other: &RelPath| path.is_root() || other == path || other.is_below(path);
     let mut events = history.events().filter(|event| is_wanted(&event.change.path)).peekable();
@@ -147,7 +147,7 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     let json = |event: &Event| {
         let (what, size) = what(event);
         let mut json = json!({
-            "event": "change", "id": event.id.to_string(), "time": event.time.to_string(), "device": event.author.device.to_string(), "name": people.given_name(&event.author.device),
+            "event": "change", "id": event.id.to_string(), "time": event.time.to_string(), "device": event.author.device.to_string(), "name": device_names.given_name(&event.author.device),
             "what": what,
         });
         put_path(&mut json, "path", &event.change.path);
@@ -157,8 +157,8 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     let text = |event: &Event| {
         let (what, size) = what(event);
         let size = size.map_or_else(String::new, |size| format!("  {}", counted(size, "byte")));
-        let (event_id, who) = (short_id(&event.id), people.name(&event.author.device));
-        format!("{}  {event_id}  {who:<8}  {what:<7}  {}{size}", event.time, event.change.path)
+        let (event_id, author) = (short_id(&event.id), device_names.name(&event.author.device));
+        format!("{}  {event_id}  {author:<8}  {what:<7}  {}{size}", event.time, event.change.path)
     };
     output.results(events, json, text)
 }

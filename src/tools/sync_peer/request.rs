@@ -100,16 +100,16 @@ fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
 
 impl PendingRequest {
     pub(super) fn new(
-        question: Request,
+        request: Request,
         answer: oneshot::Sender<Response>,
         engine: &mut Engine<Disk>,
-        standing: &SyncStatus,
+        status: &SyncStatus,
         recent: &RecentNotices,
     ) -> Self {
-        let state = match question {
+        let state = match request {
             Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
-            Request::Status => RequestState::Done(Ok(standing.json())),
-            Request::Watch { after } => RequestState::Done(Ok(watch_response(engine, standing, recent, after))),
+            Request::Status => RequestState::Done(Ok(status.json())),
+            Request::Watch { after } => RequestState::Done(Ok(watch_response(engine, status, recent, after))),
             Request::Confirm { files } => {
                 confirm_deletes(engine, files);
                 RequestState::Done(Ok(Value::Null))
@@ -129,8 +129,8 @@ impl PendingRequest {
             Request::Bring { contents } => {
                 let contents: Vec<_> =
                     contents.into_iter().filter_map(|(content, size)| Some((content.parse().ok()?, size))).collect();
-                let begun = contents.iter().try_for_each(|(content, size)| engine.bring(*content, *size));
-                match begun {
+                let result = contents.iter().try_for_each(|(content, size)| engine.bring(*content, *size));
+                match result {
                     Ok(()) => RequestState::Fetching(contents.into_iter().map(|(content, _)| content).collect()),
                     Err(error) => RequestState::Done(Err(error.to_string())),
                 }
@@ -242,30 +242,31 @@ impl PendingRequest {
             | RequestState::Restoring { .. }
             | RequestState::Cleaning => return false,
         };
-        let answered = self.answer.take().map(|asker| asker.send(answer));
+        let answered = self.answer.take().map(|reply_to| reply_to.send(answer));
         drop(answered); // the client may have disconnected
         true
     }
 }
 
 /// Builds the response to a `Watch` request, which `top` displays.
-fn watch_response(engine: &Engine<Disk>, standing: &SyncStatus, recent: &RecentNotices, after: u64) -> Value {
-    let mut coming: Vec<_> = engine.coming().collect();
+fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNotices, after: u64) -> Value {
+    let mut downloads: Vec<_> = engine.coming().collect();
     // Sort downloads that are in progress before those that have not started.
-    coming.sort_by_key(|(path, left, size)| (left == size, *path));
-    let coming = coming.into_iter().take(MAX_LISTED);
-    let coming = coming.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
+    downloads.sort_by_key(|(path, left, size)| (left == size, *path));
+    let downloads = downloads.into_iter().take(MAX_LISTED);
+    let downloads =
+        downloads.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
     let copies: Vec<_> = engine.history().tree().conflicts().map(|(copy, _)| copy.to_string()).collect();
-    let told = recent.after(after).map(|notice| {
+    let notices = recent.after(after).map(|notice| {
         let (must, text) = event_output::text(notice);
         json!({ "must": must, "text": text, "event": event_output::json(notice) })
     });
-    let mut now = standing.json();
+    let mut now = status.json();
     now["files"] = engine.files().into();
     now["conflicts"] = copies.len().into();
-    now["coming"] = coming.collect();
+    now["coming"] = downloads.collect();
     now["copies"] = copies.into_iter().take(MAX_LISTED).collect();
-    now["told"] = told.collect();
+    now["told"] = notices.collect();
     now["count"] = recent.count().into();
     now
 }

@@ -57,7 +57,7 @@ const MAX_HANDSHAKES: usize = 2000;
 /// Handle to the thread that runs the engine for one directory.
 struct Worker {
     dir: PathBuf,
-    news: Sender<Input>,
+    to_engine: Sender<Input>,
     /// Completes when the engine has read the log.
     opened: oneshot::Receiver<()>,
     status: watch::Receiver<SyncStatus>,
@@ -69,8 +69,8 @@ struct Worker {
 impl Worker {
     fn start(home: &Home, limits: Limits, yes_delete: Option<usize>, printer: EventPrinter) -> Result<Self, Failure> {
         let (claim, life) = home.lock_for_engine()?;
-        let (news, inbox) = channel();
-        let (standing, status) = watch::channel(SyncStatus::default());
+        let (to_engine, inbox) = channel();
+        let (status_sender, status) = watch::channel(SyncStatus::default());
         let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
         let (home, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
         let (epoch, dir) = (Instant::now(), home.root.clone());
@@ -78,7 +78,7 @@ impl Worker {
         let work = move || {
             let _span = span.enter();
             let read = Engine::open(disk, home.key.clone(), life, engine::clock(epoch));
-            let worked = read.map_err(|error| log_error_message(&home, &error)).and_then(|mut engine| {
+            let result = read.map_err(|error| log_error_message(&home, &error)).and_then(|mut engine| {
                 let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
                 engine.keep_old_versions(limits.keep);
@@ -86,8 +86,8 @@ impl Worker {
                 if let Some(files) = yes_delete {
                     engine.allow_deletes(files);
                 }
-                let status = |now| drop(standing.send_replace(now));
-                let tell = |event: &Event<'_>| {
+                let status = |now| drop(status_sender.send_replace(now));
+                let on_event = |event: &Event<'_>| {
                     let noted = match event {
                         Event::Notice(Notice::Reborn { incarnation }) => home.set_incarnation(*incarnation),
                         Event::Notice(Notice::Recovered) => home.mark_recovered(),
@@ -98,13 +98,13 @@ impl Worker {
                     }
                     printer.print(event);
                 };
-                engine::run(&home, engine, epoch, limits, &inbox, tell, status).map_err(|error| error.to_string())
+                engine::run(&home, engine, epoch, limits, &inbox, on_event, status).map_err(|error| error.to_string())
             });
             printer.summary(epoch.elapsed());
-            let _ = ended.send(worked); // the `Worker` may have been dropped
+            let _ = ended.send(result); // the `Worker` may have been dropped
         };
         let thread = threads::spawn("engine", work).map_err(|error| spawn_error(&error))?;
-        Ok(Self { dir, news, opened, status, end, thread, claim })
+        Ok(Self { dir, to_engine, opened, status, end, thread, claim })
     }
 
     /// Waits until the engine thread exits unexpectedly, and returns the error.
@@ -118,7 +118,7 @@ impl Worker {
     }
 
     async fn stop(self) {
-        let _ = self.news.send(Input::Stop); // fails only if the engine has already stopped
+        let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
         let _ = timeout(Duration::from_secs(5), self.end).await;
         if self.thread.is_finished() {
             self.claim.release();
@@ -136,27 +136,27 @@ fn spawn_error(error: &std::io::Error) -> Failure {
 
 /// Sends a request to the process that synchronises the directory. If no such process runs, starts a temporary engine to handle the
 /// request.
-pub(super) async fn request_or_run(home: &Home, question: Request, limits: Limits) -> Result<Response, Failure> {
-    if let Some(answer) = send_request(home, &question).await? {
+pub(super) async fn request_or_run(home: &Home, request: Request, limits: Limits) -> Result<Response, Failure> {
+    if let Some(answer) = send_request(home, &request).await? {
         return Ok(answer);
     }
     let mut worker = Worker::start(home, limits, None, EventPrinter::warnings_only())?;
-    let (asker, answer) = oneshot::channel();
-    let _ = worker.news.send(Input::Request { question, asker });
+    let (reply_to, answer) = oneshot::channel();
+    let _ = worker.to_engine.send(Input::Request { request, reply_to });
     let Ok(answer) = answer.await else { return Err(worker.failed().await) };
     worker.stop().await;
     Ok(answer)
 }
 
 /// Sends a request to the process that synchronises the directory. Returns `None` if no such process runs.
-pub(super) async fn send_request(home: &Home, question: &Request) -> Result<Option<Response>, Failure> {
+pub(super) async fn send_request(home: &Home, request: &Request) -> Result<Option<Response>, Failure> {
     let cannot = |error| Failure::local(format!("sync-peer run for {} does not answer: {error}", home.root.display()));
-    control::send(&home.root, question).await.map_err(cannot)
+    control::send(&home.root, request).await.map_err(cannot)
 }
 
 /// Like `send_request`, but with a time limit. For requests that get an immediate response.
-pub(super) async fn send_quick_request(home: &Home, question: &Request) -> Result<Option<Response>, Failure> {
-    timeout(RESPONSE_TIMEOUT, send_request(home, question)).await.map_err(|_| {
+pub(super) async fn send_quick_request(home: &Home, request: &Request) -> Result<Option<Response>, Failure> {
+    timeout(RESPONSE_TIMEOUT, send_request(home, request)).await.map_err(|_| {
         let why = format!("sync-peer run for {} does not answer", home.root.display());
         Failure::new(Kind::Deadline, why)
     })?
@@ -192,18 +192,18 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
     for run in runs {
         let (mode, rates, output) =
             (Mode { shows_progress: false, ..mode.clone() }, Arc::clone(&rates), output.clone());
-        let (tell, ended) = oneshot::channel();
+        let (result_sender, ended) = oneshot::channel();
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
             let _span = tracing::error_span!("directory", %dir).entered(); // error level, so that the directory appears in messages of every level
-            let told = || EventPrinter::new(&output, Some(dir.clone()));
-            let result = runtime.block_on(synchronise_one(run, mode, rates, told(), &output));
+            let new_printer = || EventPrinter::new(&output, Some(dir.clone()));
+            let result = runtime.block_on(synchronise_one(run, mode, rates, new_printer(), &output));
             if let Err(failure) = &result {
                 tracing::error!("{}", failure.message);
-                told().failed(failure);
+                new_printer().failed(failure);
                 ready::fail();
             }
-            drop(tell.send(result)); // the receiver is dropped if the command was interrupted
+            drop(result_sender.send(result)); // the receiver is dropped if the command was interrupted
         };
         threads::with_runtime("directory", work).map_err(|error| spawn_error(&error))?;
         ends.push(ended);
@@ -251,25 +251,25 @@ async fn synchronise_one(
     }
     let limits = Limits { copies: run.copies.into(), ..Limits::new(run.rate, run.history.into()) };
     let mut worker = Worker::start(&home, limits, run.yes_delete, printer)?;
-    let meeting = Arc::new(Connections::new(home.clone(), worker.news.clone(), rates));
+    let connections = Arc::new(Connections::new(home.clone(), worker.to_engine.clone(), rates));
     if home.trusted()?.is_empty() {
         let dir = run.dir.display();
         tracing::warn!("{dir} has no peers yet: add one with sync-peer pair {dir}");
     } else if once.is_none() {
-        let (id, mut stands) = (home.id(), worker.status.clone());
+        let (id, mut status_receiver) = (home.id(), worker.status.clone());
         tokio::spawn(async move {
-            if timeout(NO_PEER_HINT_DELAY, stands.wait_for(|now| !now.peers.is_empty())).await.is_err() {
+            if timeout(NO_PEER_HINT_DELAY, status_receiver.wait_for(|now| !now.peers.is_empty())).await.is_err() {
                 tracing::info!(
                     "no peer is connected yet: check that sync-peer run is running there, and that it trusts {id}"
                 );
             }
         });
     }
-    let (watched, news) = (open(&home)?, worker.news.clone());
+    let (watched, to_engine) = (open(&home)?, worker.to_engine.clone());
     let span = Span::current();
-    let watch = move || span.in_scope(|| engine::watch(&watched, &news));
+    let watch = move || span.in_scope(|| engine::watch(&watched, &to_engine));
     drop(threads::spawn("watcher", watch).map_err(|error| spawn_error(&error))?);
-    if let Err(error) = control::serve(&run.dir, worker.news.clone()) {
+    if let Err(error) = control::serve(&run.dir, worker.to_engine.clone()) {
         tracing::warn!("other sync-peer commands cannot reach this process: {error}");
     }
     tokio::select! {
@@ -282,22 +282,22 @@ async fn synchronise_one(
         return Err(failure);
     }
     tracing::info!("folder '{}', id {}", home.folder, home.id());
-    start_connections(&meeting, &run, addr.port(), tcp::Acceptor::new(listener));
+    start_connections(&connections, &run, addr.port(), tcp::Acceptor::new(listener));
 
-    let (mut stands, last) = (worker.status.clone(), worker.status.clone());
+    let (mut status_receiver, last) = (worker.status.clone(), worker.status.clone());
     let mut progress = Progress::new(shows_progress);
-    let anybody = |now: &SyncStatus| now.is_settled && now.peers.values().any(|is_in_step| *is_in_step);
+    let is_any_peer_in_sync = |now: &SyncStatus| now.is_settled && now.peers.values().any(|is_in_step| *is_in_step);
     let is_done = |now: &SyncStatus| {
         progress.show(now.remaining);
-        once.is_some() && anybody(now)
+        once.is_some() && is_any_peer_in_sync(now)
     };
     let result = tokio::select! {
         () = stop.cancelled() => Ok(()),
         failure = worker.failed() => return Err(failure),
         // `wait_for` fails if the engine thread has exited, which must not count as success.
-        Ok(now) = stands.wait_for(is_done) => fail_if_skipped(&now.json()),
+        Ok(now) = status_receiver.wait_for(is_done) => fail_if_skipped(&now.json()),
         () = wait_until_all_blocked(last.clone()), if once.is_some() => Err(blocked_error(&last.borrow().json())),
-        () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(timeout_error(&last.borrow(), &meeting, !run.no_discovery)),
+        () = crate::tools::at(once.map(|timeout| began + timeout)) => Err(timeout_error(&last.borrow(), &connections, !run.no_discovery)),
         () = wait_until_displaced(&run.dir) => Err(Failure::local(format!(
             "{} was moved, unmounted or replaced, or its .sync was removed: put it back, and start sync-peer again",
             run.dir.display()
@@ -322,9 +322,9 @@ pub(super) fn blocked_error(now: &serde_json::Value) -> Failure {
 }
 
 /// Waits until the synchronisation with all connected peers has been blocked for `BLOCKED_TIMEOUT`.
-async fn wait_until_all_blocked(mut stands: watch::Receiver<SyncStatus>) {
-    while stands.wait_for(SyncStatus::are_all_blocked).await.is_ok() {
-        if timeout(BLOCKED_TIMEOUT, stands.wait_for(|now| !now.are_all_blocked())).await.is_err() {
+async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncStatus>) {
+    while status_receiver.wait_for(SyncStatus::are_all_blocked).await.is_ok() {
+        if timeout(BLOCKED_TIMEOUT, status_receiver.wait_for(|now| !now.are_all_blocked())).await.is_err() {
             return;
         }
     }
@@ -346,30 +346,30 @@ async fn wait_until_displaced(dir: &Path) {
 }
 
 /// Spawns the tasks that connect to known addresses, discover peers, and accept incoming connections.
-fn start_connections(meeting: &Arc<Connections>, run: &Run, port: u16, mut accepting: tcp::Acceptor) {
-    let known = meeting.home().addrs().unwrap_or_default().into_iter().filter(|addr| !run.peer.contains(addr));
+fn start_connections(connections: &Arc<Connections>, run: &Run, port: u16, mut accepting: tcp::Acceptor) {
+    let known = connections.home().addrs().unwrap_or_default().into_iter().filter(|addr| !run.peer.contains(addr));
     let known: Vec<_> = known.collect();
     for (peer, is_named) in run.peer.iter().map(|peer| (peer, true)).chain(known.iter().map(|peer| (peer, false))) {
-        let (meeting, peer) = (Arc::clone(meeting), peer.clone());
-        tokio::spawn(async move { meeting.keep_connected(&peer, is_named).await });
+        let (connections, peer) = (Arc::clone(connections), peer.clone());
+        tokio::spawn(async move { connections.keep_connected(&peer, is_named).await });
     }
     if !run.no_discovery {
-        let (meeting, interface) = (Arc::clone(meeting), run.interface.clone());
+        let (connections, interface) = (Arc::clone(connections), run.interface.clone());
         tokio::spawn(async move {
-            if let Err(error) = discover::discover(meeting, port, interface.as_deref()).await {
+            if let Err(error) = discover::discover(connections, port, interface.as_deref()).await {
                 tracing::warn!("cannot search for peers on the local network: {error}. Name them with --peer");
             }
         });
     }
-    let meeting = Arc::clone(meeting);
+    let connections = Arc::clone(connections);
     tokio::spawn(async move {
         let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_HANDSHAKES)));
         loop {
             let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
             let (stream, from) = accepting.next().await;
-            let meeting = Arc::clone(&meeting);
+            let connections = Arc::clone(&connections);
             tokio::spawn(async move {
-                if let Err(error) = meeting.run_connection(stream, End::Listens, turn).await {
+                if let Err(error) = connections.run_connection(stream, End::Listens, turn).await {
                     tracing::info!("{from}: {error}");
                 }
             });
@@ -377,9 +377,9 @@ fn start_connections(meeting: &Arc<Connections>, run: &Run, port: u16, mut accep
     });
 }
 
-fn timeout_error(now: &SyncStatus, meeting: &Connections, used_discovery: bool) -> Failure {
+fn timeout_error(now: &SyncStatus, connections: &Connections, used_discovery: bool) -> Failure {
     if now.peers.is_empty() {
-        return meeting.no_peer_error(used_discovery);
+        return connections.no_peer_error(used_discovery);
     }
     Failure::new(Kind::Deadline, "timed out before everything was synchronised: raise --timeout")
 }

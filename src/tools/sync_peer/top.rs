@@ -50,11 +50,11 @@ pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
 async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<(), Failure> {
     let mut after = None;
     loop {
-        let question = Request::Watch { after: after.unwrap_or(0) };
-        let answer = match send_request(home, &question).await {
+        let request = Request::Watch { after: after.unwrap_or(0) };
+        let answer = match send_request(home, &request).await {
             Err(_) if after.is_some() => {
                 tokio::time::sleep(POLL_INTERVAL).await; // retry once, because the process may have stopped during the request
-                send_request(home, &question).await?
+                send_request(home, &request).await?
             }
             answer => answer?,
         };
@@ -66,16 +66,16 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
             };
             return Err(Failure::new(Kind::Unreachable, why));
         };
-        let told = list(&now["told"]);
-        let told = if after.is_none() { &told[told.len().saturating_sub(INITIAL_EVENTS)..] } else { told };
+        let notices = list(&now["told"]);
+        let notices = if after.is_none() { &notices[notices.len().saturating_sub(INITIAL_EVENTS)..] } else { notices };
         after = now["count"].as_u64();
         match &mut view {
             Some(view) => {
-                view.show(home, &now, told)?;
+                view.show(home, &now, notices)?;
                 view.pause().await;
             }
             None => {
-                for one in told {
+                for one in notices {
                     output.result(&one["event"], || text(&one["text"]).to_owned())?;
                 }
                 tokio::time::sleep(POLL_INTERVAL).await;
@@ -105,8 +105,8 @@ impl View {
         }
     }
 
-    fn show(&mut self, home: &Home, now: &Value, told: &[Value]) -> Result<(), Failure> {
-        self.events.extend(told.iter().map(|one| (one["must"] == true, text(&one["text"]).to_owned())));
+    fn show(&mut self, home: &Home, now: &Value, notices: &[Value]) -> Result<(), Failure> {
+        self.events.extend(notices.iter().map(|one| (one["must"] == true, text(&one["text"]).to_owned())));
         let left = now["left"]["bytes"].as_u64().unwrap_or_default();
         #[expect(clippy::disallowed_methods, reason = "a speed for a person; nothing is decided by it")]
         self.samples.push_back((Instant::now(), left));
@@ -154,14 +154,14 @@ fn head(home: &Home, now: &Value) -> String {
 }
 
 fn peers(home: &Home, now: &Value) -> Result<Vec<String>, Failure> {
-    let people = DeviceNames::of(home)?;
+    let device_names = DeviceNames::of(home)?;
     let line = |device: &DeviceId| {
         let is = match &now["peers"][device.to_string()] {
             Value::Bool(true) => style("in sync").green().to_string(),
             Value::Bool(false) => "connected".to_owned(),
             _ => dim("not connected"),
         };
-        format!("  {}  {is}", pad_str(&plain(&people.name(device)), 16, Alignment::Left, None))
+        format!("  {}  {is}", pad_str(&plain(&device_names.name(device)), 16, Alignment::Left, None))
     };
     Ok([title("Peers")].into_iter().chain(home.trusted()?.keys().map(line)).collect())
 }

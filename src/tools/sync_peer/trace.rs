@@ -19,7 +19,7 @@ use crate::sim::trace::{Flight, Moment, What};
 /// Prints the trace for `path`. If device B replaced a version that device A wrote, an arrow from A to B shows the transfer of that
 /// version.
 pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, people) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+    let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let path = logged_path(&history, path);
     let events: Vec<Event> = history.events().filter(|event| event.change.path == *path).collect();
     if events.is_empty() {
@@ -39,7 +39,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
         Some(Entry::Symlink { .. }) => format!("{}, a link", short_id(&event.id)),
     };
     let has = |node: usize, event: &Event| {
-        let facts = facts([("state", json!(version(event))), ("of", json!(people.name(&event.author.device)))]);
+        let facts = facts([("state", json!(version(event))), ("of", json!(device_names.name(&event.author.device)))]);
         What::Changed { node, look: Look::new("role", facts) }
     };
     let line = |number: usize, text: String| What::Line { number, text };
@@ -69,7 +69,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
         }
         all.push((step(event), has(lane(event), event)));
         let what = if event.change.entry.is_none() { "deleted" } else { "changed" };
-        let text = format!("{}: {what}, {}", people.name(&event.author.device), format_time(event.time));
+        let text = format!("{}: {what}, {}", device_names.name(&event.author.device), format_time(event.time));
         all.push((step(event), line(step(event) as usize, text)));
     }
     if let Why::Won { winner, rule, .. } = history.tree().why(path)
@@ -89,7 +89,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
     all.sort_by_key(|(step, _)| *step);
     let moment = |(step, what): (u64, What)| Moment { at: Duration::from_secs(step), step, what };
     let moments: Vec<_> = all.into_iter().map(moment).collect();
-    let mut names: Vec<_> = lanes.iter().map(|(device, lane)| (*lane, people.name(device))).collect();
+    let mut names: Vec<_> = lanes.iter().map(|(device, lane)| (*lane, device_names.name(device))).collect();
     names.sort();
     let names: Vec<_> = names.into_iter().map(|(_, name)| name).collect();
     output.write_with(|out| jsonl::write_named(out, &names, &moments))

@@ -271,8 +271,8 @@ impl Report {
         if let Some(info) = &self.tcp_info {
             add_tcp_info(&mut summary, info);
         }
-        if let Some(silence) = &self.stall {
-            summary["last_reply_s"] = json!(measure::rounded_seconds(silence.after));
+        if let Some(stall) = &self.stall {
+            summary["last_reply_s"] = json!(measure::rounded_seconds(stall.after));
         }
         if let Some(error) = &tally.first_error {
             summary["first_error"] = json!(error);
@@ -394,7 +394,7 @@ fn detect_stall(tally: &Tally, began: Instant, measured: &Measured, rate: Option
     let gap = measured.seconds - after;
     let is_long = gap > 0.1 && gap > measured.seconds / 10.0 && gap > tally.latency.max() as f64 / 1e9;
     // At a low rate, a long gap between two replies is normal.
-    let is_silence = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
+    let is_stall = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
     let per_s = measure::per_second(tally.messages() as f64, after)?;
-    is_silence.then_some(Stall { after, per_s })
+    is_stall.then_some(Stall { after, per_s })
 }

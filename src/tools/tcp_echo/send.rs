@@ -139,7 +139,7 @@ async fn send_message(
     printer: &mut Printer<'_>,
 ) -> Result<(), Failure> {
     for number in 1..=options.count {
-        let asked = Instant::now();
+        let sent_at = Instant::now();
         let reply = client
             .ask(message.as_bytes(), number == options.count)
             .await
@@ -147,7 +147,7 @@ async fn send_message(
         if is_notice(&reply) && reply != message.as_bytes() {
             return Err(refused(&options.remote.addr, &reply));
         }
-        printer.reply(&reply, Some(asked.elapsed()))?;
+        printer.reply(&reply, Some(sent_at.elapsed()))?;
     }
     let (_, nothing) = mpsc::channel(1);
     let rest = client.stream(nothing, |payload| printer.reply(&payload, None).map_err(StreamError::Output)).await;
@@ -157,18 +157,18 @@ async fn send_message(
 /// Sends stdin and prints the replies.
 async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
     let (messages, queue) = mpsc::channel(STDIN_QUEUE);
-    let (trouble, stdin_trouble) = std::sync::mpsc::channel();
+    let (stdin_error, error_receiver) = std::sync::mpsc::channel();
     let (framing, max_frame) = (options.frame.framing(), options.max_frame);
     let read = move || {
         if let Err(error) = read_stdin(framing, max_frame, &messages) {
-            let _ = trouble.send(error); // fails only if `pipe` has already returned
+            let _ = stdin_error.send(error); // fails only if `pipe` has already returned
         }
     };
     threads::spawn("stdin", read).map_err(|error| Failure::local(format!("cannot read stdin: {error}")))?;
     let streamed = client.stream(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
     printer.end_line()?;
-    match stdin_trouble.try_recv() {
-        Ok(trouble) => Err(trouble),
+    match error_receiver.try_recv() {
+        Ok(stdin_error) => Err(stdin_error),
         Err(_) => streamed.map_err(|error| error.into_failure(&options.remote.addr)),
     }
 }

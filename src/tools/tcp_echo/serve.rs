@@ -152,10 +152,10 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     };
     if output.is_json() {
         // Watch for a closed stdout. Without this, an idle server would not notice, because it writes no events.
-        let unread = stop.clone();
+        let stop_on_close = stop.clone();
         tokio::spawn(async move {
             closed::stdout().await;
-            unread.cancel();
+            stop_on_close.cancel();
         });
     }
     let started = Instant::now();
@@ -163,7 +163,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let mut serving = tokio::spawn(server.clone().serve(listener, threads, stop.clone()));
     ready::announce(output, "tcp-echo", None::<&str>, addr, options.ready_file.as_deref())?;
 
-    let asked = loop {
+    let is_signalled = loop {
         tokio::select! {
             () = stop.cancelled() => break false,
             signal = signals.next() => match signal {
@@ -179,7 +179,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     if cut > 0 {
         tracing::warn!("closed {} that did not finish within {DRAIN:?}", counted(cut as u64, "connection"));
     }
-    if !asked {
+    if !is_signalled {
         return Err(Failure::new(Kind::ClosedPipe, "")); // the reader of the events closed the pipe
     }
     if !events.written_within(DRAIN).await {

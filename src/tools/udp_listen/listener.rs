@@ -98,8 +98,8 @@ impl<'a> Listener<'a> {
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
         // A closed stdout is an error only if datagrams are printed to it. Otherwise the reader may close the pipe after the ready line.
-        let shows_there = self.args.out_file().is_none() && !self.args.common.quiet;
-        let mut unread = pin!(closed::stdout());
+        let prints_to_stdout = self.args.out_file().is_none() && !self.args.common.quiet;
+        let mut stdout_closed = pin!(closed::stdout());
         loop {
             let left = self.remaining();
             if left == 0 {
@@ -114,7 +114,7 @@ impl<'a> Listener<'a> {
                 () = &mut end => return Ok(End::Duration),
                 () = tick(&mut stats) => self.interval()?,
                 () = &mut failed => return Ok(End::Output),
-                () = &mut unread, if shows_there => return Err(Failure::new(Kind::ClosedPipe, "")),
+                () = &mut stdout_closed, if prints_to_stdout => return Err(Failure::new(Kind::ClosedPipe, "")),
                 // Receiving has priority until a chunk of output is full. The output is queued as soon as no datagram is available.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
                     self.sink.handle(&self.socket, &datagram);

@@ -192,11 +192,11 @@ impl Args {
             tracing::warn!("{addr} is reachable from other machines, and UDP source addresses can be forged");
         }
         // Warn only if `--rcvbuf` was given. With the default size, the summary warns if datagrams were dropped.
-        if let (Some(asked), Ok(granted)) = (self.rcvbuf, socket::granted_buffer(socket))
-            && granted < asked
+        if let (Some(requested), Ok(granted)) = (self.rcvbuf, socket::granted_buffer(socket))
+            && granted < requested
         {
             tracing::warn!(
-                "the receive buffer has {granted} bytes, not {asked}: raise the limit with sysctl -w net.core.rmem_max={asked}"
+                "the receive buffer has {granted} bytes, not {requested}: raise the limit with sysctl -w net.core.rmem_max={requested}"
             );
         }
     }

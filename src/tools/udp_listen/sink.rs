@@ -104,8 +104,8 @@ impl Replier {
 
     /// Replies to `datagram` if that is allowed. Returns true if a reply was sent.
     fn answer(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) -> bool {
-        let asked = match reply::may_answer(datagram.from, datagram.to, &self.own, self.port) {
-            Ok(asked) => asked,
+        let local_addr = match reply::may_answer(datagram.from, datagram.to, &self.own, self.port) {
+            Ok(local_addr) => local_addr,
             Err(why) => {
                 tracing::debug!("no reply to {}: {why}", datagram.from);
                 return false;
@@ -121,7 +121,7 @@ impl Replier {
             return false;
         }
         let answer = reply::answer(self.text.as_deref(), datagram);
-        let sent = reply::send(socket, answer, datagram.from, asked);
+        let sent = reply::send(socket, answer, datagram.from, local_addr);
         if let Err(error) = &sent {
             tracing::debug!("cannot reply to {}: {error}", datagram.from);
         }

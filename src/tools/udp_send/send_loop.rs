@@ -182,8 +182,8 @@ impl<'a> SendLoop<'a> {
     async fn wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
         // If the receiver is local or nearby, the error for a closed port has already arrived.
         self.sender.check().map_err(|error| self.socket_failure(&error))?;
-        let (Some(patience), Some(last)) = (self.args.wait_reply, self.last_sent_at) else { return Ok(()) };
-        let mut end = pin!(at(last.checked_add(patience)));
+        let (Some(reply_timeout), Some(last)) = (self.args.wait_reply, self.last_sent_at) else { return Ok(()) };
+        let mut end = pin!(at(last.checked_add(reply_timeout)));
         while self.sender.is_to_many() || self.inbox.replies < self.sent {
             tokio::select! {
                 biased;
@@ -195,7 +195,7 @@ impl<'a> SendLoop<'a> {
             }
         }
         let late = |what: &str| {
-            let message = format!("{what} from {} within {patience:?}", self.to);
+            let message = format!("{what} from {} within {reply_timeout:?}", self.to);
             Err(Failure::new(Kind::Deadline, message))
         };
         match self.inbox.replies {
@@ -205,7 +205,7 @@ impl<'a> SendLoop<'a> {
                 Err(Failure::new(
                     Kind::Unreachable,
                     format!(
-                        "cannot reach {to}: the datagram was still not sent after {patience:?}, probably because no machine \
+                        "cannot reach {to}: the datagram was still not sent after {reply_timeout:?}, probably because no machine \
                          on the link has this address"
                     ),
                 ))

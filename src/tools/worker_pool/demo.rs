@@ -13,7 +13,7 @@ use crate::pool::Pool;
 
 use super::workers::number as workers;
 
-/// How many of what.
+/// Options of `worker-pool demo`.
 #[derive(Clone, Debug, clap::Args)]
 #[command(
     after_help = "Examples:\n  worker-pool demo\n  worker-pool demo --workers 4 --jobs 20 --job-time 100ms --json"
@@ -39,11 +39,11 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let pool = Pool::new(options.workers).stop_with(stop.clone());
     let (mut jobs, mut results) = pool
         .start(move |_worker, number: u64| async move {
-            let begun = Instant::now();
+            let job_start = Instant::now();
             if !job_time.is_zero() {
                 sleep(job_time).await;
             }
-            (number, number.saturating_mul(2), begun.elapsed())
+            (number, number.saturating_mul(2), job_start.elapsed())
         })
         .map_err(|error| Failure::local(format!("cannot start {} workers: {error}", options.workers)))?;
     let feeder = tokio::spawn(async move {
@@ -66,7 +66,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
                 });
                 output.result(&event, || format!("worker {worker}: job {job} -> {doubled}"))?;
             }
-            asked = signals.next() => match asked {
+            received = signals.next() => match received {
                 Signal::Stop(number) if signal.is_some() => crate::cli::signals::end(number),
                 Signal::Stop(number) => {
                     signal = Some(number);

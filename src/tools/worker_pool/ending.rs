@@ -69,7 +69,7 @@ impl From<Outcome> for AttemptResult {
     fn from(outcome: Outcome) -> Self {
         let exit = outcome.status.and_then(|status| status.code());
         let immortal = outcome.status.is_none().then_some(JobError::Unkillable);
-        let (status, trouble) = match outcome.end {
+        let (status, job_error) = match outcome.end {
             End::Itself if exit == Some(0) => (Status::Ok, immortal),
             End::Itself => (Status::Failed, immortal),
             End::TimedOut => (Status::Timeout, immortal),
@@ -79,6 +79,6 @@ impl From<Outcome> for AttemptResult {
         };
         let signal = outcome.status.and_then(|status| status.signal());
         let output = Some((outcome.stdout, outcome.stderr));
-        Self { status, exit, signal, output, left_behind: outcome.left_behind, error: trouble }
+        Self { status, exit, signal, output, left_behind: outcome.left_behind, error: job_error }
     }
 }

@@ -153,7 +153,7 @@ impl Work {
     /// Runs a job, including its retries. Returns `None` if the job was never started.
     pub(super) async fn run(&self, worker: usize, job: Job) -> Option<Finished> {
         self.running.fetch_add(1, Ordering::Relaxed);
-        let mut begun = Instant::now();
+        let mut start_time = Instant::now();
         let mut finished = Finished {
             number: job.number,
             worker,
@@ -165,10 +165,10 @@ impl Work {
             ending: AttemptResult::new(Status::Failed, None),
         };
         match self.command(&mut finished, job) {
-            Ok(command) => begun = self.run_with_retries(&command, &mut finished).await,
-            Err(trouble) => finished.ending.error = Some(trouble),
+            Ok(command) => start_time = self.run_with_retries(&command, &mut finished).await,
+            Err(error) => finished.ending.error = Some(error),
         }
-        finished.took = begun.elapsed();
+        finished.took = start_time.elapsed();
         self.running.fetch_sub(1, Ordering::Relaxed);
         if let Some(Err(wrong)) = self.workers_file.as_ref().map(WorkersFile::reload) {
             self.print_notice(&wrong);
@@ -198,16 +198,16 @@ impl Work {
     /// A job keeps its worker during the backoff. If all jobs fail because a service is down, the pool therefore slows down and retries do
     /// not pile up.
     async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
-        let (mut backoff, mut begun) = (self.backoff, Instant::now());
+        let (mut backoff, mut start_time) = (self.backoff, Instant::now());
         let streams = match &self.output_mode {
             OutputMode::Collected => Streams::Collected,
             OutputMode::Live(to) => Streams::Live(Live { job: finished.input().into(), to: to.clone() }),
             OutputMode::Terminal => Streams::Terminal,
         };
         loop {
-            let Some((at, ending)) = self.attempt(command, &streams, finished).await else { return begun };
+            let Some((at, ending)) = self.attempt(command, &streams, finished).await else { return start_time };
             if finished.attempts == 0 {
-                (finished.started, begun) = at;
+                (finished.started, start_time) = at;
             }
             if matches!(streams, Streams::Terminal) && (ending.signal == Some(2) || ending.exit == Some(130)) {
                 self.is_interrupted.store(true, Ordering::Relaxed);
@@ -220,7 +220,7 @@ impl Work {
                 && finished.attempts < self.retries;
             (finished.attempts, finished.ending) = (finished.attempts.saturating_add(1), ending);
             if !again || self.stop.run_until_cancelled(sleep(backoff)).await.is_none() {
-                return begun;
+                return start_time;
             }
             tracing::debug!("job {} failed, attempt {} follows", finished.number, finished.attempts + 1);
             backoff = backoff.saturating_mul(2).min(MAX_BACKOFF.max(self.backoff));

@@ -28,7 +28,7 @@ use super::workers::{Concurrency, Workers};
 /// Largest queue or reorder window that a user may request, in jobs. This is a round number that fits into the memory of any computer.
 const MAX_QUEUE: usize = 1 << 20;
 
-/// What to run, and how.
+/// Options for running jobs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(super) struct Options {
     /// Number of jobs that run at the same time: N, a percentage of the processors such as 200%, or a file that contains such a

@@ -157,7 +157,7 @@ impl Printer {
                 .map_err(|error| Failure::local(error.to_string()))?;
         }
         match job.ending.error {
-            Some(trouble @ JobError::Output(_)) => Err(Failure::local(format!("job {}: {trouble}", job.number))),
+            Some(job_error @ JobError::Output(_)) => Err(Failure::local(format!("job {}: {job_error}", job.number))),
             _ => Ok(()),
         }
     }
@@ -178,19 +178,19 @@ impl Printer {
         }
         if !self.quiet {
             let mut stderr = stdio::stderr();
-            let is_own_trouble = matches!(job.ending.error, Some(JobError::Output(_)));
-            let say = |what: String| {
+            let is_local_error = matches!(job.ending.error, Some(JobError::Output(_)));
+            let print_message = |what: String| {
                 let host = job
                     .host
                     .as_deref()
-                    .filter(|host| *host != LOCAL_HOST && !is_own_trouble)
+                    .filter(|host| *host != LOCAL_HOST && !is_local_error)
                     .map(|host| format!(" on {host}"));
                 let (number, host, what) = (job.number, host.unwrap_or_default(), harmless(&what));
                 stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
             };
             let _ = describe(job, self.work.limits.timeout, self.work.has_winner.load(Ordering::Relaxed))
                 .into_iter()
-                .try_for_each(say);
+                .try_for_each(print_message);
         }
         Ok(())
     }

@@ -124,14 +124,14 @@ fn malformed_idempotency_key_gets_400_with_expected_format() {
     let (node, _dir) = alone();
     let long = format!("{}:1", "c".repeat(129));
     for name in ["", "c", "c:", ":1", "c:one", "c:-1", "c:18446744073709551616", "\u{e4}:1", &long] {
-        let answer = send_request(
+        let response = send_request(
             &node,
             "POST",
             "/kv",
             &[&format!("idempotency-key: {name}")],
             &json!({ "key": "a", "value": "1" }),
         );
-        assert!(answer.expect(400).error().contains("CLIENT:SEQ"), "{name}");
+        assert!(response.expect(400).error().contains("CLIENT:SEQ"), "{name}");
     }
     let longest = format!("idempotency-key: {}:{}", "c".repeat(128), u64::MAX);
     send_request(&node, "POST", "/kv", &[&longest], &json!({ "key": "a", "value": "1" })).expect(200);

@@ -45,9 +45,9 @@ fn node_outside_cluster_rejects_member_requests_at_once() {
         ("DELETE", "/members/n1?timeout=60s", ""),
         ("POST", "/leader?timeout=60s", ""),
     ] {
-        let answer = node.request(method, path, body).expect(503);
-        assert!(answer.error().contains("n4 is not in a cluster"), "{method} {path}: {answer:?}");
-        assert!(answer.header("retry-after").is_some(), "{method} {path}");
+        let response = node.request(method, path, body).expect(503);
+        assert!(response.error().contains("n4 is not in a cluster"), "{method} {path}: {response:?}");
+        assert!(response.header("retry-after").is_some(), "{method} {path}");
     }
     assert_eq!(node.get("/members?consistency=stale").expect(200).json(), json!({ "members": [] }));
 }
@@ -58,8 +58,8 @@ fn add_member_rejects_used_address_and_moving_live_member() {
     let own = node.addr.to_string();
     let add = |id: &str, addr: &str| node.request("POST", "/members", &json!({ "id": id, "addr": addr }).to_string());
     let refused = |id: &str, addr: &str, texts: [&str; 2]| {
-        let answer = add(id, addr).expect(409);
-        assert!(texts.iter().all(|text| answer.error().contains(text)), "{id} at {addr}: {answer:?}");
+        let response = add(id, addr).expect(409);
+        assert!(texts.iter().all(|text| response.error().contains(text)), "{id} at {addr}: {response:?}");
     };
     refused("n2", &own, ["the address of n1", "raft-ctl members remove n1"]);
     add("n2", "127.0.0.1:1").expect(201);
@@ -87,8 +87,8 @@ fn invalid_member_request_is_rejected_and_changes_nothing() {
         (r#"{"id":"n2","addr":"a#b:1"}"#, "HOST:PORT"),
         (r#"{"id":"n2","addr":"127.0.0.1:1","incarnation":"7"}"#, "16 hexadecimal digits"),
     ] {
-        let answer = node.request("POST", "/members", body).expect(400);
-        assert!(answer.error().contains(why), "{body}: {answer:?}");
+        let response = node.request("POST", "/members", body).expect(400);
+        assert!(response.error().contains(why), "{body}: {response:?}");
     }
     assert!(node.request("POST", "/leader", r#"{"to":7}"#).expect(400).error().contains("bad JSON"));
     node.request("DELETE", "/members/%ff", "").expect(400);

@@ -26,9 +26,9 @@ fn unknown_path_gets_404_and_wrong_method_gets_405() {
         ("BREW", "/status", "GET, HEAD"),
     ];
     for (method, path, allowed) in rows {
-        let answer = node.request(method, path, "").expect(405);
-        assert_eq!(answer.header("allow"), Some(allowed), "{method} {path}");
-        assert!(answer.error().starts_with("method not allowed: "), "{answer:?}");
+        let response = node.request(method, path, "").expect(405);
+        assert_eq!(response.header("allow"), Some(allowed), "{method} {path}");
+        assert!(response.error().starts_with("method not allowed: "), "{response:?}");
     }
     for (method, path, to_use) in [
         ("PUT", "/kv/a", r#"POST /kv {"key","value"} sets it"#),
@@ -38,8 +38,8 @@ fn unknown_path_gets_404_and_wrong_method_gets_405() {
         ("POST", "/status", "GET /status"),
         ("PATCH", "/snapshot", "POST /snapshot"),
     ] {
-        let answer = node.request(method, path, "").expect(405);
-        assert!(answer.error().contains(to_use), "{method} {path}: {answer:?}");
+        let response = node.request(method, path, "").expect(405);
+        assert!(response.error().contains(to_use), "{method} {path}: {response:?}");
     }
 }
 
@@ -88,8 +88,8 @@ fn key_of_invalid_length_gets_400_with_limit() {
         node.get("/kv/"),
         node.request("DELETE", "/kv/", ""),
     ];
-    for answer in answers {
-        assert!(answer.clone().expect(400).error().contains("1 to 1024 bytes"), "{answer:?}");
+    for response in answers {
+        assert!(response.clone().expect(400).error().contains("1 to 1024 bytes"), "{response:?}");
     }
     assert!(node.get("/kv/%ff").expect(400).error().contains("UTF-8"));
 }
@@ -169,8 +169,8 @@ fn huge_body_is_rejected_before_it_is_fully_sent() {
         connection.read_response(false).unwrap()
     };
     for length in ["6298625", "99999999999", "9223372036854775807"] {
-        let answer = announce(length).expect(413);
-        let error = answer.error();
+        let response = announce(length).expect(413);
+        let error = response.error();
         assert!(error.contains(&format!("has {length} bytes")) && error.contains("at most 6298624"), "{error}");
     }
     for length in ["18446744073709551615", "18446744073709551616", "-1", "1x", "1, 2"] {
@@ -182,8 +182,8 @@ fn huge_body_is_rejected_before_it_is_fully_sent() {
     // The node may close the connection before all chunks are sent.
     let chunk = [b"100000\r\n".as_slice(), &vec![b' '; MIB], b"\r\n"].concat();
     let sent = (0..64).take_while(|_| endless.send(&chunk).is_ok()).count();
-    if let Ok(answer) = endless.read_response(false) {
-        answer.expect(413);
+    if let Ok(response) = endless.read_response(false) {
+        response.expect(413);
     }
     assert!(sent < 64, "the node read on and on");
     node.set("a", "1");

@@ -77,9 +77,10 @@ fn rejected_member_causes_warnings_until_it_is_accepted() {
     });
     eventually("a warning at the one that is refused", || {
         let all = warnings(&cluster, victim);
-        let told = all.as_array().unwrap().iter().filter_map(Value::as_str);
-        let is_told =
-            told.clone().any(|w| w.starts_with(&format!("{refuser} at ")) && w.contains(" refuses this node: "));
+        let warning_texts = all.as_array().unwrap().iter().filter_map(Value::as_str);
+        let is_told = warning_texts
+            .clone()
+            .any(|w| w.starts_with(&format!("{refuser} at ")) && w.contains(" refuses this node: "));
         if is_told { Ok(()) } else { Err(all) }
     });
     cluster.kill(victim);
@@ -99,9 +100,9 @@ fn metrics_use_prometheus_text_format() {
     let (node, _dir) = alone();
     node.set("a", "1");
     node.value("a");
-    let answer = node.get("/metrics").expect(200);
-    assert!(answer.header("content-type").is_some_and(|kind| kind.starts_with("application/openmetrics-text")));
-    let text = answer.text();
+    let response = node.get("/metrics").expect(200);
+    assert!(response.header("content-type").is_some_and(|kind| kind.starts_with("application/openmetrics-text")));
+    let text = response.text();
     for line in [
         "netbelt_raft_is_leader 1",
         "netbelt_raft_keys 1",
@@ -131,20 +132,20 @@ fn metrics_use_prometheus_text_format() {
 fn leaderless_node_returns_503_but_still_serves_status() {
     let (node, _dir) = without_leader();
     let body = set_body("a", "1");
-    for answer in [
+    for response in [
         node.get("/kv/a?timeout=300ms"),
         node.get("/kv?timeout=300ms"),
         node.request("POST", "/kv?timeout=300ms", &body),
         node.request("DELETE", "/kv/a?timeout=300ms", ""),
     ] {
-        assert_eq!(answer.clone().expect(503).json(), json!({ "error": "no leader" }));
-        assert!(answer.header("retry-after").is_some_and(|after| after.parse::<u32>().is_ok()), "{answer:?}");
+        assert_eq!(response.clone().expect(503).json(), json!({ "error": "no leader" }));
+        assert!(response.header("retry-after").is_some_and(|after| after.parse::<u32>().is_ok()), "{response:?}");
     }
     for path in ["/kv/a?consistency=stale", "/kv?consistency=stale", "/snapshot?consistency=stale"] {
-        let answer = node.get(path).expect(503);
+        let response = node.get(path).expect(503);
         assert!(
-            answer.error().contains("has no data"),
-            "an empty answer could be taken for that of the cluster: {answer:?}"
+            response.error().contains("has no data"),
+            "an empty answer could be taken for that of the cluster: {response:?}"
         );
     }
     assert_eq!(node.get("/health").expect(503).json(), json!({ "status": "no leader" }));

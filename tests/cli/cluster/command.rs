@@ -95,11 +95,11 @@ fn processes_of(dir: &Path) -> Vec<String> {
     let all = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
         let pid: u32 = entry.file_name().to_str()?.parse().ok()?;
         let read = |what: &str| fs::read(format!("/proc/{pid}/{what}")).ok();
-        let said = String::from_utf8_lossy(&[read("cmdline")?, read("environ")?].concat()).replace('\0', " ");
+        let process_text = String::from_utf8_lossy(&[read("cmdline")?, read("environ")?].concat()).replace('\0', " ");
         let stat = String::from_utf8_lossy(&read("stat")?).into_owned();
         let is_zombie = stat.rsplit_once(')').is_some_and(|(_, rest)| rest.trim_start().starts_with('Z'));
-        (said.contains(needle) && pid != std::process::id() && !is_zombie)
-            .then(|| format!("{pid}: {}", said.chars().take(200).collect::<String>()))
+        (process_text.contains(needle) && pid != std::process::id() && !is_zombie)
+            .then(|| format!("{pid}: {}", process_text.chars().take(200).collect::<String>()))
     });
     all.collect()
 }
@@ -137,15 +137,15 @@ impl Dice {
 #[track_caller]
 fn wait_for_next_command(electors: &Electors, before: usize, what: &str) {
     within(Duration::from_secs(60), &format!("a command after: {what}"), || {
-        let begun = started_instances(electors.dir());
-        let Some((id, term)) = begun.get(before..).and_then(<[_]>::last).copied() else {
-            return Err(format!("{begun:?}"));
+        let instances = started_instances(electors.dir());
+        let Some((id, term)) = instances.get(before..).and_then(<[_]>::last).copied() else {
+            return Err(format!("{instances:?}"));
         };
         let status = electors.status(id).map_err(|error| error.to_string())?;
         let command = &status["command"];
         match command["pid"].as_u64() {
             Some(_) if command["term"] == term && status["role"] == "leader" => Ok(()),
-            Some(_) | None => Err(format!("{begun:?}: {status}")),
+            Some(_) | None => Err(format!("{instances:?}: {status}")),
         }
     });
 }
@@ -166,40 +166,39 @@ enum Fault {
 ///
 /// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), any overlap fails the test.
 /// Without leases, an overlap is tolerated if the computer stalled during the round.
-fn never_two_at_once(flags: &[&str], troubles: &[Fault], check: fn(&[(u64, u64)])) {
+fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
         assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
         return eprintln!("SKIPPED: this test wants flock of util-linux");
     }
     let seed = std::env::var("NETBELT_SEED").ok().map_or(1, |seed| seed.parse().expect("a number"));
-    let rounds =
-        std::env::var("NETBELT_ROUNDS").ok().map_or(troubles.len(), |rounds| rounds.parse().expect("a number"));
+    let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));
     let has_leases = flags.contains(&"--quorum");
     let electors = Electors::of(3, &[&TIMES[..], flags].concat());
     let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
-    let clock = StallMeter::start();
+    let stall_meter = StallMeter::start();
     let (mut clashed, mut skipped) = (0, 0);
     let best = electors.ids().into_iter().max().unwrap();
     let mut dice = Dice(seed);
     wait_for_next_command(&electors, 0, "the start");
-    let drawn = dice.shuffled_cycles(troubles, rounds);
-    let is_there = |trouble| drawn.contains(trouble);
-    assert!(rounds < troubles.len() || troubles.iter().all(is_there), "each has its round: {drawn:?}");
-    for (round, trouble) in drawn.into_iter().enumerate() {
+    let schedule = dice.shuffled_cycles(faults, rounds);
+    let is_scheduled = |fault| schedule.contains(fault);
+    assert!(rounds < faults.len() || faults.iter().all(is_scheduled), "each has its round: {schedule:?}");
+    for (round, fault) in schedule.into_iter().enumerate() {
         // The node with the highest id takes over after every fault.
         let pid = eventually(&format!("{best} to take over, round {round}"), || {
-            let begun = started_instances(electors.dir());
+            let instances = started_instances(electors.dir());
             let status = electors.status(best).map_err(|error| error.to_string())?;
             let pid = status["command"]["pid"].as_u64().ok_or_else(|| status.to_string())?;
-            let last = begun.last().copied().unwrap_or_default();
-            if last.0 == best && status["command"]["term"] == last.1 { Ok(pid) } else { Err(format!("{begun:?}")) }
+            let last = instances.last().copied().unwrap_or_default();
+            if last.0 == best && status["command"]["term"] == last.1 { Ok(pid) } else { Err(format!("{instances:?}")) }
         });
         let before = started_instances(electors.dir()).len();
         let others: Vec<_> = electors.ids().into_iter().filter(|id| *id != best).collect();
         let guard = parent_of(pid).expect("the guard is its parent");
-        let name = format!("round {round}, {trouble:?}");
-        match trouble {
+        let name = format!("round {round}, {fault:?}");
+        match fault {
             Fault::Kill => electors.kill(best),
             Fault::Stop => electors.node(best).process.signal("STOP"),
             Fault::KillGuard => signal(guard, "KILL"),
@@ -215,17 +214,20 @@ fn never_two_at_once(flags: &[&str], troubles: &[Fault], check: fn(&[(u64, u64)]
         }
         wait_for_next_command(&electors, before, &name);
         check(&started_instances(electors.dir()));
-        match trouble {
+        match fault {
             Fault::Stop => electors.node(best).process.signal("CONT"),
             Fault::Cut => electors.cut(best, &[]),
             Fault::Kill | Fault::End | Fault::KillCommand => electors.start(best),
             Fault::KillGuard | Fault::StopGuard => {}
         }
-        let stood_still = clock.take_longest_stall();
-        let is_slow = !has_leases && stood_still > TIMEOUT / 2;
+        let longest_stall = stall_meter.take_longest_stall();
+        let is_slow = !has_leases && longest_stall > TIMEOUT / 2;
         skipped += usize::from(is_slow);
         let all = clashes(electors.dir());
-        assert!(all == clashed || is_slow, "two at once, {name}; the machine stood still for {stood_still:?} at most");
+        assert!(
+            all == clashed || is_slow,
+            "two at once, {name}; the machine stood still for {longest_stall:?} at most"
+        );
         clashed = all;
     }
     eprintln!("{rounds} rounds, seed {seed}; {skipped} do not count, since the machine stood still");
@@ -234,28 +236,28 @@ fn never_two_at_once(flags: &[&str], troubles: &[Fault], check: fn(&[(u64, u64)]
     }
     let left = processes_of(electors.dir());
     assert!(left.is_empty(), "{left:#?}");
-    let begun = started_instances(electors.dir());
-    assert!(begun.len() > rounds, "{begun:?}");
-    check(&begun);
+    let instances = started_instances(electors.dir());
+    assert!(instances.len() > rounds, "{instances:?}");
+    check(&instances);
 }
 
-fn assert_tokens_grow(begun: &[(u64, u64)]) {
-    assert!(begun.windows(2).all(|pair| pair[0].1 < pair[1].1), "tokens grow: {begun:?}");
+fn assert_tokens_grow(instances: &[(u64, u64)]) {
+    assert!(instances.windows(2).all(|pair| pair[0].1 < pair[1].1), "tokens grow: {instances:?}");
 }
 
 #[test]
 fn commands_never_overlap_in_quorum_mode() {
     use Fault::{Cut, End, Kill, KillCommand, KillGuard, Stop, StopGuard};
-    let troubles = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
-    never_two_at_once(&["--quorum"], &troubles, assert_tokens_grow);
+    let faults = [Kill, Stop, KillGuard, StopGuard, Cut, End, KillCommand];
+    never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
 }
 
 /// Fencing tokens (terms) are not checked, because without `--quorum` they may repeat after a node is killed.
 #[test]
 fn commands_never_overlap_in_classic_mode_without_partition() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
-    let troubles = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
-    never_two_at_once(&[], &troubles, |_| {});
+    let faults = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
+    never_two_at_once(&[], &faults, |_| {});
 }
 
 #[test]
@@ -284,9 +286,9 @@ fn single_elector(command: &[&str]) -> std::process::Command {
 #[test]
 fn elector_passes_on_exit_code_and_output_of_command() {
     let script = "echo \"$NETBELT_ID $NETBELT_LEADER $NETBELT_TERM\"; exit 42";
-    let ended = run(single_elector(&["sh", "-c", script])).expect(42);
-    assert_eq!(ended.stdout, "7 7 1\n");
-    ended.expect_stderr(&[
+    let result = run(single_elector(&["sh", "-c", script])).expect(42);
+    assert_eq!(result.stdout, "7 7 1\n");
+    result.expect_stderr(&[
         "bully-elect 7 ready on 127.0.0.1:",
         "7 leads, term 1",
         "command started",
@@ -342,10 +344,10 @@ fn missing_script_interpreter_is_reported_as_start_failure() {
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
     let script = script.to_str().unwrap();
-    let ended = run(single_elector(&[script])).expect(126);
-    let ended =
-        ended.expect_stderr(&["cannot run", script, "the file exists, but the interpreter in its #! line does not"]);
-    assert!(!ended.stderr.contains("command started"), "{}", ended.stderr);
+    let result = run(single_elector(&[script])).expect(126);
+    let result =
+        result.expect_stderr(&["cannot run", script, "the file exists, but the interpreter in its #! line does not"]);
+    assert!(!result.stderr.contains("command started"), "{}", result.stderr);
 }
 
 #[test]
@@ -378,12 +380,12 @@ fn leader_steps_down_if_its_command_cannot_start() {
 fn json_option_redirects_command_output_to_stderr() {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--", "sh", "-c", "printf out; printf err >&2"]);
-    let ended = run(command).expect(0);
+    let result = run(command).expect(0);
     let events: Vec<Value> =
-        ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect();
+        result.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|_| panic!("{line}"))).collect();
     assert!(events.iter().all(|event| event["event"].is_string()), "{events:?}");
     assert_eq!(events.last().unwrap()["event"], "step_down");
-    ended.expect_stderr(&["out", "err"]);
+    result.expect_stderr(&["out", "err"]);
 }
 
 #[test]

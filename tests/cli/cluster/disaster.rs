@@ -62,8 +62,8 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
         fs::remove_dir_all(cluster.dir().join(Cluster::id(other))).unwrap();
     }
     let node = cluster.node(survivor);
-    let answer = node.request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
-    assert!(matches!(answer.status, 503 | 504), "{answer:?}");
+    let response = node.request("POST", "/kv?timeout=500ms", &set_body("doubtful", "nobody was told"));
+    assert!(matches!(response.status, 503 | 504), "{response:?}");
     eventually("no leader", || match node.get("/health") {
         health if health.status == 503 => Ok(()),
         health => Err(format!("{health:?}")),
@@ -94,10 +94,10 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     assert_eq!(read_files(&dir), untouched, "a dump only reads");
 
     // The survivor becomes a new cluster of one node.
-    let told = force_new_cluster(cluster.command(survivor)).expect(0).json();
-    assert_eq!((&told["oldCluster"], &told["through"]), (&old_cluster, &all["last"]));
-    assert_eq!(told["lostMembers"].as_array().map(Vec::len), Some(2));
-    let kept = PathBuf::from(told["kept"].as_str().unwrap());
+    let report = force_new_cluster(cluster.command(survivor)).expect(0).json();
+    assert_eq!((&report["oldCluster"], &report["through"]), (&old_cluster, &all["last"]));
+    assert_eq!(report["lostMembers"].as_array().map(Vec::len), Some(2));
+    let kept = PathBuf::from(report["kept"].as_str().unwrap());
     assert_eq!(kept.parent(), Some(dir.as_path()));
     let kept = read_files(&kept);
     assert!(untouched.iter().all(|(path, bytes)| path.ends_with("LOCK") || kept.get(path) == Some(bytes)));
@@ -105,7 +105,7 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     let node = cluster.node(survivor);
     node.wait_healthy();
     let new = status(node.addr).unwrap();
-    assert_eq!((&new["clusterId"], new["members"].as_array().map(Vec::len)), (&told["cluster"], Some(1)));
+    assert_eq!((&new["clusterId"], new["members"].as_array().map(Vec::len)), (&report["cluster"], Some(1)));
     assert_ne!(new["clusterId"], old_cluster);
     let listed = http::listing(node.addr, "").unwrap();
     assert_holds(&listed, &acknowledged);
@@ -172,6 +172,6 @@ fn force_new_cluster_fails_if_peer_has_newer_data() {
         .expect(1)
         .expect_stderr(&["has newer data", &format!("directory of {better}")]);
     cluster.kill(leader);
-    let told: Value = force_new_cluster(cluster.command(leader)).expect(0).json();
-    assert_eq!(told["id"], json!(better));
+    let report: Value = force_new_cluster(cluster.command(leader)).expect(0).json();
+    assert_eq!(report["id"], json!(better));
 }

@@ -108,11 +108,11 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
         electors.node(3).process.signal("CONT");
         // Node 3 may be re-elected in a later term before it responds to all four requests. The first response must still be 503, because
         // an election takes two rounds of messages.
-        let answers: Vec<_> =
+        let responses: Vec<_> =
             connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
-        assert_eq!(answers[0].status, 503, "{answers:?}");
-        for answer in &answers {
-            assert!(answer.status == 503 || answer.json()["term"].as_u64() > Some(term), "{answers:?}, {term}");
+        assert_eq!(responses[0].status, 503, "{responses:?}");
+        for response in &responses {
+            assert!(response.status == 503 || response.json()["term"].as_u64() > Some(term), "{responses:?}, {term}");
         }
     }
 }
@@ -180,9 +180,9 @@ fn wiped_node_does_not_vote_and_reports_reason() {
     std::fs::remove_dir_all(electors.dir().join("1.bully")).unwrap();
     electors.start(1);
     let why = eventually("1 to say why it takes no part", || {
-        let answer = http::get(electors.addr(1), "/health").map_err(|error| error.to_string())?;
-        let why = answer.json()["status"].as_str().unwrap_or_default().to_owned();
-        if answer.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
+        let response = http::get(electors.addr(1), "/health").map_err(|error| error.to_string())?;
+        let why = response.json()["status"].as_str().unwrap_or_default().to_owned();
+        if response.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
     });
     assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
     // The message includes the highest known term, because a new cluster must not reuse old terms as fencing tokens.
@@ -215,12 +215,12 @@ fn assert_rejects_newcomers(flags: &[&str]) {
         command.args(["--listen", "127.0.0.1:0", "--peer", &peer(1), "--peer", &peer(2)]).args(changed);
         command.args(flags.iter().filter(|flag| **flag == "--quorum")).current_dir(dir.path());
         let ready = dir.path().join("ready");
-        let ended = run({
+        let result = run({
             command.arg("--ready-file").arg(&ready);
             command
         });
         assert!(!ready.exists(), "it is not ready");
-        let refused = ended.expect(5);
+        let refused = result.expect(5);
         assert!(!refused.stderr.contains("trying again"), "{}", refused.stderr);
         refused
     };
@@ -258,8 +258,8 @@ fn node_with_duplicate_id_at_wrong_address_exits() {
     let mut twin = Process::start(twin);
     electors.start(2);
     assert_eq!(twin.wait_for_exit().code(), Some(5));
-    let said = twin.err.text();
-    assert!(said.contains("there are two nodes 2") && said.contains(&electors.addr(1).to_string()), "{said}");
+    let stderr = twin.err.text();
+    assert!(stderr.contains("there are two nodes 2") && stderr.contains(&electors.addr(1).to_string()), "{stderr}");
     let events = twin.out.events();
     let count = |name: &str| events.iter().filter(|event| event["event"] == name).count();
     assert_eq!(count("command_started"), count("command_ended"), "{events:?}");
@@ -272,15 +272,15 @@ fn node_with_duplicate_id_at_wrong_address_exits() {
 fn wiped_node_is_replaced_without_downtime() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
-    let ask =
+    let request_replace =
         |electors: &Electors, id| http::send_request(electors.addr(id), "POST", "/replace", "{\"id\":1}").unwrap();
-    assert_eq!(ask(&electors, 2).status, 409, "it is running");
+    assert_eq!(request_replace(&electors, 2).status, 409, "it is running");
     electors.kill(1);
     std::fs::remove_dir_all(electors.dir().join("1.bully")).unwrap();
     for id in [2, 3] {
         eventually("that the node counts as down", || {
-            let answer = ask(&electors, id);
-            if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = request_replace(&electors, id);
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
     electors.start(1);

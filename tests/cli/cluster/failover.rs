@@ -44,12 +44,12 @@ fn retried_command_is_applied_once() {
         // A busy node may report an unknown outcome. The client then retries with the same idempotency key.
         eventually("an answer to the write", || {
             let mut connection = Http::connect(addr).map_err(|error| error.to_string())?;
-            let answer = connection.request("POST", "/kv", &[&name], set_body("key", value).as_bytes());
-            let answer = answer.map_err(|error| error.to_string())?;
-            if answer.status == 200 { Ok(answer.json()) } else { Err(format!("{answer:?}")) }
+            let response = connection.request("POST", "/kv", &[&name], set_body("key", value).as_bytes());
+            let response = response.map_err(|error| error.to_string())?;
+            if response.status == 200 { Ok(response.json()) } else { Err(format!("{response:?}")) }
         })
     };
-    let answer = append(cluster.addr(first), 1, "first");
+    let response = append(cluster.addr(first), 1, "first");
     let between = append(cluster.addr(leader), 2, "second");
     for number in 0..3 {
         // A follower may not have applied the second write yet. Only the first write must be compacted out of every log.
@@ -61,7 +61,7 @@ fn retried_command_is_applied_once() {
     cluster.kill(leader);
     assert_ne!(cluster.leader(), leader);
     for number in [second, first] {
-        assert_eq!(append(cluster.addr(number), 1, "first"), answer, "the first answer");
+        assert_eq!(append(cluster.addr(number), 1, "first"), response, "the first answer");
         assert_eq!(cluster.node(number).get("/kv/key").json(), between, "and no second effect");
     }
     cluster.restart(leader);
@@ -125,10 +125,10 @@ fn writes_fail_without_majority_and_resume_when_it_returns() {
     // Until the leader steps down, it may append writes that it cannot replicate.
     for number in 0..5 {
         let body = set_body("alone", &number.to_string());
-        let answer = cluster.node(leader).request("POST", "/kv?timeout=300ms", &body);
-        assert!(matches!(answer.status, 503 | 504), "{answer:?}");
-        let expected = if answer.status == 503 { "no leader" } else { "outcome unknown" };
-        assert_eq!(answer.error(), expected);
+        let response = cluster.node(leader).request("POST", "/kv?timeout=300ms", &body);
+        assert!(matches!(response.status, 503 | 504), "{response:?}");
+        let expected = if response.status == 503 { "no leader" } else { "outcome unknown" };
+        assert_eq!(response.error(), expected);
         let read = cluster.node(leader).get("/kv/before?timeout=300ms").expect(503).error();
         assert!(read == "no leader" || read == "no majority answered in time", "{read}");
     }
@@ -171,23 +171,23 @@ fn paused_leader_never_serves_stale_read() {
         let next = cluster.leader_among(&others(leader));
         cluster.node(next).set("k", &new);
         let read = request("GET", "/kv/k?timeout=2s", &[], b"");
-        let (asleep, awake) = connections.split_at_mut(8);
-        for connection in &mut *asleep {
+        let (during_pause, after_pause) = connections.split_at_mut(8);
+        for connection in &mut *during_pause {
             connection.send(&read).unwrap();
         }
         cluster.node(leader).process.signal("CONT");
-        for connection in awake {
+        for connection in after_pause {
             connection.send(&read).unwrap();
         }
         for connection in &mut connections {
-            let answer = connection.read_response(false).unwrap();
-            if answer.status != 503 {
-                assert_eq!(value_in(&answer).as_deref(), Some(new.as_str()), "round {round}");
+            let response = connection.read_response(false).unwrap();
+            if response.status != 503 {
+                assert_eq!(value_in(&response).as_deref(), Some(new.as_str()), "round {round}");
             }
         }
         // If the old leader acknowledges a write after resuming, that write must not be lost.
-        let answer = cluster.node(leader).request("POST", "/kv?timeout=2s", &set_body("w", &new));
-        if answer.status == 200 {
+        let response = cluster.node(leader).request("POST", "/kv?timeout=2s", &set_body("w", &new));
+        if response.status == 200 {
             assert_eq!(cluster.node(next).value("w").as_deref(), Some(new.as_str()));
         }
     }
@@ -215,8 +215,8 @@ fn increment(client: &mut Client, thread: usize, mine: u64) {
         counts[thread] = mine;
         let body = set_body("counter", &json!(counts).to_string());
         match client.request("POST", "/kv?timeout=2s", &[&format!("if-match: \"{version}\"")], &body) {
-            Ok(answer) if answer.status == 200 => return,
-            Ok(answer) => assert!(matches!(answer.status, 412 | 503 | 504), "{answer:?}"),
+            Ok(response) if response.status == 200 => return,
+            Ok(response) => assert!(matches!(response.status, 412 | 503 | 504), "{response:?}"),
             Err(_) => {} // the next read shows whether the write was applied
         }
     }
@@ -299,8 +299,8 @@ fn leader_with_stalled_disk_hands_over() {
     let Some(_saboteur) = FaultInjector::attach(cluster.node(old), "fdatasync:delay_enter=600000000") else { return };
     // The disk stalls only when a write needs a sync.
     let stuck = set_body("stuck", "2");
-    let answer = cluster.node(old).request("POST", "/kv?timeout=10s", &stuck);
-    assert!([200, 504].contains(&answer.status), "{answer:?}");
+    let response = cluster.node(old).request("POST", "/kv?timeout=10s", &stuck);
+    assert!([200, 504].contains(&response.status), "{response:?}");
     let others = others(old);
     let new = cluster.leader_among(&others);
     cluster.node(new).set("after", "3");

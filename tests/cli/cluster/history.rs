@@ -64,7 +64,7 @@ fn run_random_operation(
 ) -> Option<(Op, bool)> {
     let path = format!("/kv/register-{key}?timeout=1s");
     let draw = rng.next_u32() % 10;
-    let (op, answer) = match (draw, &*last) {
+    let (op, response) = match (draw, &*last) {
         (0..4, _) => (Op::Read(None), client.request("GET", &path, &[], "")),
         (4, _) => (Op::Delete { existed: None }, client.request("DELETE", &path, &[], "")),
         (5..7, Some(old)) => {
@@ -77,29 +77,29 @@ fn run_random_operation(
             (Op::Set(fresh.to_owned()), client.request("POST", "/kv?timeout=1s", &[], &body.to_string()))
         }
     };
-    let Ok(Response { status, .. }) = &answer else {
+    let Ok(Response { status, .. }) = &response else {
         return (!matches!(op, Op::Read(_))).then_some((op, false));
     };
-    let (status, answer) = (*status, answer.as_ref().expect("it is one"));
+    let (status, response) = (*status, response.as_ref().expect("it is one"));
     match (op, status) {
         (_, 503) => None,
-        (Op::Read(_), 504) => panic!("a read has no unknown outcome: {answer:?}"),
+        (Op::Read(_), 504) => panic!("a read has no unknown outcome: {response:?}"),
         (op, 504) => Some((op, false)),
         (Op::Read(_), _) => {
-            *last = value_in(answer);
+            *last = value_in(response);
             Some((Op::Read(last.clone()), true))
         }
         (Op::Set(value), 200) => {
             *last = Some(value.clone());
             Some((Op::Set(value), true))
         }
-        (Op::Delete { .. }, 200) => Some((Op::Delete { existed: answer.json()["deleted"].as_bool() }, true)),
+        (Op::Delete { .. }, 200) => Some((Op::Delete { existed: response.json()["deleted"].as_bool() }, true)),
         (Op::Cas { old, new, .. }, 200) => Some((Op::Cas { old, new, outcome: Some(Ok(())) }, true)),
         (Op::Cas { old, new, .. }, 412) => {
-            let found = answer.json()["value"].as_str().map(str::to_owned);
+            let found = response.json()["value"].as_str().map(str::to_owned);
             Some((Op::Cas { old, new, outcome: Some(Err(found)) }, true))
         }
-        (op, _) => panic!("{op:?}: {answer:?}"),
+        (op, _) => panic!("{op:?}: {response:?}"),
     }
 }
 

@@ -291,14 +291,14 @@ fn vouch_command_admits_rejected_copy_without_leader() {
 fn repeated_connection_failures_are_logged_once() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
-    let (victim, gone) = ((leader + 1) % 3, (leader + 2) % 3);
+    let (victim, killed) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(victim);
     fs::remove_dir_all(cluster.dir().join(Cluster::id(victim))).unwrap();
     cluster.restart(victim);
     wait_for_health(&cluster, victim, &["refused by"]);
-    cluster.kill(gone);
+    cluster.kill(killed);
     // Connect repeatedly with the identity of the killed node, and send invalid bytes.
-    let dir = cluster.dir().join(Cluster::id(gone));
+    let dir = cluster.dir().join(Cluster::id(killed));
     let json =
         |file: &str| -> serde_json::Value { serde_json::from_slice(&fs::read(dir.join(file)).unwrap()).unwrap() };
     let (identity, starts) = (json("netbelt.json"), json("starts.json"));
@@ -306,7 +306,7 @@ fn repeated_connection_failures_are_logged_once() {
     let headers = [
         "connection: upgrade".to_owned(),
         "upgrade: netbelt-raft/2".to_owned(),
-        format!("netbelt-from: {}", Cluster::id(gone)),
+        format!("netbelt-from: {}", Cluster::id(killed)),
         format!("netbelt-to: {}", Cluster::id(leader)),
         format!("netbelt-incarnation: {}", identity["incarnation"].as_str().unwrap()),
         format!("netbelt-starts: {} {}", starts["number"], marks.join(",")),
@@ -315,8 +315,8 @@ fn repeated_connection_failures_are_logged_once() {
     for _ in 0..100 {
         let mut connection = Http::connect(cluster.addr(leader)).unwrap();
         connection.send(request("GET", "/peer", &headers, b"")).unwrap();
-        let answer = connection.line().unwrap();
-        assert!(answer.contains("101"), "{answer}");
+        let response = connection.line().unwrap();
+        assert!(response.contains("101"), "{response}");
         connection.send([0xff; 64]).unwrap();
         drop(connection.until_closed());
     }
@@ -324,7 +324,7 @@ fn repeated_connection_failures_are_logged_once() {
     for number in [leader, victim] {
         let log = cluster.node(number).process.err.text();
         let lines = |text: &str| log.lines().filter(|line| line.contains(text)).count();
-        let names = [Cluster::id(victim), Cluster::id(gone), Cluster::id(leader)];
+        let names = [Cluster::id(victim), Cluster::id(killed), Cluster::id(leader)];
         for name in names {
             assert!(
                 // A rejection is logged again once the cluster id is known, because the id is part of the message.

@@ -9,7 +9,7 @@ use crate::common::cluster::{Cluster, Writers, assert_holds, status};
 use crate::common::http::{self, Response};
 use crate::common::{TestNode, eventually, node_in, raft_ctl, raft_node, run};
 
-fn ask(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
+fn send_json(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Response {
     let body = if body.is_null() { String::new() } else { body.to_string() };
     http::send_request(addr, method, path, &body).expect("an answer")
 }
@@ -57,8 +57,8 @@ fn node_joins_under_load_and_stays_member_after_restart() {
     let fourth = TestNode::start(node_in(cluster.dir(), "n4"));
     fourth.wait_healthy();
     let moved = format!("n4={}", fourth.addr);
-    let said = run(ctl(cluster.addr(follower), &["members", "add", &moved])).expect(0).stdout;
-    assert_eq!(said, format!("n4 is a member, at {}\n", fourth.addr));
+    let stdout = run(ctl(cluster.addr(follower), &["members", "add", &moved])).expect(0).stdout;
+    assert_eq!(stdout, format!("n4 is a member, at {}\n", fourth.addr));
     let table = run(ctl(cluster.addr(follower), &["members"])).expect(0).stdout;
     assert!(table.lines().any(|line| line.contains("n4") && line.contains(&fourth.addr.to_string())), "{table}");
     eventually("everything at the new node", || {
@@ -139,21 +139,21 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let (next_name, leader_name) = (Cluster::id(next), Cluster::id(leader));
-    let ended = run(ctl(cluster.addr(third), &["transfer", &next_name])).expect(0);
-    assert_eq!(ended.stdout, format!("{next_name} leads\n"));
+    let result = run(ctl(cluster.addr(third), &["transfer", &next_name])).expect(0);
+    assert_eq!(result.stdout, format!("{next_name} leads\n"));
     assert_eq!(cluster.leader(), next);
-    ask(cluster.addr(third), "POST", "/leader", &json!({ "to": "n9" })).expect(404);
-    let answer = ask(cluster.addr(third), "POST", "/leader", &Value::Null).expect(200).json();
+    send_json(cluster.addr(third), "POST", "/leader", &json!({ "to": "n9" })).expect(404);
+    let response = send_json(cluster.addr(third), "POST", "/leader", &Value::Null).expect(200).json();
     let now = cluster.leader();
     assert_ne!(now, next);
-    assert_eq!(answer["leader"], Cluster::id(now).as_str());
-    ask(cluster.addr(third), "POST", "/leader", &json!({ "to": leader_name })).expect(200);
+    assert_eq!(response["leader"], Cluster::id(now).as_str());
+    send_json(cluster.addr(third), "POST", "/leader", &json!({ "to": leader_name })).expect(200);
     assert_eq!(cluster.leader(), leader);
 
     // A leader transfers the leadership before it shuts down.
-    let said = cluster.node(leader).process.err.clone();
+    let stderr = cluster.node(leader).process.err.clone();
     assert_eq!(cluster.stop(leader).code(), Some(0));
-    assert!(said.text().contains("transferred the leadership"), "{}", said.text());
+    assert!(stderr.text().contains("transferred the leadership"), "{}", stderr.text());
     let successor = cluster.leader();
     cluster.node(successor).set("goes", "on");
 
@@ -161,18 +161,18 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     cluster.restart(leader);
     cluster.converged();
     let (removed, left) = (Cluster::id(successor), cluster.addr(leader));
-    ask(left, "DELETE", &format!("/members/{removed}"), &Value::Null).expect(200);
+    send_json(left, "DELETE", &format!("/members/{removed}"), &Value::Null).expect(200);
     eventually("the new leader to know what is committed", || {
-        match ask(left, "DELETE", &format!("/members/{removed}"), &Value::Null) {
-            answer if answer.status == 404 => Ok(()),
-            answer => Err(format!("{answer:?}")),
+        match send_json(left, "DELETE", &format!("/members/{removed}"), &Value::Null) {
+            response if response.status == 404 => Ok(()),
+            response => Err(format!("{response:?}")),
         }
     });
     let others: Vec<_> = (0..3).filter(|number| *number != successor).collect();
     let names: Vec<_> = others.iter().map(|number| Cluster::id(*number)).collect();
     wait_for_voters(left, &names.iter().map(String::as_str).collect::<Vec<_>>());
     cluster.leader_among(&others);
-    ask(left, "POST", "/kv", &json!({ "key": "without", "value": "it" })).expect(200);
+    send_json(left, "POST", "/kv", &json!({ "key": "without", "value": "it" })).expect(200);
     eventually("a removed node that says so", || {
         let health = status(cluster.addr(successor))?["health"].as_str().unwrap_or_default().to_owned();
         if health.contains(&format!("{removed} was removed from the cluster")) {
@@ -183,8 +183,8 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     });
     // The removed node has no member list, so raft-ctl needs another address in `--nodes`.
     let out = cluster.addr(successor);
-    let ended = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
-    ended.expect_stderr(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
+    let result = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
+    result.expect_stderr(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
     let mut either = raft_ctl();
     either.args(["members", "--nodes", &format!("{out},{left}")]);
     let table = run(either).expect(0).stdout;
@@ -206,17 +206,17 @@ fn member_removal_is_rejected_only_if_majority_would_be_lost() {
     let here: Vec<_> = (0..3).filter(|number| *number != away).collect();
     let (one, other) = (cluster.addr(here[0]), Cluster::id(here[1]));
     eventually("the end of the connection", || {
-        let members = ask(one, "GET", "/members?consistency=stale", &Value::Null).json()["members"].clone();
+        let members = send_json(one, "GET", "/members?consistency=stale", &Value::Null).json()["members"].clone();
         if members[away]["connected"] == false { Ok(()) } else { Err(members) }
     });
-    let refused = ask(one, "DELETE", &format!("/members/{other}"), &Value::Null).expect(409);
+    let refused = send_json(one, "DELETE", &format!("/members/{other}"), &Value::Null).expect(409);
     let why = refused.error();
     assert!(why.contains(&format!("because {} of the other", Cluster::id(away))), "{why}");
     run(ctl(one, &["members", "remove", &other])).expect(5).expect_stderr(&["would lose its majority"]);
-    ask(one, "DELETE", &format!("/members/{}", Cluster::id(away)), &Value::Null).expect(200);
+    send_json(one, "DELETE", &format!("/members/{}", Cluster::id(away)), &Value::Null).expect(200);
     wait_for_voters(one, &[&Cluster::id(here[0]), &other]);
     cluster.node(here[0]).set("goes", "on");
-    ask(one, "DELETE", &format!("/members/{other}"), &Value::Null).expect(200);
+    send_json(one, "DELETE", &format!("/members/{other}"), &Value::Null).expect(200);
     cluster.leader_among(&here[..1]);
     cluster.node(here[0]).set("goes", "on alone");
 }
@@ -224,11 +224,11 @@ fn member_removal_is_rejected_only_if_majority_would_be_lost() {
 #[test]
 fn new_address_of_rejoined_member_overrides_peer_option() {
     let mut cluster = Cluster::of_three();
-    let gone = (cluster.leader() + 1) % 3;
-    let here: Vec<_> = (0..3).filter(|number| *number != gone).map(|number| cluster.addr(number)).collect();
-    let (name, before) = (Cluster::id(gone), cluster.addr(gone).to_string());
-    cluster.kill(gone);
-    ask(here[0], "DELETE", &format!("/members/{name}"), &Value::Null).expect(200);
+    let victim = (cluster.leader() + 1) % 3;
+    let here: Vec<_> = (0..3).filter(|number| *number != victim).map(|number| cluster.addr(number)).collect();
+    let (name, before) = (Cluster::id(victim), cluster.addr(victim).to_string());
+    cluster.kill(victim);
+    send_json(here[0], "DELETE", &format!("/members/{name}"), &Value::Null).expect(200);
     let new = tempfile::tempdir().unwrap();
     let mut command = node_in(new.path(), &name);
     command.args(["--join", &here[0].to_string()]);
@@ -237,8 +237,8 @@ fn new_address_of_rejoined_member_overrides_peer_option() {
     assert_ne!(at, before);
     for addr in here {
         eventually("a connection to where it is now", || {
-            let members = ask(addr, "GET", "/members?consistency=stale", &Value::Null).json()["members"].clone();
-            let found = members[gone]["addr"] == at.as_str() && members[gone]["connected"] == true;
+            let members = send_json(addr, "GET", "/members?consistency=stale", &Value::Null).json()["members"].clone();
+            let found = members[victim]["addr"] == at.as_str() && members[victim]["connected"] == true;
             if found { Ok(()) } else { Err(members) }
         });
     }

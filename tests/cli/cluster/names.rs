@@ -20,12 +20,12 @@ fn container(dir: &Path, name: &str, variables: &[(&str, &str)]) -> Command {
 
 /// Runs `raft-ctl` on host `from` until it succeeds and `wanted` accepts its output. Returns that output.
 #[track_caller]
-fn retry_ctl(net: &Net, from: u8, nodes: &str, question: &[&str], wanted: impl Fn(&str) -> bool) -> String {
-    eventually(&format!("{question:?}"), || {
+fn retry_ctl(net: &Net, from: u8, nodes: &str, arguments: &[&str], wanted: impl Fn(&str) -> bool) -> String {
+    eventually(&format!("{arguments:?}"), || {
         let mut command = raft_ctl();
-        command.args(["--nodes", nodes]).args(question);
-        let answer = run(net.on(from, &command));
-        if answer.code == Some(0) && wanted(&answer.stdout) { Ok(answer.stdout) } else { Err(format!("{answer:?}")) }
+        command.args(["--nodes", nodes]).args(arguments);
+        let result = run(net.on(from, &command));
+        if result.code == Some(0) && wanted(&result.stdout) { Ok(result.stdout) } else { Err(format!("{result:?}")) }
     })
 }
 
@@ -58,14 +58,14 @@ fn cluster_forms_and_grows_from_environment_variables() {
     nodes[3].process.out.event("joined");
     retry_ctl(&net, 2, "node4:3000", &["get", "colour"], |value| value == "green\n");
     // All nodes report the same addresses, and every member has an address.
-    let told = ["node1:3000", "node2:3000", "node3:3000"].map(|node| {
+    let reported_members = ["node1:3000", "node2:3000", "node3:3000"].map(|node| {
         let all_there =
             |members: &str| addresses(members).len() == 4 && members.matches(r#""voter":true"#).count() == 4;
         addresses(&retry_ctl(&net, 4, node, &["members", "--json"], all_there))
     });
     let expected: Vec<_> = ["node1:3000", "node2:3000", "node3:3000", "10.99.0.4:3000"].map(str::to_owned).to_vec();
-    for told in told {
-        let (ids, addrs): (Vec<_>, Vec<_>) = told.into_iter().unzip();
+    for reported_members in reported_members {
+        let (ids, addrs): (Vec<_>, Vec<_>) = reported_members.into_iter().unzip();
         assert_eq!((ids, &addrs), (NAMES.map(str::to_owned).to_vec(), &expected));
     }
     // Kill two nodes and restart one of them at its old address. Three of four nodes are a majority again.
@@ -125,16 +125,19 @@ fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
     let third = container(dir.path(), "n3", &[("PORT", "7001"), ("PEER_IDS", "n1:7001")]);
     let third = Server::start(net.on(2, &third));
     assert!(third.addr.ip().is_loopback());
-    let said = third.process.err.line_with("n1:7001 cannot reach this node");
-    assert!(said.contains("10.99.0.1:7001 is on another machine") && said.contains("INSECURE=1"), "{said}");
+    let warning = third.process.err.line_with("n1:7001 cannot reach this node");
+    assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
     // replica-node and bully-elect log the same warning. Replicas that cannot reach each other would all become leaders.
-    let lesson =
+    let other_tools =
         [("replica", replica_node(), ("PEERS", "http://n1:7001")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7001"))];
-    for (name, mut command, (variable, peers)) in lesson {
+    for (name, mut command, (variable, peers)) in other_tools {
         command.arg("--json").env("NODE_ID", name).env("PORT", "7002").env(variable, peers).current_dir(dir.path());
         let node = Server::start(net.on(2, &command));
-        let said = node.process.err.line_with("n1:7001 cannot reach this node");
-        assert!(said.contains("10.99.0.1:7001 is on another machine") && said.contains("INSECURE=1"), "{said}");
+        let warning = node.process.err.line_with("n1:7001 cannot reach this node");
+        assert!(
+            warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"),
+            "{warning}"
+        );
     }
 }

@@ -87,23 +87,23 @@ impl CabledCluster {
     #[track_caller]
     fn wait_for_leader(&self, nodes: &[usize], candidates: &[usize]) -> usize {
         eventually("a leader", || {
-            let told: Vec<_> = nodes.iter().map(|number| status(self.addrs[*number])).collect();
+            let statuses: Vec<_> = nodes.iter().map(|number| status(self.addrs[*number])).collect();
             let leader = candidates.iter().find(|number| {
                 let follows = |s: &serde_json::Value| s["leaderId"] == format!("n{}", **number + 1).as_str();
-                told.iter().all(|status| status.as_ref().is_ok_and(follows))
+                statuses.iter().all(|status| status.as_ref().is_ok_and(follows))
             });
-            leader.copied().ok_or_else(|| format!("{told:?}"))
+            leader.copied().ok_or_else(|| format!("{statuses:?}"))
         })
     }
 }
 
 #[test]
 fn partitioned_leader_never_returns_stale_value() {
-    let scene = CabledCluster::new();
+    let cluster = CabledCluster::new();
     // n1 has the shortest election timeout, so it wins. It remains leader for 3 s without contact with the others.
-    let n1 = scene.start(0, "3s..3100ms");
-    let slow = [1, 2].map(|number| scene.start(number, "10s..11s"));
-    scene.wait_for_leader(&[0, 1, 2], &[0]);
+    let n1 = cluster.start(0, "3s..3100ms");
+    let slow = [1, 2].map(|number| cluster.start(number, "10s..11s"));
+    cluster.wait_for_leader(&[0, 1, 2], &[0]);
     // Restart n2 and n3 one at a time with a short election timeout.
     let others: Vec<_> = slow
         .into_iter()
@@ -111,31 +111,31 @@ fn partitioned_leader_never_returns_stale_value() {
         .map(|(mut node, number)| {
             assert_eq!(node.stop().code(), Some(0));
             drop(node);
-            let node = scene.start(number, "150ms..300ms");
-            scene.wait_for_leader(&[0, 1, 2], &[0, 1, 2]);
+            let node = cluster.start(number, "150ms..300ms");
+            cluster.wait_for_leader(&[0, 1, 2], &[0, 1, 2]);
             node
         })
         .collect();
-    assert_eq!(scene.wait_for_leader(&[0, 1, 2], &[0, 1, 2]), 0, "n1 has led all the time");
+    assert_eq!(cluster.wait_for_leader(&[0, 1, 2], &[0, 1, 2]), 0, "n1 has led all the time");
     n1.set("k", "old");
 
-    scene.cable.cut(true);
-    let next = scene.wait_for_leader(&[1, 2], &[1, 2]);
+    cluster.cable.cut(true);
+    let next = cluster.wait_for_leader(&[1, 2], &[1, 2]);
     let successor = &others[next - 1];
     successor.set("k", "new");
     assert_eq!(status(n1.addr).unwrap()["state"], "leader", "it does not know yet");
     for _ in 0..3 {
         assert_eq!(n1.get("/kv/k?timeout=100ms").expect(503).error(), "no majority answered in time");
         assert_eq!(n1.get("/kv?timeout=100ms").expect(503).error(), "no majority answered in time");
-        let answer = n1.request("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
-        assert!(matches!(answer.status, 503 | 504), "{answer:?}");
+        let response = n1.request("POST", "/kv?timeout=100ms", &set_body("k", "lost"));
+        assert!(matches!(response.status, 503 | 504), "{response:?}");
     }
     assert_eq!(value_in(&n1.get("/kv/k?consistency=stale")).as_deref(), Some("old"), "stale is what it says");
     assert_eq!(successor.value("k").as_deref(), Some("new"));
 
-    scene.cable.cut(false);
+    cluster.cable.cut(false);
     let read = eventually("n1 to be heard again", || match http::get(n1.addr, "/kv/k?timeout=1s") {
-        Ok(answer) if answer.status == 200 => Ok(answer),
+        Ok(response) if response.status == 200 => Ok(response),
         other => Err(format!("{other:?}")),
     });
     assert_eq!(value_in(&read).as_deref(), Some("new"), "what it wrote while it was cut off is gone");

@@ -83,8 +83,8 @@ fn failover_with_vote_rule_and_semi_sync_loses_no_write() {
     let others: Vec<_> = (0..3).filter(|number| *number != second).collect();
     others.iter().for_each(|number| replicas.kill(*number));
     eventually("that it leads no longer", || {
-        let answer = replicas.request(second, "PUT", "/key/alone?timeout=200ms", "1");
-        if answer.status == 503 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = replicas.request(second, "PUT", "/key/alone?timeout=200ms", "1");
+        if response.status == 503 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     replicas.get(second, "/leader").expect(503);
     replicas.get(second, "/health").expect(503);
@@ -110,14 +110,14 @@ fn paused_leader_accepts_no_write_after_resuming() {
     }
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
-        let answer = connection.read_response(false).unwrap();
+        let response = connection.read_response(false).unwrap();
         // Stale messages from peers may make the old leader assume that it still has followers. The write is then not replicated and times
         // out.
-        assert!(matches!(answer.status, 409 | 503 | 504), "{answer:?}");
+        assert!(matches!(response.status, 409 | 503 | 504), "{response:?}");
     }
     let fenced = eventually("that it follows", || {
-        let answer = replicas.request(first, "PUT", &format!("/key/a?term={term}"), "5");
-        if answer.status == 409 { Ok(answer) } else { Err(format!("{answer:?}")) }
+        let response = replicas.request(first, "PUT", &format!("/key/a?term={term}"), "5");
+        if response.status == 409 { Ok(response) } else { Err(format!("{response:?}")) }
     });
     assert!(fenced.error().contains("is over"), "{fenced:?}");
     replicas.wait_for(first, "a", Some("2"));
@@ -135,16 +135,16 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
     let second = replicas.leader_among(&others);
     replicas.put(second, "a", "2");
     // These writes are waiting when the old leader resumes. It may read them before or after the messages from its peers.
-    let asked = |method: &str, path: &str, body: &[u8]| {
+    let start_request = |method: &str, path: &str, body: &[u8]| {
         let mut connection = Http::connect(replicas.addr(first)).unwrap();
         connection.send(http::request(method, path, &[], body)).unwrap();
         connection
     };
-    let mut writes: Vec<_> = (0..4).map(|number| asked("PUT", &format!("/key/late{number}"), b"3")).collect();
+    let mut writes: Vec<_> = (0..4).map(|number| start_request("PUT", &format!("/key/late{number}"), b"3")).collect();
     replicas.node(first).process.signal("CONT");
     let statuses: Vec<_> = writes.iter_mut().map(|write| write.read_response(false).unwrap().status).collect();
     let fenced = replicas.get(first, "/leader");
-    let told = fenced.json()["leaderId"].clone();
+    let leader_id = fenced.json()["leaderId"].clone();
     replicas.wait_for(first, "a", Some("2"));
     replicas.wait_same();
     let rejected = replicas.get(first, "/rejected").expect(200).text();
@@ -159,7 +159,7 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
     // The old leader may acknowledge some writes, because it may read stale peer messages from its sockets before it checks the clock.
-    assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {told} leads");
+    assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {leader_id} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
 
@@ -176,8 +176,8 @@ fn step_down_and_promote_requests_change_leader() {
     assert_eq!(replicas.get(0, "/leader").expect(503).json()["leaderId"], "node-3");
     replicas.get(2, "/replica").expect(503);
     eventually("a replica for a load balancer", || {
-        let answer = replicas.get(0, "/replica?lag=1MiB");
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = replicas.get(0, "/replica?lag=1MiB");
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     // Leadership is sticky: node-1 has the lowest id, but takes over only on request.
     let promoted = replicas.request(0, "POST", "/promote?timeout=10s", "").expect(200).json();
@@ -198,12 +198,12 @@ fn promoting_lagging_node_needs_force_and_reports_risk() {
     }
     replicas.wait_for(1, "a", Some("5"));
     let behind = eventually("that it knows who is ahead", || {
-        let answer = replicas.request(2, "POST", "/promote?timeout=300ms", "");
-        let says = answer.status == 409 && answer.json()["entries"].is_u64();
-        if says { Ok(answer) } else { Err(format!("{answer:?}")) }
+        let response = replicas.request(2, "POST", "/promote?timeout=300ms", "");
+        let reports_lag = response.status == 409 && response.json()["entries"].is_u64();
+        if reports_lag { Ok(response) } else { Err(format!("{response:?}")) }
     });
-    let said = behind.json();
-    assert!(said["ahead"] == "node-2" && said["entries"].as_u64() >= Some(5), "{said}");
+    let body = behind.json();
+    assert!(body["ahead"] == "node-2" && body["entries"].as_u64() >= Some(5), "{body}");
     eventually("that it hears node-1 no more", || {
         let peers = replicas.status(2)["peers"].clone();
         let is_gone = |peer: &Value| peer["id"] == "node-1" && peer["alive"] == false;
@@ -316,14 +316,14 @@ fn event_stream_is_live_and_resumes_after_last_event_id() {
         id = line.strip_prefix("id: ").map(str::to_owned).or(id);
         data = line.strip_prefix("data: ").filter(|data| data.contains(r#""role":"leader""#)).map(str::to_owned);
     }
-    let told: Value = serde_json::from_str(&data.unwrap()).unwrap();
+    let payload: Value = serde_json::from_str(&data.unwrap()).unwrap();
     assert_eq!(
-        (&told["event"], &told["leader"], &told["reason"]),
+        (&payload["event"], &payload["leader"], &payload["reason"]),
         (&json!("role"), &json!("node-2"), &json!("handed-over"))
     );
     eventually("the same on stdout, which is another pipe", || {
         let events = replicas.node(1).process.out.events();
-        if events.contains(&told) { Ok(()) } else { Err(format!("{events:?}")) }
+        if events.contains(&payload) { Ok(()) } else { Err(format!("{events:?}")) }
     });
     let before = id.unwrap().parse::<u64>().unwrap() - 1;
     let mut again = Http::connect(replicas.addr(1)).unwrap();
@@ -347,8 +347,8 @@ fn wiped_voter_is_replaced_without_downtime() {
     std::fs::remove_dir_all(replicas.data_dir(lost)).unwrap();
     for number in [leader, other] {
         eventually("that the node counts as down", || {
-            let answer = replicas.request(number, "POST", "/replace", &body);
-            if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = replicas.request(number, "POST", "/replace", &body);
+            if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
     replicas.put(leader, "b", "2");

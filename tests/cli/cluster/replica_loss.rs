@@ -91,9 +91,9 @@ fn rollback_waits_until_rejected_writes_are_saved() {
     fs::write(&rejected, "in the way").unwrap();
     replicas.partition(&[&[], &[], &[]]);
     let health = eventually("a health that says why", || {
-        let answer = replicas.get(0, "/health");
-        let says = answer.text().contains("cannot save the writes");
-        if answer.status == 503 && says { Ok(answer) } else { Err(format!("{answer:?}")) }
+        let response = replicas.get(0, "/health");
+        let reports_error = response.text().contains("cannot save the writes");
+        if response.status == 503 && reports_error { Ok(response) } else { Err(format!("{response:?}")) }
     });
     assert!(health.text().contains("rolls back nothing"), "{health:?}");
     assert_eq!(replicas.get(0, "/key/lost").expect(200).json()["value"], 2);
@@ -116,13 +116,13 @@ fn partitioned_leader_stops_acknowledging_after_lag_timeout() {
     let lag = Duration::from_millis(400);
     // Retry, because a busy machine may delay the leader in a single run.
     eventually("a leader that stops in time", || {
-        let last = last_acknowledged_while_cut_off();
+        let last = time_until_last_acknowledged_write();
         if last <= 2 * lag { Ok(()) } else { Err(format!("acknowledged {last:?} after the cut")) }
     });
 }
 
 /// Partitions a leader whose lag timeout is 400 ms. Returns the time from the partition until its last acknowledged write was sent.
-fn last_acknowledged_while_cut_off() -> Duration {
+fn time_until_last_acknowledged_write() -> Duration {
     let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);
     let first = replicas.put_at_leader("a", "1");
@@ -133,16 +133,16 @@ fn last_acknowledged_while_cut_off() -> Duration {
     cut[first] = &others;
     // Measure from the start of the partition, because the leader may have had contact with a follower just before it.
     replicas.partition(&cut);
-    let begun = Instant::now();
+    let start = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
     let refused = eventually("a refusal", || {
-        let (key, sent) = (format!("late{}", acknowledged.len()), begun.elapsed());
-        let answer = replicas.request(first, "PUT", &format!("/key/{key}"), "1");
-        if answer.status == 200 {
+        let (key, sent) = (format!("late{}", acknowledged.len()), start.elapsed());
+        let response = replicas.request(first, "PUT", &format!("/key/{key}"), "1");
+        if response.status == 200 {
             acknowledged.insert(key);
             last = sent;
         }
-        if answer.status == 503 { Ok(answer) } else { Err(format!("{answer:?}")) }
+        if response.status == 503 { Ok(response) } else { Err(format!("{response:?}")) }
     });
     assert!(refused.json()["needed"] == 1 || refused.error() == "Not the leader", "{refused:?}");
     for _ in 0..3 {
@@ -185,8 +185,8 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     while_down(&replicas);
     replicas.start(0);
     eventually("that it leads alone", || {
-        let answer = replicas.get(0, "/leader");
-        if answer.status == 200 { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = replicas.get(0, "/leader");
+        if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
     replicas.start(1);
     replicas.wait_for(0, "k9", Some("1"));

@@ -137,17 +137,17 @@ fn vote_rule_rejects_changed_node_list() {
     run(command).expect(6).expect_stderr(&["belongs to the nodes node-1, node-2, node-3", "stay the same"]);
 }
 
-fn refused_by_a_running_node(command: Command) -> ProcessResult {
-    let ended = run(command);
-    assert!(ended.stdout.contains(r#""kind":"peer""#), "{}", ended.stdout);
-    ended.expect(5)
+fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
+    let result = run(command);
+    assert!(result.stdout.contains(r#""kind":"peer""#), "{}", result.stdout);
+    result.expect(5)
 }
 
 #[test]
 fn settings_mismatch_error_names_setting_and_node() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.kill(2);
-    for (flags, said) in [
+    for (flags, expected) in [
         (&["--rule", "vote"][..], "rule is lowest there and vote here"),
         (&["--replication", "sync"], "replication is async there and sync here"),
         (&["--take-over"], "take-over is off there and on here"),
@@ -157,12 +157,13 @@ fn settings_mismatch_error_names_setting_and_node() {
     ] {
         let mut command = replicas.command(2);
         command.args(flags);
-        let ended = refused_by_a_running_node(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
+        let result =
+            run_and_expect_peer_rejection(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
         // The running node writes the message from its own point of view, so "here" and "there" are swapped.
-        let (theirs, ours) = said.split_once(" there and ").unwrap();
+        let (theirs, ours) = expected.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
-        let turned = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));
-        assert!(ended.stderr.contains(&turned), "{turned}: {}", ended.stderr);
+        let swapped = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));
+        assert!(result.stderr.contains(&swapped), "{swapped}: {}", result.stderr);
     }
 }
 
@@ -180,9 +181,9 @@ fn settings_can_be_changed_by_rolling_restart() {
     replicas.kill(2);
     let mut command = replicas.command(2);
     command.args(["--rule", "highest"]);
-    let ended = refused_by_a_running_node(command);
+    let result = run_and_expect_peer_rejection(command);
     let sides = ["rule is lowest there and highest here", "rule is highest there and lowest here"];
-    assert!(sides.iter().any(|said| ended.stderr.contains(said)), "{}", ended.stderr); // either node may report it
+    assert!(sides.iter().any(|text| result.stderr.contains(text)), "{}", result.stderr); // either node may report it
 }
 
 #[test]
@@ -194,15 +195,15 @@ fn duplicate_node_name_is_rejected() {
     for number in [1, 2] {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
-    refused_by_a_running_node(twin).expect_stderr(&["there are two nodes node-1"]);
+    run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1"]);
     // With URLs as peers, the duplicate connects directly to the real node-1.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in 0..3 {
         twin.args(["--peer", &format!("http://{}", replicas.addr(number))]);
     }
-    let said = format!("one answers at {}", replicas.addr(0));
-    refused_by_a_running_node(twin).expect_stderr(&["there are two nodes node-1", &said]);
+    let expected = format!("one answers at {}", replicas.addr(0));
+    run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1", &expected]);
     assert_eq!(replicas.leader(), 0);
 }
 
@@ -212,8 +213,8 @@ fn nodes_of_different_clusters_do_not_merge_data() {
     let mut replicas = Replicas::not_started(3, &[], false);
     let only = |replicas: &Replicas, number: usize| {
         eventually("a write alone", || match replicas.request(number, "PUT", &format!("/key/of{number}"), "1") {
-            answer if answer.status == 200 => Ok(()),
-            answer => Err(format!("{answer:?}")),
+            response if response.status == 200 => Ok(()),
+            response => Err(format!("{response:?}")),
         });
     };
     for number in [0, 1] {
@@ -228,13 +229,13 @@ fn nodes_of_different_clusters_do_not_merge_data() {
     replicas.start(0);
     only(&replicas, 0);
     let dir = replicas.data_dir(0);
-    let says = ["node-2 has data of cluster", "node-1 has data of cluster", dir.to_str().unwrap()];
-    refused_by_a_running_node(replicas.command(1)).expect_stderr(&says);
+    let expected = ["node-2 has data of cluster", "node-1 has data of cluster", dir.to_str().unwrap()];
+    run_and_expect_peer_rejection(replicas.command(1)).expect_stderr(&expected);
     // An empty node joins the first cluster that it contacts, and then rejects nodes of other clusters.
     replicas.start(2);
     replicas.wait_for(2, "of0", Some("1"));
     replicas.kill(0);
-    refused_by_a_running_node(replicas.command(1))
+    run_and_expect_peer_rejection(replicas.command(1))
         .expect_stderr(&["node-2 has data of cluster", "node-3 has data of cluster"]);
     replicas.kill(2);
     replicas.start(1);
@@ -250,7 +251,7 @@ fn raft_node_is_rejected_as_peer() {
         let mut command = replica_node();
         command.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json", "--peer", &peer]).args(TIMES);
         command.arg("--data-dir").arg(dir.path().join("node-1"));
-        refused_by_a_running_node(command).expect_stderr(&["speaks netbelt-raft", "netbelt-replica"]);
+        run_and_expect_peer_rejection(command).expect_stderr(&["speaks netbelt-raft", "netbelt-replica"]);
     }
 }
 
@@ -262,13 +263,13 @@ fn data_directory_of_other_program_is_rejected() {
     let foreign = dir.path().join("foreign");
     fs::create_dir(&foreign).unwrap();
     fs::write(foreign.join("thesis.tex"), "x").unwrap();
-    for (path, says) in [(dir.path().join("n1"), "belongs to raft-node n1"), (foreign, "contains other files")] {
+    for (path, expected) in [(dir.path().join("n1"), "belongs to raft-node n1"), (foreign, "contains other files")] {
         let mut command = replica_node();
         command
             .args(["--id", "node-1", "--listen", &format!("127.0.0.1:{}", reserve_port())])
             .arg("--data-dir")
             .arg(&path);
-        run(command).expect(6).expect_stderr(&[says, path.to_str().unwrap()]);
+        run(command).expect(6).expect_stderr(&[expected, path.to_str().unwrap()]);
     }
     let mut rejected = replica_node();
     rejected.arg("rejected").arg(dir.path().join("n1"));

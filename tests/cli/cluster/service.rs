@@ -76,10 +76,13 @@ fn all_nodes_report_same_leader_and_members() {
         assert_eq!(status["nodeId"], Cluster::id(number).as_str());
         assert_eq!(status["leaderId"], Cluster::id(leader).as_str());
         assert_eq!(status["state"], if number == leader { "leader" } else { "follower" });
-        let told: Vec<_> = status["members"].as_array().unwrap().iter().collect();
+        let listed_members: Vec<_> = status["members"].as_array().unwrap().iter().collect();
         let text = |member: &Value, field: &str| member[field].as_str().unwrap().to_owned();
-        assert_eq!(told.iter().map(|member| (text(member, "id"), text(member, "addr"))).collect::<Vec<_>>(), members);
-        for (other, member) in told.iter().enumerate() {
+        assert_eq!(
+            listed_members.iter().map(|member| (text(member, "id"), text(member, "addr"))).collect::<Vec<_>>(),
+            members
+        );
+        for (other, member) in listed_members.iter().enumerate() {
             assert_eq!(member["connected"], if other == number { Value::Null } else { json!(true) }, "{status}");
             let followed = number == leader && other != leader;
             assert_eq!(
@@ -110,29 +113,32 @@ fn all_nodes_report_same_leader_and_members() {
 fn node_with_wrong_member_list_is_rejected_and_logs_reason() {
     let cluster = Cluster::of_three();
     let dir = tempfile::tempdir().unwrap();
-    let stranger = |id: &str, peer: &str, addr: String| {
+    let start_misconfigured = |id: &str, peer: &str, addr: String| {
         let mut command = node_in(dir.path(), id);
         command.args(["--peer", &format!("{peer}={addr}")]);
         TestNode::start(command)
     };
     let before = status(cluster.addr(0)).unwrap();
     // A node that is not a member.
-    let unknown = stranger("n9", "n1", cluster.addr(0).to_string());
-    let said = unknown.process.err.line_with("refused");
-    assert!(said.contains("403") && said.contains("n9 is not a member of the cluster of n1"), "{said}");
+    let unknown = start_misconfigured("n9", "n1", cluster.addr(0).to_string());
+    let log_line = unknown.process.err.line_with("refused");
+    assert!(log_line.contains("403") && log_line.contains("n9 is not a member of the cluster of n1"), "{log_line}");
     // A node that has the address of n1 configured under the name n7.
-    let mistaken = stranger("n2", "n7", cluster.addr(0).to_string());
-    let said = mistaken.process.err.line_with("refused");
-    assert!(said.contains("421") && said.contains("this is n1, not n7") && said.contains("--peer"), "{said}");
+    let mistaken = start_misconfigured("n2", "n7", cluster.addr(0).to_string());
+    let log_line = mistaken.process.err.line_with("refused");
+    assert!(
+        log_line.contains("421") && log_line.contains("this is n1, not n7") && log_line.contains("--peer"),
+        "{log_line}"
+    );
     // Nodes whose peer address is a closed port, or a server that never responds.
     let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = elsewhere.local_addr().unwrap();
-    let lost = stranger("n4", "n1", format!("127.0.0.1:{}", reserve_port()));
-    let said = lost.process.err.line_with("cannot connect to n1");
-    assert!(said.contains("refused") && said.contains("trying again"), "{said}");
-    let silent = stranger("n5", "n1", addr.to_string());
-    let said = silent.process.err.line_with("cannot connect to n1");
-    assert!(said.contains("did not answer within"), "{said}");
+    let lost = start_misconfigured("n4", "n1", format!("127.0.0.1:{}", reserve_port()));
+    let log_line = lost.process.err.line_with("cannot connect to n1");
+    assert!(log_line.contains("refused") && log_line.contains("trying again"), "{log_line}");
+    let silent = start_misconfigured("n5", "n1", addr.to_string());
+    let log_line = silent.process.err.line_with("cannot connect to n1");
+    assert!(log_line.contains("did not answer within"), "{log_line}");
 
     for node in [unknown, mistaken, lost, silent] {
         node.get("/kv/a?timeout=100ms").expect(503);

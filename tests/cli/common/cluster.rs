@@ -212,8 +212,8 @@ impl Cluster {
 
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
-    let answer = connection.request("GET", "/status", &["connection: close"], b"")?;
-    if answer.status == 200 { Ok(answer.json()) } else { Err(io::Error::other(format!("{answer:?}"))) }
+    let response = connection.request("GET", "/status", &["connection: close"], b"")?;
+    if response.status == 200 { Ok(response.json()) } else { Err(io::Error::other(format!("{response:?}"))) }
 }
 
 /// Waits until the `health` field of a node's status contains all of `texts`.
@@ -275,12 +275,12 @@ impl Client {
                 },
             }
         };
-        let answer = connection.request(method, path, headers, body.as_bytes());
-        if !matches!(&answer, Ok(answer) if answer.status < 500) {
+        let response = connection.request(method, path, headers, body.as_bytes());
+        if !matches!(&response, Ok(response) if response.status < 500) {
             self.connection = None;
             self.at += 1;
         }
-        answer
+        response
     }
 }
 
@@ -308,11 +308,11 @@ impl Writers {
                     }
                     let (key, value) = (format!("{prefix}/{number}"), format!("value {number} of {prefix}"));
                     match client.request("POST", "/kv?timeout=1s", &[], &http::set_body(&key, &value)) {
-                        Ok(answer) if answer.status == 200 => {
+                        Ok(response) if response.status == 200 => {
                             acknowledged.fetch_add(1, Ordering::Relaxed);
                             done.push((key, value));
                         }
-                        Ok(answer) => assert!(matches!(answer.status, 503 | 504), "{answer:?}"),
+                        Ok(response) => assert!(matches!(response.status, 503 | 504), "{response:?}"),
                         Err(_) => {} // the node died: outcome unknown
                     }
                 }

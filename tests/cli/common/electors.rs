@@ -123,8 +123,8 @@ impl Electors {
     pub(crate) fn cut(&self, id: u64, peers: &[u64]) {
         let peers: Vec<_> = peers.iter().map(u64::to_string).collect();
         let body = serde_json::json!({ "peers": peers }).to_string();
-        let answer = http::send_request(self.addr(id), "POST", "/cut", &body).expect("it answers");
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = http::send_request(self.addr(id), "POST", "/cut", &body).expect("it answers");
+        assert_eq!(response.status, 200, "{response:?}");
     }
 
     /// Waits until the electors in `ids` agree that one of them is the leader. Returns the leader's ID and term.
@@ -132,19 +132,19 @@ impl Electors {
     pub(crate) fn leader_among(&self, ids: &[u64]) -> (u64, u64) {
         eventually("a leader", || {
             let statuses: Vec<_> = ids.iter().map(|id| self.status(*id)).collect();
-            let say = |why: &str| format!("{why}: {statuses:?}");
+            let describe = |why: &str| format!("{why}: {statuses:?}");
             let mut leaders = statuses.iter().map(|status| {
                 let status = status.as_ref().ok()?;
                 Some((status["leaderId"].as_u64()?, status["term"].as_u64()?))
             });
-            let first = leaders.next().flatten().ok_or_else(|| say("none"))?;
+            let first = leaders.next().flatten().ok_or_else(|| describe("none"))?;
             let leads = |status: &io::Result<Value>| {
                 status.as_ref().is_ok_and(|status| status["nodeId"] == first.0 && status["role"] == "leader")
             };
             if leaders.all(|other| other == Some(first)) && statuses.iter().any(leads) {
                 Ok(first)
             } else {
-                Err(say("not the same"))
+                Err(describe("not the same"))
             }
         })
     }

@@ -26,9 +26,9 @@ impl FaultInjector {
             &node.process.pid().to_string(),
         ]);
         let process = Process::start(command);
-        let said = process.err.line_with("strace");
-        if !said.contains("attached") {
-            eprintln!("skipped: {said}");
+        let first_line = process.err.line_with("strace");
+        if !first_line.contains("attached") {
+            eprintln!("skipped: {first_line}");
             return None;
         }
         Some(Self(process))

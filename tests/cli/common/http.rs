@@ -108,16 +108,16 @@ impl Http {
             let (name, value) = line.split_once(':').ok_or_else(|| bad("no header"))?;
             headers.push((name.to_owned(), value.trim().to_owned()));
         }
-        let mut answer = Response { status, headers, body: Vec::new() };
+        let mut response = Response { status, headers, body: Vec::new() };
         if status == 100 {
             return self.read_response(is_head);
         }
         if !is_head && status >= 200 && status != 204 && status != 304 {
-            let length = answer.header("content-length").ok_or_else(|| bad("no content-length"))?;
-            answer.body = vec![0; length.parse().map_err(|_| bad("bad content-length"))?];
-            self.stream.read_exact(&mut answer.body)?;
+            let length = response.header("content-length").ok_or_else(|| bad("no content-length"))?;
+            response.body = vec![0; length.parse().map_err(|_| bad("bad content-length"))?];
+            self.stream.read_exact(&mut response.body)?;
         }
-        Ok(answer)
+        Ok(response)
     }
 
     /// Reads the next line and strips the line ending.
@@ -177,11 +177,11 @@ pub(crate) fn encoded(key: &str) -> String {
 
 /// Extracts the value from the response to `GET /kv/KEY`. Returns `None` for status 404.
 #[track_caller]
-pub(crate) fn value_in(answer: &Response) -> Option<String> {
-    match answer.status {
-        200 => Some(answer.json()["value"].as_str().expect("a value is a string").to_owned()),
+pub(crate) fn value_in(response: &Response) -> Option<String> {
+    match response.status {
+        200 => Some(response.json()["value"].as_str().expect("a value is a string").to_owned()),
         404 => None,
-        _ => panic!("{answer:?}"),
+        _ => panic!("{response:?}"),
     }
 }
 

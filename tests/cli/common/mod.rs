@@ -191,8 +191,8 @@ pub(crate) fn raise_priority(process: u32) {
 /// starting the executable would then fail with "text file busy".
 #[track_caller]
 pub(crate) fn copy_program(from: &Path, to: &Path) {
-    let ended = Command::new("install").args(["-m", "755"]).args([from, to]).output().expect("install is there");
-    assert!(ended.status.success(), "{ended:?}");
+    let result = Command::new("install").args(["-m", "755"]).args([from, to]).output().expect("install is there");
+    assert!(result.status.success(), "{result:?}");
 }
 
 /// Writes an executable script. Uses [`copy_program`] to avoid the error "text file busy".
@@ -216,7 +216,7 @@ pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: imp
     let deadline = Instant::now() + time;
     loop {
         match attempt() {
-            Ok(answer) => return answer,
+            Ok(response) => return response,
             Err(last) => assert!(Instant::now() < deadline, "waited in vain for {what}; last: {last}"),
         }
         wait_for_output(Duration::from_millis(10));
@@ -490,7 +490,7 @@ impl TestNode {
     #[track_caller]
     pub(crate) fn wait_healthy(&self) {
         eventually("a healthy node", || match http::get(self.addr, "/health") {
-            Ok(answer) if answer.status == 200 => Ok(()),
+            Ok(response) if response.status == 200 => Ok(()),
             other => Err(format!("{other:?}")),
         });
     }
@@ -512,8 +512,8 @@ impl TestNode {
     /// Sets a key and asserts that the write succeeds.
     #[track_caller]
     pub(crate) fn set(&self, key: &str, value: &str) {
-        let answer = self.request("POST", "/kv", &http::set_body(key, value));
-        assert_eq!(answer.status, 200, "{answer:?}");
+        let response = self.request("POST", "/kv", &http::set_body(key, value));
+        assert_eq!(response.status, 200, "{response:?}");
     }
 
     /// Returns the value of a key, using a linearizable read.

@@ -159,8 +159,8 @@ impl Replicas {
     /// Sends a request to node `number`. Panics if no response arrives.
     #[track_caller]
     pub(crate) fn request(&self, number: usize, method: &str, path: &str, body: &str) -> Response {
-        let answer = http::send_request(self.addr(number), method, path, body);
-        answer.unwrap_or_else(|error| panic!("{method} {path} at node {number}: {error}"))
+        let response = http::send_request(self.addr(number), method, path, body);
+        response.unwrap_or_else(|error| panic!("{method} {path} at node {number}: {error}"))
     }
 
     #[track_caller]
@@ -179,8 +179,8 @@ impl Replicas {
     pub(crate) fn put_at_leader(&self, key: &str, value: &str) -> usize {
         eventually("a write that goes well", || {
             let leader = self.leader();
-            let answer = self.request(leader, "PUT", &format!("/key/{key}"), value);
-            if answer.status == 200 { Ok(leader) } else { Err(format!("{answer:?}")) }
+            let response = self.request(leader, "PUT", &format!("/key/{key}"), value);
+            if response.status == 200 { Ok(leader) } else { Err(format!("{response:?}")) }
         })
     }
 
@@ -217,8 +217,8 @@ impl Replicas {
         eventually("equal states", || {
             let leader = self.leader(); // the leader may change between attempts
             let verdict = self.request(leader, "POST", "/verify", "");
-            let said = verdict.json();
-            let is_same = verdict.status == 200 && said["same"] == true && said["silent"] == json!([]);
+            let body = verdict.json();
+            let is_same = verdict.status == 200 && body["same"] == true && body["silent"] == json!([]);
             if is_same { Ok(()) } else { Err(format!("{verdict:?}")) }
         });
     }
@@ -227,19 +227,19 @@ impl Replicas {
     #[track_caller]
     pub(crate) fn wait_for(&self, number: usize, key: &str, value: Option<&str>) {
         eventually(&format!("{key} at node {number}"), || {
-            let answer = http::get(self.addr(number), &format!("/key/{key}")).map_err(|error| error.to_string())?;
-            let is_it = match (answer.status, value) {
-                (200, Some(value)) => answer.json()["value"] == serde_json::from_str::<Value>(value).expect("JSON"),
+            let response = http::get(self.addr(number), &format!("/key/{key}")).map_err(|error| error.to_string())?;
+            let is_it = match (response.status, value) {
+                (200, Some(value)) => response.json()["value"] == serde_json::from_str::<Value>(value).expect("JSON"),
                 (404, None) => true,
                 _ => false,
             };
-            if is_it { Ok(()) } else { Err(format!("{answer:?}")) }
+            if is_it { Ok(()) } else { Err(format!("{response:?}")) }
         });
     }
 }
 
 pub(crate) fn status(addr: SocketAddr) -> io::Result<Value> {
     let mut connection = Http::connect_with(addr, Duration::from_secs(2))?;
-    let answer = connection.request("GET", "/status", &["connection: close"], b"")?;
-    if answer.status == 200 { Ok(answer.json()) } else { Err(io::Error::other(format!("{answer:?}"))) }
+    let response = connection.request("GET", "/status", &["connection: close"], b"")?;
+    if response.status == 200 { Ok(response.json()) } else { Err(io::Error::other(format!("{response:?}"))) }
 }

@@ -75,8 +75,10 @@ fn timeout_exits_with_124() {
         });
         next = Some((id, addr));
     }
-    let (_, way) = next.unwrap();
-    get(way, &[&"0".repeat(40), "--timeout", "2s"]).expect(124).expect_stderr(&["not found within 2", "--timeout"]);
+    let (_, bootstrap) = next.unwrap();
+    get(bootstrap, &[&"0".repeat(40), "--timeout", "2s"])
+        .expect(124)
+        .expect_stderr(&["not found within 2", "--timeout"]);
 }
 
 #[test]
@@ -85,7 +87,7 @@ fn put_exits_with_1_if_a_node_has_newer_value() {
     let newer = i64::MAX - 1;
     let item = Item::mutable(&SigningKey::from_bytes(&KEY), Bytes::new(), newer, Bytes::from_static(b"5:newer"));
     let mut shown = None;
-    let way = fake::node(move |query| {
+    let bootstrap = fake::node(move |query| {
         if matches!(query.method, Method::Put { .. }) {
             shown = Some(item.clone());
             return Some(Body::Error(Refusal::new(Refusal::SEQ_TOO_OLD, "too old")));
@@ -96,20 +98,20 @@ fn put_exits_with_1_if_a_node_has_newer_value() {
     let file = home.path().join("key");
     std::fs::write(&file, "07".repeat(32)).unwrap();
     let arguments = ["--salt", "", "mine", "--key", file.to_str().unwrap()];
-    let ended = run(configure(dht_put(), way, home.path(), &arguments)).expect(1);
-    let said = ended.expect_stderr(&[&format!("a newer value (seq {newer}) is on 1 node"), "rejected by 1 (302"]);
-    assert_eq!(said.stdout, "", "no address for what is not there");
+    let result = run(configure(dht_put(), bootstrap, home.path(), &arguments)).expect(1);
+    let failure = result.expect_stderr(&[&format!("a newer value (seq {newer}) is on 1 node"), "rejected by 1 (302"]);
+    assert_eq!(failure.stdout, "", "no address for what is not there");
     assert_eq!(mutable_target(SigningKey::from_bytes(&KEY).verifying_key().as_bytes(), b"").to_string().len(), 40);
 }
 
 #[test]
 fn put_exits_with_5_if_rejected_and_1_if_too_few_copies() {
     for (code, words) in [(203, "invalid token"), (206, "invalid signature"), (999, "unknown reason")] {
-        let said = [&format!("rejected by 1 ({code}")[..], words, "no node accepted it"];
-        put(fake::rejecting_node(code), &["x", "1"]).expect(5).expect_stderr(&said);
+        let expected = [&format!("rejected by 1 ({code}")[..], words, "no node accepted it"];
+        put(fake::rejecting_node(code), &["x", "1"]).expect(5).expect_stderr(&expected);
     }
-    let ended = put(fake::rejecting_node(203), &["x", "1", "--json"]).expect(5);
-    assert!(ended.stdout.lines().next().unwrap().contains(r#""copies":0,"outcomes":{"203":1}"#), "{}", ended.stdout);
+    let result = put(fake::rejecting_node(203), &["x", "1", "--json"]).expect(5);
+    assert!(result.stdout.lines().next().unwrap().contains(r#""copies":0,"outcomes":{"203":1}"#), "{}", result.stdout);
     let network = Network::start(2);
     network.put(&["x", "1", "--min-copies", "3"]).expect(1).expect_stderr(&["stored on 2 nodes", "The minimum is 3"]);
     let stores_nothing = fake::node(|_| Some(Body::Reply(Reply { token: None, ..reply(Id([7; 20]), &[]) })));

@@ -7,7 +7,7 @@ use netbelt::kademlia::{Body, Contact, Id, Message, Method, Query, Refusal, Repl
 use netbelt::wire::Wire;
 
 /// Starts a fake node that responds to each query with the result of `respond`. The node runs until the process exits.
-pub(super) fn node(mut answer: impl FnMut(&Query) -> Option<Body> + Send + 'static) -> SocketAddr {
+pub(super) fn node(mut respond: impl FnMut(&Query) -> Option<Body> + Send + 'static) -> SocketAddr {
     let socket = UdpSocket::bind("127.0.0.1:0").unwrap();
     let addr = socket.local_addr().unwrap();
     std::thread::spawn(move || {
@@ -15,7 +15,7 @@ pub(super) fn node(mut answer: impl FnMut(&Query) -> Option<Body> + Send + 'stat
         while let Ok((len, from)) = socket.recv_from(&mut buffer) {
             let message = Message::decode(Bytes::copy_from_slice(&buffer[..len])).expect("the tools speak KRPC");
             let Body::Query(query) = &message.body else { continue };
-            let Some(body) = answer(query) else { continue };
+            let Some(body) = respond(query) else { continue };
             let mut out = BytesMut::new();
             Message { transaction: message.transaction, client: None, you_are: None, size: 0, body }.encode(&mut out);
             socket.send_to(&out, from).unwrap();

@@ -84,6 +84,6 @@ fn records_saved_by_get_can_be_republished() {
 fn put_enforces_size_limit_and_lower_limit_on_mainline() {
     let network = Network::start(1);
     run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).expect_stderr(&["at most 2 MiB"]);
-    let ended = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);
-    ended.expect_stderr(&["more than 16 KiB with --mainline requires --force"]);
+    let result = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);
+    result.expect_stderr(&["more than 16 KiB with --mainline requires --force"]);
 }

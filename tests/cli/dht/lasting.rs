@@ -161,8 +161,8 @@ fn start_holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
     });
     let mut nodes = vec![(slow_id, slow)];
     for number in 2..=8 {
-        let answer = Reply { item: Some(old.clone()), ..reply(id(number), &nodes) };
-        nodes.push((id(number), fake::node(move |_| Some(Body::Reply(answer.clone())))));
+        let response = Reply { item: Some(old.clone()), ..reply(id(number), &nodes) };
+        nodes.push((id(number), fake::node(move |_| Some(Body::Reply(response.clone())))));
     }
     (nodes[7].1, netbelt::wire::hex::of(key.verifying_key().as_bytes()), target)
 }
@@ -190,10 +190,10 @@ fn get_warns_if_a_close_node_does_not_answer() {
 fn put_counts_only_copies_that_can_be_read_back() {
     let home = tempfile::tempdir().unwrap();
     let forgetful = fake::node(|_| Some(Body::Reply(reply(Id([7; 20]), &[]))));
-    let ended = put(forgetful, home.path(), &["x", "1", "--json"])
+    let result = put(forgetful, home.path(), &["x", "1", "--json"])
         .expect(5)
         .expect_stderr(&["1 confirmed it but did not keep it"]);
-    assert!(ended.stdout.contains(r#""copies":0,"outcomes":{"missing":1}"#), "{}", ended.stdout);
+    assert!(result.stdout.contains(r#""copies":0,"outcomes":{"missing":1}"#), "{}", result.stdout);
 }
 
 #[test]
@@ -238,14 +238,14 @@ fn put_skips_close_nodes_that_store_nothing() {
     for number in 1..=12_u8 {
         let mut id = target;
         id.0[19] ^= number;
-        let answer = reply(id, &nodes);
+        let response = reply(id, &nodes);
         let node = fake::node(move |query| {
             Some(match (&query.method, number) {
                 (Method::Get { .. }, 11) | (Method::Put { .. }, _) => {
                     Body::Error(Refusal::new(Refusal::UNKNOWN_METHOD, "no"))
                 }
-                (_, 9..) => Body::Reply(Reply { token: None, ..answer.clone() }),
-                _ => Body::Reply(answer.clone()),
+                (_, 9..) => Body::Reply(Reply { token: None, ..response.clone() }),
+                _ => Body::Reply(response.clone()),
             })
         });
         nodes.push((id, node));

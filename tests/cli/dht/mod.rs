@@ -35,8 +35,8 @@ impl Network {
     #[track_caller]
     fn start(count: usize) -> Self {
         let first = Server::start(node_command(&[]));
-        let way = first.addr.to_string();
-        let others = (1..count).map(|_| Server::start(node_command(&["--bootstrap", &way])));
+        let bootstrap = first.addr.to_string();
+        let others = (1..count).map(|_| Server::start(node_command(&["--bootstrap", &bootstrap])));
         let nodes: Vec<_> = [first].into_iter().chain(others).collect();
         for node in nodes.iter().filter(|_| count > 1) {
             node.process.out.event("bootstrapped");

@@ -46,8 +46,8 @@ fn bootstrap_list_may_contain_own_address() {
 fn restarted_node_keeps_id_and_needs_no_bootstrap_address() {
     let network = Network::start(2);
     let file = network.home.path().join("state.json");
-    let (state, way) = (file.to_str().unwrap(), network.addr().to_string());
-    let mut node = Server::start(node_command(&["--state", state, "--bootstrap", &way]));
+    let (state, bootstrap) = (file.to_str().unwrap(), network.addr().to_string());
+    let mut node = Server::start(node_command(&["--state", state, "--bootstrap", &bootstrap]));
     node.process.out.event("bootstrapped");
     let id = node.ready["id"].clone();
     let taken = Server::try_start(node_command(&["--state", state])).unwrap_err();
@@ -81,8 +81,8 @@ fn node_retries_until_bootstrap_node_starts() {
 #[test]
 fn read_only_node_stores_no_values() {
     let network = Network::start(2);
-    let way = network.addr().to_string();
-    let node = Server::start(node_command(&["--read-only", "--bootstrap", &way]));
+    let bootstrap = network.addr().to_string();
+    let node = Server::start(node_command(&["--read-only", "--bootstrap", &bootstrap]));
     node.process.out.event("bootstrapped");
     network.put(&["greeting", "hello"]).expect(0).expect_stderr(&["stored on 2 nodes"]);
     let home = tempfile::tempdir().unwrap();

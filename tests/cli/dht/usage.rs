@@ -20,8 +20,8 @@ fn with_bootstrap(mut command: Command) -> Command {
 fn help_has_examples_and_exit_codes() {
     for (command, name) in [(dht_node as fn() -> _, "dht-node"), (dht_put, "dht-put"), (dht_get, "dht-get")] {
         let help = run_with_args(command(), &["--help"]).expect(0).stdout;
-        for promised in ["Usage:", "Examples:", "Exit codes:", "--json", "--bootstrap", "DHT_BOOTSTRAP", "--mainline"] {
-            assert!(help.contains(promised), "no {promised} in:\n{help}");
+        for expected in ["Usage:", "Examples:", "Exit codes:", "--json", "--bootstrap", "DHT_BOOTSTRAP", "--mainline"] {
+            assert!(help.contains(expected), "no {expected} in:\n{help}");
         }
         assert_eq!(
             run_with_args(command(), &["--version"]).expect(0).stdout,

@@ -28,17 +28,17 @@ fn bench(server: &Server, arguments: &[&str]) -> Value {
         }
         command
     };
-    let ended = run_until_reply(command).expect(0);
-    assert_eq!(ended.stderr, "");
-    ended.json()
+    let result = run_until_reply(command).expect(0);
+    assert_eq!(result.stderr, "");
+    result.json()
 }
 
 /// Runs a benchmark. Repeats the run if no reply arrived during the measurement, which can happen on a busy machine.
 #[track_caller]
 fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     eventually("a bench with a reply", || {
-        let ended = run(bench());
-        if ended.stderr.contains("no reply arrived in the measured time") { Err(ended.stderr) } else { Ok(ended) }
+        let result = run(bench());
+        if result.stderr.contains("no reply arrived in the measured time") { Err(result.stderr) } else { Ok(result) }
     })
 }
 
@@ -66,17 +66,17 @@ fn wait_for_seconds(bench: &Process, seconds: f64) -> Value {
 }
 
 /// Starts a server that changes the received bytes with `transform` and sends the result back. The server never stops.
-fn fake_server(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
+fn fake_server(transform: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> SocketAddr {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap();
     std::thread::spawn(move || {
         while let Ok((mut stream, _)) = listener.accept() {
-            let answer = answer.clone();
+            let transform = transform.clone();
             std::thread::spawn(move || {
                 let mut buffer = [0; 4096];
                 while let Ok(read @ 1..) = stream.read(&mut buffer) {
                     let mut bytes = buffer[..read].to_vec();
-                    answer(&mut bytes);
+                    transform(&mut bytes);
                     if stream.write_all(&bytes).is_err() {
                         break;
                     }
@@ -91,7 +91,7 @@ fn fake_server(answer: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> Socket
 fn bench_succeeds_in_every_framing_and_load_mode() {
     for framing in ["raw", "lines", "length"] {
         let server = serving(&["--frame", framing]);
-        for way in [
+        for load_flags in [
             &["--window", "1"] as &[_],
             &["--window", "16", "--size", "1000"],
             &["--size", "70000", "--window", "3", "--workers", "3"],
@@ -100,10 +100,10 @@ fn bench_succeeds_in_every_framing_and_load_mode() {
             &["--reconnect", "--rate", "500"],
         ] {
             let summary = eventually("more than five messages", || {
-                let summary = bench(&server, &[&["--frame", framing, "--conns", "5"], way].concat());
+                let summary = bench(&server, &[&["--frame", framing, "--conns", "5"], load_flags].concat());
                 if summary["messages"].as_u64() > Some(5) { Ok(summary) } else { Err(summary) }
             });
-            let what = format!("{framing} {way:?}: {summary}");
+            let what = format!("{framing} {load_flags:?}: {summary}");
             let number = |key: &str| summary[key].as_f64().unwrap_or_else(|| panic!("no {key} in {what}"));
             assert!(number("messages") > 5.0 && number("msgs_per_s") > 5.0 && number("mb_per_s") >= 0.0, "{what}");
             let quantiles = ["p50_us", "p90_us", "p99_us", "p999_us", "max_us"].map(number);
@@ -156,9 +156,10 @@ fn one_second_server_stall_shows_in_latency() {
 
 #[test]
 fn server_stall_until_end_shows_as_unanswered_time() {
-    for way in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
+    for load_flags in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
         let server = serving(&[]);
-        let mut bench = bench_command(server.addr, &[&["--conns", "2", "--duration", "900ms", "--json"], way].concat());
+        let mut bench =
+            bench_command(server.addr, &[&["--conns", "2", "--duration", "900ms", "--json"], load_flags].concat());
         bench.args(["--timeout", "20s"]);
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.1);
@@ -178,18 +179,18 @@ fn wrong_reply_counts_as_error_and_is_not_measured() {
     let addr = fake_server(|bytes| bytes.fill(b'z'));
     let mut command = bench_command(addr, &["--json", "--conns", "3", "--duration", "200ms"]);
     command.args(["--workers", "1"]);
-    let ended =
+    let result =
         run(command).expect(5).expect_stderr(&["echoed no message", "the reply differs from the message", "zzzz"]);
-    let events: Vec<Value> = ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let events: Vec<Value> = result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&events[0]["event"], &events[0]["messages"]), (&"summary".into(), &0.into()));
     assert!(events[0]["errors"].as_u64().is_some_and(|errors| errors >= 3), "{}", events[0]);
     assert!(events[0]["first_error"].as_str().is_some_and(|error| error.contains("zzz")), "{}", events[0]);
     assert_eq!((events.len(), &events[1]["kind"]), (2, &"peer".into()));
     // A reply with one extra byte is also an error.
     let addr = fake_server(|bytes| bytes.push(b'a'));
-    let ended = run(bench_command(addr, &["--conns", "1", "--duration", "200ms", "--json"])).expect(1);
+    let result = run(bench_command(addr, &["--conns", "1", "--duration", "200ms", "--json"])).expect(1);
     let summary: Value =
-        serde_json::from_str(ended.expect_stderr(&["; the first was: "]).stdout.lines().next().unwrap()).unwrap();
+        serde_json::from_str(result.expect_stderr(&["; the first was: "]).stdout.lines().next().unwrap()).unwrap();
     assert!(summary["errors"].as_u64().is_some_and(|errors| errors >= 1), "{summary}");
     assert!(summary["first_error"].as_str().is_some_and(|error| error.contains("the reply differs")), "{summary}");
 }
@@ -211,9 +212,10 @@ fn server_crash_is_counted_in_errors() {
 
 #[test]
 fn summary_has_time_of_last_reply_after_server_crash() {
-    for way in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
+    for load_flags in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
         let mut server = serving(&[]);
-        let bench = bench_command(server.addr, &[&["--conns", "3", "--duration", "1500ms", "--json"], way].concat());
+        let bench =
+            bench_command(server.addr, &[&["--conns", "3", "--duration", "1500ms", "--json"], load_flags].concat());
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.2);
         server.process.kill();
@@ -235,7 +237,7 @@ fn summary_has_time_of_last_reply_after_server_crash() {
         // Messages without a reply count as waiting until the end of the run.
         assert!(
             number("unanswered_us") > (number("seconds") - killed) * 1e6 * 0.9,
-            "at {killed} s, {way:?}: {summary}"
+            "at {killed} s, {load_flags:?}: {summary}"
         );
     }
     let server = serving(&[]);
@@ -255,9 +257,9 @@ fn missed_rate_is_reported() {
     let missed = bench(&server, &["--conns", "1", "--rate", "100000000"]);
     assert_eq!(missed["rate_kept"], false, "{missed}");
     assert!(missed["due"].as_u64() > missed["messages"].as_u64(), "{missed}");
-    let told =
+    let text_output =
         run(bench_command(server.addr, &["--conns", "1", "--rate", "100000000", "--duration", "150ms"])).expect(0);
-    assert!(told.stdout.contains("the rate was not reached: "), "{}", told.stdout);
+    assert!(text_output.stdout.contains("the rate was not reached: "), "{}", text_output.stdout);
 }
 
 #[test]
@@ -274,8 +276,8 @@ fn missing_measurements_are_not_reported_as_zero() {
         assert!(summary[key].is_null(), "{key} in {summary}");
     }
     let addr = fake_server(|bytes| bytes.fill(b'z'));
-    let told = run(bench_command(addr, &["--conns", "1", "--duration", "100ms"])).expect(5).stdout;
-    assert!(told.contains("no latency was measured") && !told.contains("p50"), "{told}");
+    let stdout = run(bench_command(addr, &["--conns", "1", "--duration", "100ms"])).expect(5).stdout;
+    assert!(stdout.contains("no latency was measured") && !stdout.contains("p50"), "{stdout}");
 }
 
 #[test]
@@ -307,11 +309,11 @@ fn interrupted_bench_prints_partial_summary() {
 #[test]
 fn text_output_has_histogram_and_live_line_on_terminal() {
     let server = serving(&[]);
-    let ended = run(bench_command(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
+    let process_result = run(bench_command(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
     for part in ["2 connections, messages of 64 bytes", "messages/s", "0 errors", "p50 ", "p999 ", "max ", " %  █"] {
-        assert!(ended.stdout.contains(part), "no {part:?} in:\n{}", ended.stdout);
+        assert!(process_result.stdout.contains(part), "no {part:?} in:\n{}", process_result.stdout);
     }
-    assert_eq!(ended.stderr, "", "no live line without a terminal");
+    assert_eq!(process_result.stderr, "", "no live line without a terminal");
 
     // The `script` command runs the benchmark in a pseudo-terminal.
     let mut terminal = Command::new("script");
@@ -394,9 +396,9 @@ fn connections_beyond_file_limit_are_rejected() {
     bench("137", &[]).expect(2).expect_stderr(&["--conns 137", "(136)", "ulimit -n"]);
     let fits = |conns, more: &[&str]| {
         eventually("a run for which the machine was fast enough", || match bench(conns, more) {
-            ended if ended.stderr.contains("no reply arrived in the measured time") => Err(ended.stderr),
-            ended => {
-                assert!(ended.expect(0).json().get("first_error").is_none());
+            result if result.stderr.contains("no reply arrived in the measured time") => Err(result.stderr),
+            result => {
+                assert!(result.expect(0).json().get("first_error").is_none());
                 Ok(())
             }
         });

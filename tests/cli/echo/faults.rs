@@ -21,14 +21,14 @@ fn echoed_numbers(server: &Server, lines: usize) -> Vec<usize> {
 fn delays_of_replies_do_not_add_up() {
     let server = serving(&["--frame", "lines", "--delay", "300ms"]);
     let mut client = dial(server.addr);
-    let begun = Instant::now();
+    let start = Instant::now();
     for _ in 0..50 {
         client.write_all(b"x\n").unwrap(); // each write is a separate packet
     }
     read_bytes(&client, 2);
-    assert!(begun.elapsed() >= Duration::from_millis(300), "{:?}", begun.elapsed());
+    assert!(start.elapsed() >= Duration::from_millis(300), "{:?}", start.elapsed());
     read_bytes(&client, 98);
-    assert!(begun.elapsed() < Duration::from_secs(10), "one after the other they take 15 s: {:?}", begun.elapsed());
+    assert!(start.elapsed() < Duration::from_secs(10), "one after the other they take 15 s: {:?}", start.elapsed());
     assert_eq!(echoed_numbers(&server, 1000), (0..1000).collect::<Vec<_>>(), "all come, in order, before it closes");
 }
 
@@ -37,7 +37,10 @@ fn dropped_messages_are_the_same_for_the_same_seed() {
     let drops = |seed: &str| {
         let server = serving(&["--frame", "lines", "--drop", "20%", "--seed", seed]);
         let connections = [echoed_numbers(&server, 1000), echoed_numbers(&server, 1000)];
-        assert!(connections.iter().all(|came| (700..900).contains(&came.len()) && came.is_sorted()), "{connections:?}");
+        assert!(
+            connections.iter().all(|numbers| (700..900).contains(&numbers.len()) && numbers.is_sorted()),
+            "{connections:?}"
+        );
         assert_ne!(connections[0], connections[1], "each connection has its own");
         connections
     };
@@ -84,8 +87,8 @@ fn send_and_bench_report_injected_faults() {
     echo(&["send", &server.addr.to_string(), "hello"]).expect(5).expect_stderr(&["0 of 5 bytes", "reset"]);
     let server = serving(&["--frame", "lines", "--reset", "1%", "--seed", "1"]);
     let load = ["bench", &server.addr.to_string(), "--frame", "lines", "--conns", "2", "--duration", "500ms", "--json"];
-    let ended = echo(&load).expect(1).expect_stderr(&["error"]);
-    assert!(ended.stdout.contains("reset"), "{}", ended.stdout);
+    let result = echo(&load).expect(1).expect_stderr(&["error"]);
+    assert!(result.stdout.contains("reset"), "{}", result.stdout);
 }
 
 #[test]

@@ -144,8 +144,8 @@ fn server_at_file_limit_neither_exits_nor_spins() {
     eventually("room again", || {
         let mut client = dial(server.addr);
         client.write_all(b"after").unwrap();
-        let answer = read_bytes(&client, 5);
-        if answer == b"after" { Ok(()) } else { Err(format!("{answer:?}")) }
+        let response = read_bytes(&client, 5);
+        if response == b"after" { Ok(()) } else { Err(format!("{response:?}")) }
     });
     assert_echoes(&served, b"after");
 }
@@ -274,11 +274,11 @@ fn rejected_connections_do_not_disturb_accepted_client() {
     assert_echoes(&inside, b"inside\n");
     let crowd: Vec<_> = (0..300).map(|_| dial(server.addr)).collect();
     assert_echoes(&inside, b"inside\n");
-    let told = crowd
+    let notified_count = crowd
         .iter()
         .filter(|client| read_text_ignoring_errors(client).contains("too many connections (limit 1)"))
         .count();
-    assert!(told >= 64, "{told} of 300 were told why");
+    assert!(notified_count >= 64, "{notified_count} of 300 were told why");
     eventually("all to be counted", || {
         let rejects = server.process.out.text().matches(r#""event":"reject""#).count();
         if rejects == 300 { Ok(()) } else { Err(rejects) }

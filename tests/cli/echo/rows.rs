@@ -15,8 +15,8 @@ fn bench(server: &Server, arguments: &[&str]) -> ProcessResult {
     echo(&[&["bench", &addr, "--conns", "2", "--warmup", "50ms", "--duration", "500ms"], arguments].concat())
 }
 
-fn events(ended: &ProcessResult) -> Vec<Value> {
-    ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+fn events(result: &ProcessResult) -> Vec<Value> {
+    result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 /// Decodes a histogram of an exported log: HdrHistogram's encoding V2 in a zlib stream of stored blocks.

@@ -35,8 +35,8 @@ fn fake_server(behave: impl FnOnce(TcpStream) + Send + 'static) -> (SocketAddr, 
     (addr, thread)
 }
 
-fn lines(ended: &ProcessResult) -> Vec<Value> {
-    ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+fn lines(result: &ProcessResult) -> Vec<Value> {
+    result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
 #[test]
@@ -57,8 +57,8 @@ fn arguments_are_joined_by_spaces_in_every_framing() {
 #[test]
 fn json_has_round_trip_time_per_reply_and_one_summary() {
     let server = serving(&["--frame", "lines"]);
-    let ended = send(&server, &["--frame", "lines", "--count", "3", "--json", "ping"]).expect(0);
-    let events = lines(&ended);
+    let result = send(&server, &["--frame", "lines", "--count", "3", "--json", "ping"]).expect(0);
+    let events = lines(&result);
     for (number, reply) in events[..3].iter().enumerate() {
         assert_eq!((&reply["event"], &reply["reply"]), (&"reply".into(), &(number + 1).into()), "{reply}");
         assert_eq!((&reply["bytes"], &reply["text"]), (&4.into(), &"ping".into()), "{reply}");
@@ -106,9 +106,9 @@ fn oversized_message_is_rejected_before_sending() {
     echo(&["send"]).expect(2).expect_stderr(&["<HOST:PORT>"]);
     echo(&["send", "localhost", "x"]).expect(2).expect_stderr(&["HOST:PORT"]);
     let server = serving(&["--frame", "length"]);
-    let ended =
+    let result =
         send_stdin(&server, &["--frame", "length", "--max-frame", "5"], "short\ntoo long\nnever sent\n").expect(2);
-    ended.expect_stderr(&["line 2 of stdin", "--max-frame", "5 bytes"]);
+    result.expect_stderr(&["line 2 of stdin", "--max-frame", "5 bytes"]);
     let exact = send_stdin(&server, &["--frame", "length", "--max-frame", "5"], "12345\n12345").expect(0);
     assert_eq!(exact.stdout, "12345\n12345\n");
 }
@@ -116,10 +116,10 @@ fn oversized_message_is_rejected_before_sending() {
 #[test]
 fn rejected_frame_fails_with_message_from_server() {
     let server = serving(&["--frame", "lines", "--max-frame", "10"]);
-    let ended = send(&server, &["--frame", "lines", "--check", "longer than ten"]).expect(5);
-    ended.expect_stderr(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
-    let ended = send_stdin(&server, &["--frame", "lines"], "good\nlonger than ten\nnever\n").expect(5);
-    assert!(ended.stdout.starts_with("good\ntcp-echo: a frame of "), "{}", ended.stdout);
+    let result = send(&server, &["--frame", "lines", "--check", "longer than ten"]).expect(5);
+    result.expect_stderr(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
+    let result = send_stdin(&server, &["--frame", "lines"], "good\nlonger than ten\nnever\n").expect(5);
+    assert!(result.stdout.starts_with("good\ntcp-echo: a frame of "), "{}", result.stdout);
 }
 
 #[test]
@@ -127,10 +127,10 @@ fn connection_limit_message_is_not_mistaken_for_echo() {
     let server = serving(&["--max-conns", "1"]);
     let _held = dial(server.addr);
     server.process.out.event("connect");
-    let ended = send(&server, &["hello", "--json"])
+    let result = send(&server, &["hello", "--json"])
         .expect(5)
         .expect_stderr(&["rejected the request: too many connections (limit 1)"]);
-    assert_eq!(ended.json()["kind"], "peer");
+    assert_eq!(result.json()["kind"], "peer");
     send_stdin(&server, &["--frame", "lines"], "one\n")
         .expect(5)
         .expect_stderr(&["rejected the request: too many connections (limit 1)"]);
@@ -183,9 +183,9 @@ fn connect_failures_have_distinct_error_kinds() {
 fn send_times_out_if_server_never_replies() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap(); // never accepts a connection
     let addr = listener.local_addr().unwrap();
-    let ended = echo(&["send", &addr.to_string(), "hello", "--timeout", "100ms", "--json"]).expect(124);
-    let ended = ended.expect_stderr(&[&addr.to_string(), "sent nothing for 100ms", "0 of 5 bytes", "--timeout"]);
-    assert_eq!(ended.json()["kind"], "deadline");
+    let result = echo(&["send", &addr.to_string(), "hello", "--timeout", "100ms", "--json"]).expect(124);
+    let result = result.expect_stderr(&[&addr.to_string(), "sent nothing for 100ms", "0 of 5 bytes", "--timeout"]);
+    assert_eq!(result.json()["kind"], "deadline");
 }
 
 #[test]
@@ -194,24 +194,24 @@ fn early_close_or_reset_is_reported_with_byte_count() {
         read_bytes(&stream, 5);
         stream.write_all(b"hel").unwrap();
     });
-    let ended = echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5);
-    let ended = ended.expect_stderr(&[&addr.to_string(), "echoed 3 of 5 bytes, then the connection was closed"]);
-    assert_eq!(ended.json()["kind"], "closed");
+    let result = echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5);
+    let result = result.expect_stderr(&[&addr.to_string(), "echoed 3 of 5 bytes, then the connection was closed"]);
+    assert_eq!(result.json()["kind"], "closed");
     let (addr, _) = fake_server(|stream| {
         read_bytes(&stream, 2);
         reset(stream);
     });
-    let ended =
+    let result =
         echo(&["send", &addr.to_string(), "hello", "--json"]).expect(5).expect_stderr(&["0 of 5 bytes", "reset"]);
-    assert_eq!(ended.json()["kind"], "closed");
+    assert_eq!(result.json()["kind"], "closed");
     let (addr, _) = fake_server(|mut stream| {
         read_bytes(&stream, 100_000);
         stream.write_all(&[0; 1000]).unwrap();
     });
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "--json"]);
-    let ended = run_with(command, vec![0; 1 << 20]).expect(5);
-    assert_eq!(lines(&ended).last().unwrap()["kind"], "closed");
+    let result = run_with(command, vec![0; 1 << 20]).expect(5);
+    assert_eq!(lines(&result).last().unwrap()["kind"], "closed");
 }
 
 #[test]
@@ -230,8 +230,8 @@ fn send_fails_if_server_closes_before_stdin_is_sent() {
 #[test]
 fn greeting_followed_by_close_is_printed_without_error() {
     let server = serving(&["--greet", "Hello from server", "--hangup"]);
-    let ended = send_stdin(&server, &[], "").expect(0);
-    assert_eq!(ended.stdout, "Hello from server");
+    let result = send_stdin(&server, &[], "").expect(0);
+    assert_eq!(result.stdout, "Hello from server");
     assert_eq!(send(&server, &["hi"]).expect(0).stdout, "Hello from server\n");
 }
 
@@ -245,9 +245,9 @@ fn check_option_fails_if_reply_differs() {
         drop(stream.read_to_end(&mut Vec::new()));
     };
     let (addr, _) = fake_server(other);
-    let ended = echo(&["send", &addr.to_string(), "--check", "hello", "--json"]).expect(1);
-    let ended = ended.expect_stderr(&["returned 5 bytes", "differ from the 5 bytes"]);
-    assert_eq!(lines(&ended).last().unwrap()["kind"], "no");
+    let result = echo(&["send", &addr.to_string(), "--check", "hello", "--json"]).expect(1);
+    let result = result.expect_stderr(&["returned 5 bytes", "differ from the 5 bytes"]);
+    assert_eq!(lines(&result).last().unwrap()["kind"], "no");
     let (addr, _) = fake_server(other);
     assert_eq!(echo(&["send", &addr.to_string(), "hello"]).expect(0).stdout, "jello\n");
 }
@@ -266,8 +266,8 @@ fn retries_reach_server_that_starts_later() {
     let _server = Server::start(serve);
     assert_eq!(client.wait_for_exit().code(), Some(0));
     assert_eq!(client.out.text(), "hello\n");
-    let ended = echo(&["send", "127.0.0.1:1", "x", "--retries", "2"]).expect(3);
-    assert_eq!(ended.stderr.matches("retrying").count(), 2, "{}", ended.stderr);
+    let result = echo(&["send", "127.0.0.1:1", "x", "--retries", "2"]).expect(3);
+    assert_eq!(result.stderr.matches("retrying").count(), 2, "{}", result.stderr);
 }
 
 #[test]
@@ -302,15 +302,15 @@ fn closed_stdio_is_ignored_but_io_errors_are_reported() {
         let mut shell = Command::new("sh");
         let tool = tcp_echo();
         shell.args(["-c", &format!("exec \"$0\" send {} {redirection}", server.addr)]).arg(tool.get_program());
-        let ended = run(shell).expect(0);
-        assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("", ""), "{redirection}");
+        let result = run(shell).expect(0);
+        assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("", ""), "{redirection}");
     }
     let mut directory = tcp_echo();
     directory.args(["send", &server.addr.to_string()]).stdin(File::open("/").unwrap());
     let output = directory.output().unwrap();
-    let said = String::from_utf8_lossy(&output.stderr);
-    assert_eq!(output.status.code(), Some(6), "{said}");
-    assert!(said.contains("cannot read stdin: Is a directory"), "{said}");
+    let stderr = String::from_utf8_lossy(&output.stderr);
+    assert_eq!(output.status.code(), Some(6), "{stderr}");
+    assert!(stderr.contains("cannot read stdin: Is a directory"), "{stderr}");
     let mut full = tcp_echo();
     full.args(["send", &server.addr.to_string(), "--frame", "lines", "x"]);
     full.stdout(File::create("/dev/full").unwrap());

@@ -92,9 +92,9 @@ fn unterminated_last_line_is_echoed_at_end_of_stream() {
 #[test]
 fn partial_frame_at_end_of_stream_is_reported_to_client() {
     let server = serving(&["--frame", "length"]);
-    let answer = round_trip(&server, &[with_length(b"whole"), with_length(b"cut off")[..7].to_vec()].concat());
+    let response = round_trip(&server, &[with_length(b"whole"), with_length(b"cut off")[..7].to_vec()].concat());
     let notice = "tcp-echo: the client closed the connection in the middle of a frame, after 7 bytes of it";
-    assert_eq!(answer, [with_length(b"whole"), with_length(notice.as_bytes())].concat());
+    assert_eq!(response, [with_length(b"whole"), with_length(notice.as_bytes())].concat());
     assert_eq!(server.process.out.event("error")["kind"], "peer");
     assert_eq!(server.process.out.event("disconnect")["reason"], "protocol");
 }
@@ -124,8 +124,8 @@ fn connection_over_limit_is_rejected_until_another_closes() {
         eventually("room for another", || {
             let mut another = dial(server.addr);
             another.write_all(&hello).unwrap();
-            let answer = read_bytes(&another, hello.len());
-            if answer == hello { Ok(()) } else { Err(format!("{answer:?}")) }
+            let response = read_bytes(&another, hello.len());
+            if response == hello { Ok(()) } else { Err(format!("{response:?}")) }
         });
         assert_echoes(&second, &hello);
     }
@@ -134,21 +134,22 @@ fn connection_over_limit_is_rejected_until_another_closes() {
 #[test]
 fn only_idle_or_stalled_connections_are_closed() {
     let server = serving(&["--frame", "lines", "--idle-timeout", "1s"]);
-    let (silent, mut half, active, deaf) = (dial(server.addr), dial(server.addr), dial(server.addr), dial(server.addr));
+    let (silent, mut half, active, non_reader) =
+        (dial(server.addr), dial(server.addr), dial(server.addr), dial(server.addr));
     half.write_all(b"half").unwrap();
     std::thread::scope(|scope| {
         scope.spawn(|| {
             let block = [[b'x'; 1023].as_slice(), b"\n"].concat().repeat(64);
-            while (&deaf).write_all(&block).is_ok() {}
+            while (&non_reader).write_all(&block).is_ok() {}
         });
-        let ended = |connection: &std::net::TcpStream| {
+        let disconnect_event = |connection: &std::net::TcpStream| {
             let peer = connection.local_addr().unwrap().to_string();
             let events = server.process.out.events();
             events.into_iter().find(|event| event["event"] == "disconnect" && event["peer"] == peer.as_str())
         };
         eventually("three that are closed", || {
             assert_echoes(&active, b"ping\n");
-            let ends: Vec<_> = [&silent, &half, &deaf].into_iter().filter_map(ended).collect();
+            let ends: Vec<_> = [&silent, &half, &non_reader].into_iter().filter_map(disconnect_event).collect();
             if ends.len() < 3 {
                 return Err(format!("{ends:?}"));
             }
@@ -222,8 +223,8 @@ fn sigterm_serves_connections_in_accept_queue() {
 #[test]
 fn stalled_client_delays_shutdown_by_at_most_five_seconds() {
     let mut server = serving(&[]);
-    let deaf = dial(server.addr);
-    write_until_stuck(&deaf, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
+    let non_reader = dial(server.addr);
+    write_until_stuck(&non_reader, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
     server.process.signal("TERM");
     assert_eq!(server.process.wait_for_exit().code(), Some(0));
     assert!(
@@ -244,8 +245,8 @@ fn second_sigterm_stops_server_immediately() {
     // On a busy machine, the server may finish draining before the second signal is sent. In that case, try again.
     for _ in 0..3 {
         let mut server = serving(&[]);
-        let deaf = dial(server.addr);
-        write_until_stuck(&deaf, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
+        let non_reader = dial(server.addr);
+        write_until_stuck(&non_reader, &mut std::iter::repeat_n(vec![0; 64 << 10], 2_000));
         server.process.signal("TERM");
         let addr = server.addr;
         eventually("a server that takes no more", || match std::net::TcpStream::connect(addr) {
@@ -304,8 +305,8 @@ fn greeting_is_sent_first_and_not_lost_with_hangup_option() {
 fn port_in_use_is_reported_with_hint() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
-    let ended = echo(&["serve", "--listen", &addr, "--json"]).expect(6).expect_stderr(&[&addr, "in use", "--listen"]);
-    assert_eq!(ended.json()["kind"], "local");
+    let result = echo(&["serve", "--listen", &addr, "--json"]).expect(6).expect_stderr(&[&addr, "in use", "--listen"]);
+    assert_eq!(result.json()["kind"], "local");
     let other = serving(&[]);
     echo(&["serve", "--listen", &other.addr.to_string()]).expect(6).expect_stderr(&["in use"]);
 }
@@ -331,8 +332,8 @@ fn usage_error_names_invalid_option() {
         (&["serve", "127.0.0.1:0"], &["127.0.0.1:0"]),
         (&[], &["serve", "send", "bench"]),
     ] {
-        let ended = echo(arguments).expect(2).expect_stderr(words);
-        assert_eq!(ended.stdout, "");
+        let result = echo(arguments).expect(2).expect_stderr(words);
+        assert_eq!(result.stdout, "");
     }
 }
 
@@ -363,9 +364,9 @@ fn server_writes_ready_file_and_notifies_systemd() {
     assert_eq!((&ready["tool"], &ready["pid"]), (&"tcp-echo".into(), &server.process.pid().into()));
     server.stop();
     for expected in ["READY=1", "STOPPING=1"] {
-        let mut said = [0; 100];
-        let len = systemd.recv(&mut said).unwrap();
-        assert_eq!(&said[..len], expected.as_bytes());
+        let mut notification = [0; 100];
+        let len = systemd.recv(&mut notification).unwrap();
+        assert_eq!(&notification[..len], expected.as_bytes());
     }
     let mut text = tcp_echo();
     text.args(["serve", "--listen", "127.0.0.1:0", "--ready-file", "/nonexistent/ready"]);
@@ -480,6 +481,6 @@ fn blocked_stdout_does_not_stall_clients() {
 fn failure_to_start_threads_is_reported_instead_of_ready() {
     let mut command = with_file_limit(60);
     command.args(["serve", "--listen", "127.0.0.1:0", "--workers", "100"]);
-    let ended = run(command).expect(6).expect_stderr(&["cannot start 100 threads", "--workers", "ulimit -n"]);
-    assert_eq!(ended.stdout, "");
+    let result = run(command).expect(6).expect_stderr(&["cannot start 100 threads", "--workers", "ulimit -n"]);
+    assert_eq!(result.stdout, "");
 }

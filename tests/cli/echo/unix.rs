@@ -57,9 +57,9 @@ fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
         assert!(all == sent, "{} bytes came back, or others", all.len());
     });
     assert_eq!(echo(&["send", &unix_addr(&path), "hello", "world", "--check"]).expect(0).stdout, "hello world\n");
-    for way in [&["--window", "4"] as &[_], &["--reconnect"], &["--rate", "1000"]] {
+    for load_flags in [&["--window", "4"] as &[_], &["--reconnect"], &["--rate", "1000"]] {
         let load = ["bench", &unix_addr(&path), "--conns", "5", "--duration", "150ms", "--warm-up", "0s", "--json"];
-        let summary = echo(&[&load, way].concat()).expect(0).json();
+        let summary = echo(&[&load, load_flags].concat()).expect(0).json();
         assert!(summary["messages"].as_u64() > Some(5) && summary["errors"] == 0, "{summary}");
         assert!(summary.get("retransmits").is_none(), "that is TCP's: {summary}");
     }
@@ -122,8 +122,8 @@ fn exactly_one_server_wins_race_for_stale_socket() {
     serving_at(&path, &[]).kill();
     let mut servers: Vec<_> = (0..8).map(|_| starting_at(&path, &["--workers", "1"])).collect();
     eventually("seven that give up", || {
-        let ended = servers.iter_mut().filter_map(|server| server.has_exited().then_some(())).count();
-        if ended == 7 { Ok(()) } else { Err(ended) }
+        let exit_count = servers.iter_mut().filter_map(|server| server.has_exited().then_some(())).count();
+        if exit_count == 7 { Ok(()) } else { Err(exit_count) }
     });
     for server in &mut servers {
         if server.has_exited() {

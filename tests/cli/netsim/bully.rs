@@ -13,7 +13,7 @@ fn script(text: &str) -> ProcessResult {
 
 #[test]
 fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
-    let ended = sim(&[
+    let result = sim(&[
         "bully",
         "--seeds",
         "0..20",
@@ -26,7 +26,7 @@ fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
         "--check-determinism",
     ])
     .expect(0);
-    let all = json_lines(&ended);
+    let all = json_lines(&result);
     let summary = all.last().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["elections", "leaders", "commands"] {
@@ -40,10 +40,10 @@ fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
 
 #[test]
 fn split_brain_without_quorum_is_counted_but_allowed() {
-    let ended =
+    let result =
         sim(&["bully", "--seeds", "0..10", "--until", "10s", "--quorum=off", "--faults", "partition", "--json"])
             .expect(0);
-    assert!(json_lines(&ended).pop().unwrap()["double_leader_ms"].as_u64().unwrap() > 100);
+    assert!(json_lines(&result).pop().unwrap()["double_leader_ms"].as_u64().unwrap() > 100);
 }
 
 #[test]
@@ -107,7 +107,7 @@ fn wiped_node_voting_twice_in_one_term_causes_violation() {
 
 #[test]
 fn script_error_lists_valid_choices() {
-    for (line, said) in [
+    for (line, expected) in [
         ("propose 1 x", "unknown command 'propose'. The commands are nodes, fire, "),
         ("fire 1 election", "'election' is not a timer (usage: fire N silence|heartbeat)"),
         ("deliver 1 2 append_entries", "The types are election, answer, "),
@@ -116,7 +116,7 @@ fn script_error_lists_valid_choices() {
         ("resign", "an argument is missing (usage: resign N)"),
         ("ended 9", "there is no node 9. The nodes are 1, 2, 3"),
     ] {
-        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", said]);
+        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", expected]);
     }
 }
 

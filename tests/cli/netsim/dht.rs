@@ -14,8 +14,8 @@ fn script(text: &str) -> ProcessResult {
 #[test]
 fn network_measurement_is_deterministic() {
     let measure = || {
-        let ended = sim(&["dht", "--nodes", "60", "--dead", "0.3", "--lookups", "20", "--json"]).expect(0);
-        let mut figures: Value = serde_json::from_str(&ended.stdout).unwrap();
+        let result = sim(&["dht", "--nodes", "60", "--dead", "0.3", "--lookups", "20", "--json"]).expect(0);
+        let mut figures: Value = serde_json::from_str(&result.stdout).unwrap();
         for of_this_machine in ["join_seconds", "seconds", "memory_bytes"] {
             assert!(figures[of_this_machine].is_number(), "no {of_this_machine} in {figures}");
             figures.as_object_mut().unwrap().remove(of_this_machine);
@@ -30,11 +30,11 @@ fn network_measurement_is_deterministic() {
 
 #[test]
 fn properties_hold_in_small_networks_with_faults() {
-    let ended = sim(&["dht", "--seeds", "0..3", "--until", "20s"]).expect(0);
+    let result = sim(&["dht", "--seeds", "0..3", "--until", "20s"]).expect(0);
     assert!(
-        ended.stdout.starts_with("3 seeds: every property held") && ended.stdout.contains("items stored"),
+        result.stdout.starts_with("3 seeds: every property held") && result.stdout.contains("items stored"),
         "{}",
-        ended.stdout
+        result.stdout
     );
 }
 
@@ -53,9 +53,9 @@ fn get_returns_latest_value_after_writer_crashes() {
     let text = "nodes 5 5:manner=read-only\nrun 5000\nput 2 fruit apple\nrun 2000\nput 3 fruit pear\nrun 2000\ncrash 3\n\
         get 5 fruit\nget 4 nothing\nrun 12000\nexpect 5 got=pear state=joined\nexpect 4 got=nothing keeps=fruit\nstate 3\n";
     let all = json_lines(&script(text).expect(0));
-    let got = all.iter().find(|answer| answer["get"] == "fruit").unwrap();
+    let got = all.iter().find(|response| response["get"] == "fruit").unwrap();
     assert_eq!((&got["text"], &got["version"], &got["forged"]), (&json!("pear"), &json!(2), &json!(0)), "{got}");
-    let none = all.iter().find(|answer| answer["get"] == "nothing").unwrap();
+    let none = all.iter().find(|response| response["get"] == "nothing").unwrap();
     assert_eq!((&none["ok"], &none["text"]), (&json!(false), &json!(null)), "{none}");
     assert_eq!(all.last().unwrap()["state"], "down");
 }
@@ -64,17 +64,17 @@ fn get_returns_latest_value_after_writer_crashes() {
 fn forged_value_is_detected() {
     let text = "nodes 6 2:manner=liar\nrun 5000\nput 3 a b\nrun 3000\nget 4 a\nrun 12000\nexpect 4 got=b\n";
     let all = json_lines(&script(text).expect(0));
-    let got = all.iter().find(|answer| answer["get"] == "a").unwrap();
+    let got = all.iter().find(|response| response["get"] == "a").unwrap();
     assert_eq!(got["forged"], 1, "{got}");
 }
 
 #[test]
 fn script_error_lists_valid_choices() {
-    for (line, said) in [
+    for (line, expected) in [
         ("restart 1 manner=odd", "unknown option 'manner=odd'. The options are manner=honest|read-only|liar"),
         ("put 1 name", "an argument is missing (usage: put N NAME TEXT)"),
         ("deliver 1 2 store", "The types are ping, find_node, "),
     ] {
-        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", said]);
+        script(&format!("nodes 3\n{line}\n")).expect(2).expect_stderr(&["stdin, line 2", expected]);
     }
 }

@@ -127,10 +127,10 @@ fn picture_widens_to_fit_long_labels() {
         let from = svg.find(" width=\"").unwrap() + 8;
         svg[from..].split('"').next().unwrap().parse().unwrap()
     };
-    let begun = "nodes 3\nfire 1 election\ndeliver all\n";
-    let short = picture(&format!("{begun}propose 1 x\n"), &[]);
+    let election = "nodes 3\nfire 1 election\ndeliver all\n";
+    let short = picture(&format!("{election}propose 1 x\n"), &[]);
     let line = "propose 1 a command of some forty letters it is";
-    let svg = picture(&format!("{begun}{line}\n"), &[]);
+    let svg = picture(&format!("{election}{line}\n"), &[]);
     assert!(svg.contains(&format!(">{line}<title>")), "{svg}");
     assert!(width(&svg) > width(&short) + 100.0, "{} beside {}", width(&svg), width(&short));
 }
@@ -294,12 +294,12 @@ fn node_id_out_of_range_is_rejected() {
 #[test]
 fn invalid_trace_file_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
-    for (text, said) in
+    for (text, expected) in
         [("", "nothing happens"), ("hello\n", "line 1"), ("{\"event\":\"send\"}\n", "the first line is neither")]
     {
         let path = dir.path().join("bad.jsonl");
         fs::write(&path, text).unwrap();
-        sim(&["draw", path.to_str().unwrap()]).expect(2).expect_stderr(&["not a trace", said]);
+        sim(&["draw", path.to_str().unwrap()]).expect(2).expect_stderr(&["not a trace", expected]);
     }
     sim(&["draw", "/nonexistent.jsonl"]).expect(2).expect_stderr(&["/nonexistent.jsonl"]);
 }

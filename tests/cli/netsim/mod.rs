@@ -37,6 +37,6 @@ fn script(text: &str) -> ProcessResult {
 
 /// Parses each line of stdout as JSON.
 #[track_caller]
-fn json_lines(ended: &ProcessResult) -> Vec<Value> {
-    ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
+fn json_lines(result: &ProcessResult) -> Vec<Value> {
+    result.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }

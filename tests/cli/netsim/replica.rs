@@ -14,8 +14,8 @@ fn script(text: &str) -> ProcessResult {
 #[test]
 fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
-    let ended = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
-    let all = json_lines(&ended);
+    let result = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
+    let all = json_lines(&result);
     let summary = all.last().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["acknowledged", "lost", "seen_and_gone", "rejected", "reads", "leaders", "whole_copies"] {
@@ -41,9 +41,9 @@ fn vote_rule_with_semi_sync_loses_no_writes() {
 
 #[test]
 fn options_override_settings_chosen_by_seed() {
-    let told = ["--rule", "vote", "--replication", "async", "--min-replicas", "1", "--lag-timeout", "200ms"];
+    let options = ["--rule", "vote", "--replication", "async", "--min-replicas", "1", "--lag-timeout", "200ms"];
     let first =
-        sim(&[&["replica", "--seed", "5", "--until", "2s", "--nodes", "3"][..], &told].concat()).expect(0).stdout;
+        sim(&[&["replica", "--seed", "5", "--until", "2s", "--nodes", "3"][..], &options].concat()).expect(0).stdout;
     let decided = "seed 5, 3 nodes: rule vote, async, min-replicas 1, lag timeout 200ms, ";
     assert!(first.starts_with(decided), "{first}");
     sim(&["replica", "--seed", "1", "--rule", "best"]).expect(2).expect_stderr(&["'best'", "lowest, highest, vote"]);
@@ -58,18 +58,23 @@ fn script_prints_each_response_when_request_completes() {
                 run 500\nsnapshot 1\nrun 500\nstep-down 1 3\nrun 1000\nexpect 3 state=leader store=a=x\npromote 2\nrun 1000\n\
                 expect 2 state=leader lacks=none\n";
     let all = json_lines(&script(text).expect(0));
-    let told = |name: &str| {
-        let of: Vec<_> = all.iter().filter(|answer| answer.get(name).is_some() && answer.get("id").is_some()).collect();
-        of.into_iter().map(|answer| (answer["ok"].clone(), answer["line"].clone())).collect::<Vec<_>>()
+    let results_of = |name: &str| {
+        let of: Vec<_> =
+            all.iter().filter(|response| response.get(name).is_some() && response.get("id").is_some()).collect();
+        of.into_iter().map(|response| (response["ok"].clone(), response["line"].clone())).collect::<Vec<_>>()
     };
-    assert_eq!(told("put"), [(json!(false), json!(3)), (json!(true), json!(5))], "2 does not lead, 1 waits for a copy");
-    assert_eq!(told("get"), [(json!(true), json!(6))]);
-    assert_eq!(told("delete"), [(json!(false), json!(7))], "term 7 is not its own");
-    assert_eq!(told("verify"), [(json!(true), json!(9))]);
-    assert_eq!(told("snapshot"), [(json!(true), json!(11))]);
-    assert_eq!(told("step-down"), [(json!(true), json!(13))]);
-    assert_eq!(told("promote"), [(json!(true), json!(16))]);
-    let verified = all.iter().find(|answer| answer.get("compared").is_some()).unwrap();
+    assert_eq!(
+        results_of("put"),
+        [(json!(false), json!(3)), (json!(true), json!(5))],
+        "2 does not lead, 1 waits for a copy"
+    );
+    assert_eq!(results_of("get"), [(json!(true), json!(6))]);
+    assert_eq!(results_of("delete"), [(json!(false), json!(7))], "term 7 is not its own");
+    assert_eq!(results_of("verify"), [(json!(true), json!(9))]);
+    assert_eq!(results_of("snapshot"), [(json!(true), json!(11))]);
+    assert_eq!(results_of("step-down"), [(json!(true), json!(13))]);
+    assert_eq!(results_of("promote"), [(json!(true), json!(16))]);
+    let verified = all.iter().find(|response| response.get("compared").is_some()).unwrap();
     assert_eq!((&verified["compared"], &verified["differ"]), (&json!(2), &json!([])));
 }
 
@@ -88,10 +93,10 @@ const LOSES_A_WRITE: &str =
 
 #[test]
 fn lost_write_is_reported_at_end_of_script() {
-    let ended = script(LOSES_A_WRITE).expect(0);
-    assert!(json_lines(&ended).iter().all(|answer| answer.get("lost").is_none()), "{}", ended.stdout);
+    let result = script(LOSES_A_WRITE).expect(0);
+    assert!(json_lines(&result).iter().all(|response| response.get("lost").is_none()), "{}", result.stdout);
     assert_eq!(
-        ended.stderr,
+        result.stderr,
         "lost: n1 acknowledged b=two (offset 3, term 1), and no running node has it; it is in the rejected writes of n1\n"
     );
     let kept = script("nodes 3\nrun 2000\nput 1 a one\nrun 100\n").expect(0);
@@ -102,9 +107,9 @@ fn lost_write_is_reported_at_end_of_script() {
 fn json_output_reports_lost_write_in_last_line() {
     let mut command = netsim();
     command.args(["replica", "--script", "-", "--json"]);
-    let ended = run_with(command, LOSES_A_WRITE).expect(0);
-    assert_eq!(ended.stderr, "");
-    let lost = &json_lines(&ended).pop().unwrap()["lost"];
+    let result = run_with(command, LOSES_A_WRITE).expect(0);
+    assert_eq!(result.stderr, "");
+    let lost = &json_lines(&result).pop().unwrap()["lost"];
     assert_eq!(
         (lost.as_array().map(Vec::len), &lost[0]["write"], &lost[0]["id"]),
         (Some(1), &json!("b=two"), &json!(1))

@@ -72,14 +72,14 @@ fn messages_in_flight_are_shown_oldest_first() {
 fn script_continues_after_failed_command() {
     let all =
         after_election("crash 2\npropose 2 x\ncrash 2\nrestart 1\nfire 2 election\nfire 3 heartbeat\nrestart 2\n");
-    let oks: Vec<_> = all.iter().map(|answer| answer["ok"].as_bool().unwrap()).collect();
+    let oks: Vec<_> = all.iter().map(|response| response["ok"].as_bool().unwrap()).collect();
     assert_eq!(oks, [true, false, false, false, false, false, true]);
     assert!(all[1]["error"].as_str().unwrap().contains("node 2 is down"));
 }
 
 #[test]
 fn script_error_exits_2_and_quotes_line() {
-    for (text, said) in [
+    for (text, expected) in [
         ("nodes 3\n\n# good so far\nfrie 1 election\n", vec!["line 4", "frie 1 election", "unknown command 'frie'"]),
         ("fire 1 election\n", vec!["line 1", "start it with 'nodes COUNT'"]),
         ("nodes 3\nfire 4 election\n", vec!["line 2", "no node 4"]),
@@ -87,7 +87,7 @@ fn script_error_exits_2_and_quotes_line() {
         ("nodes 0\n", vec!["line 1", "'0'"]),
         ("nodes 3\nelapse 99999999999\n", vec!["line 2", "up to an hour"]),
     ] {
-        script(text).expect(2).expect_stderr(&said);
+        script(text).expect(2).expect_stderr(&expected);
     }
     sim(&["raft", "--script", "/nonexistent.netsim"]).expect(2).expect_stderr(&["/nonexistent.netsim"]);
     script(&format!("nodes 1\npropose 1 {}\n", "x".repeat(70_000))).expect(2).expect_stderr(&["line 2", "longer than"]);
@@ -135,17 +135,18 @@ fn snapshot_compacts_log_and_keeps_applied_data() {
 fn failed_expect_exits_1_and_prints_actual_values() {
     let good =
         "expect 1 state=leader term=1 leader=n1 voted_for=1 data=\nexpect n2 leader=1 members=n1,n2,n3 read=waits\n";
-    let oks: Vec<_> = after_election(good).iter().map(|answer| answer["ok"].clone()).collect();
+    let oks: Vec<_> = after_election(good).iter().map(|response| response["ok"].clone()).collect();
     assert_eq!(oks, [json!(true), json!(true)]);
-    let ended = script(&format!("{ELECTED}expect 2 state=leader term=1 last=7\nstate 1\n")).expect(1);
-    let ended = ended
+    let result = script(&format!("{ELECTED}expect 2 state=leader term=1 last=7\nstate 1\n")).expect(1);
+    let result = result
         .expect_stderr(&["line 4, \"expect 2 state=leader", "n2 has state=follower last=1, not state=leader last=7"]);
-    let last = json_lines(&ended).pop().unwrap();
+    let last = json_lines(&result).pop().unwrap();
     assert_eq!((&last["ok"], &last["line"], &last["id"]), (&json!(false), &json!(4), &json!(2)));
     assert_eq!(last["found"], json!({ "state": "follower", "last": "1" }));
     assert_eq!(last["expected"], json!({ "state": "leader", "last": "7" }));
-    let asked = "nodes 1\nfire 1 election\npropose 1 set x 1\npropose 1 y\nread 1\nexpect 1 read=set x 1,y commit=3\n";
-    script(asked).expect(0);
+    let read_script =
+        "nodes 1\nfire 1 election\npropose 1 set x 1\npropose 1 y\nread 1\nexpect 1 read=set x 1,y commit=3\n";
+    script(read_script).expect(0);
     script("nodes 3\nfire 1 election\nexpect 1 state=candidate pre_vote=true term=0\n").expect(0);
 }
 
@@ -156,8 +157,8 @@ fn wiped_node_voting_twice_elects_two_leaders_in_one_term() {
         "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver 1 2\ndeliver 2 1\nexpect 1 state=leader\n";
     let second = "fire 3 election\ndeliver 3 2\ndeliver 2 3\n";
     script(&format!("{first}{second}expect 1 state=leader\nexpect 3 state=candidate\n")).expect(0);
-    let ended = script(&format!("{first}wipe 2\nexpect 2 up=true term=0 voted_for=none last=0\n{second}")).expect(1);
-    ended.expect_stderr(&["line 10", "election safety: n1 and n3 were both elected"]);
+    let result = script(&format!("{first}wipe 2\nexpect 2 up=true term=0 voted_for=none last=0\n{second}")).expect(1);
+    result.expect_stderr(&["line 10", "election safety: n1 and n3 were both elected"]);
 }
 
 #[test]
@@ -181,7 +182,7 @@ fn options_can_be_set_per_node() {
 #[test]
 fn progress_prints_replication_state_of_followers() {
     let all = after_election("cut 1 3\npropose 1 x\ndeliver all\nprogress 1\nprogress 2\n");
-    let known = |peer: usize| all.iter().find(|answer| answer["peer"] == peer).unwrap();
+    let known = |peer: usize| all.iter().find(|response| response["peer"] == peer).unwrap();
     assert_eq!((&known(2)["match_index"], &known(2)["next_index"]), (&json!(2), &json!(3)));
     assert_eq!((&known(3)["match_index"], &known(3)["id"]), (&json!(1), &json!(1)));
     assert_eq!(known(2)["flow"], "replicate");
@@ -214,9 +215,9 @@ fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
 fn violation_exits_1_and_names_line_command_and_property() {
-    let ended = script("nodes 3 prevote=off\nfire 1 election\ncut 1 2\n# and now another\nfire 2 election\nstate\n");
-    let ended = ended.expect(1).expect_stderr(&["line 5", "election safety"]);
-    let violation = json_lines(&ended).pop().unwrap();
+    let result = script("nodes 3 prevote=off\nfire 1 election\ncut 1 2\n# and now another\nfire 2 election\nstate\n");
+    let result = result.expect(1).expect_stderr(&["line 5", "election safety"]);
+    let violation = json_lines(&result).pop().unwrap();
     assert_eq!((&violation["line"], &violation["command"]), (&json!(5), &json!("fire 2 election")));
     assert!(violation["violation"].as_str().unwrap().contains("election safety"), "{violation}");
 }

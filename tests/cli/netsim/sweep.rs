@@ -8,8 +8,8 @@ use super::{json_lines, sim};
 
 #[test]
 fn a_sweep_ends_with_a_summary() {
-    let ended = sim(&["raft", "--seeds", "0..6", "--until", "3s", "--json", "--check-determinism"]).expect(0);
-    let mut all = json_lines(&ended);
+    let result = sim(&["raft", "--seeds", "0..6", "--until", "3s", "--json", "--check-determinism"]).expect(0);
+    let mut all = json_lines(&result);
     let summary = all.pop().unwrap();
     assert_eq!((&summary["event"], &summary["seeds"], &summary["failed"]), (&json!("summary"), &json!(6), &json!(0)));
     assert!(summary["times_real_time"].as_f64().unwrap() > 0.0 && summary["faults"]["loss"].as_u64().unwrap() > 0);
@@ -28,8 +28,8 @@ fn seeded_run_prints_its_settings_and_is_deterministic() {
 
 #[test]
 fn only_requested_faults_are_injected() {
-    let ended = sim(&["raft", "--seeds", "0..8", "--until", "3s", "--faults", "crash,disk", "--json"]).expect(0);
-    let faults = &json_lines(&ended).pop().unwrap()["faults"];
+    let result = sim(&["raft", "--seeds", "0..8", "--until", "3s", "--faults", "crash,disk", "--json"]).expect(0);
+    let faults = &json_lines(&result).pop().unwrap()["faults"];
     assert!(faults["crash"].as_u64().unwrap() > 0, "{faults}");
     for other in ["loss", "dup", "delay", "partition", "pause", "members"] {
         assert_eq!(faults[other], 0, "{faults}");
@@ -53,7 +53,7 @@ fn trace_is_json_lines_sorted_by_time() {
 
 #[test]
 fn invalid_arguments_exit_2() {
-    for (arguments, said) in [
+    for (arguments, expected) in [
         (vec!["raft"], "--seeds 0..100"),
         (vec!["raft", "--seeds", "5..5"], "not a range of seeds"),
         (vec!["raft", "--seeds", "many"], "0..1000"),
@@ -61,7 +61,7 @@ fn invalid_arguments_exit_2() {
         (vec!["raft", "--seed", "1", "--faults", "rain"], "'rain' is not a kind of fault"),
         (vec!["raft", "--seed", "1", "--script", "-"], "cannot be used with"),
     ] {
-        sim(&arguments).expect(2).expect_stderr(&[said]);
+        sim(&arguments).expect(2).expect_stderr(&[expected]);
     }
     sim(&["raft", "--seed", "1", "--until", "1s", "--trace", "/dev/null/x"]).expect(6).expect_stderr(&["/dev/null/x"]);
 }

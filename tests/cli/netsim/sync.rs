@@ -6,8 +6,8 @@ use super::{json_lines, sim};
 
 #[test]
 fn sweep_passes_and_injects_every_fault_kind() {
-    let ended = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
-    let summary = json_lines(&ended).pop().unwrap();
+    let result = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
+    let summary = json_lines(&result).pop().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
     for figure in ["saved", "between", "told", "installed", "copies"] {
         assert!(summary[figure].as_u64().unwrap() > 5, "{figure} in {summary}");
@@ -30,11 +30,11 @@ fn trace_is_deterministic_and_shorter_with_fewer_steps() {
 
 #[test]
 fn seeded_run_prints_its_settings() {
-    let ended = sim(&["sync", "--seed", "5", "--peers", "2", "--faults", "crash,power"]).expect(0);
+    let result = sim(&["sync", "--seed", "5", "--peers", "2", "--faults", "crash,power"]).expect(0);
     assert!(
-        ended.stdout.starts_with("seed 5, 2 peers: of ") && ended.stdout.contains("seed 5: every property held"),
+        result.stdout.starts_with("seed 5, 2 peers: of ") && result.stdout.contains("seed 5: every property held"),
         "{}",
-        ended.stdout
+        result.stdout
     );
     sim(&["sync"]).expect(2).expect_stderr(&["--seeds 0..100"]);
     sim(&["sync", "--seed", "1", "--faults", "rain"])

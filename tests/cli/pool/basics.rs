@@ -8,9 +8,9 @@ use crate::common::{Process, run, signal, write_script};
 
 #[test]
 fn each_line_is_a_job_and_is_appended_to_the_command() {
-    let ended = run_pool("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
-    assert_eq!(sorted(&ended.stdout), ["<>", "<a b>", "<c>", "<last>"]);
-    assert_eq!(ended.stderr, "");
+    let result = run_pool("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
+    assert_eq!(sorted(&result.stdout), ["<>", "<a b>", "<c>", "<last>"]);
+    assert_eq!(result.stderr, "");
 }
 
 #[test]
@@ -20,8 +20,8 @@ fn command_without_double_dash_keeps_its_own_options() {
 
 #[test]
 fn placeholders_are_replaced_in_any_position() {
-    let ended = run_pool("a\nb\n", &["-j1", "--", "echo", "{#}:{}:{%}", "{}{}"]).expect(0);
-    assert_eq!(ended.stdout, "1:a:1 aa\n2:b:1 bb\n");
+    let result = run_pool("a\nb\n", &["-j1", "--", "echo", "{#}:{}:{%}", "{}{}"]).expect(0);
+    assert_eq!(result.stdout, "1:a:1 aa\n2:b:1 bb\n");
     assert_eq!(run_pool("echo\n", &["--", "{}", "hi"]).expect(0).stdout, "hi\n");
 }
 
@@ -33,22 +33,22 @@ fn shell_metacharacters_in_input_are_passed_literally() {
 
 #[test]
 fn nul_separated_jobs_can_contain_newlines() {
-    let ended = run_pool("a\nb\0c\0", &["-0", "-k", "--", "printf", "<%s>"]).expect(0);
-    assert_eq!(ended.stdout, "<a\nb><c>");
+    let result = run_pool("a\nb\0c\0", &["-0", "-k", "--", "printf", "<%s>"]).expect(0);
+    assert_eq!(result.stdout, "<a\nb><c>");
 }
 
 #[test]
 fn non_utf8_job_is_reported_in_base64() {
-    let ended = run_pool(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
+    let (jobs, _) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"//4=".into(), &"//4=".into()), "{}", jobs[0]);
     assert!(jobs[0].get("input").is_none() && jobs[0].get("stdout").is_none());
 }
 
 #[test]
 fn job_event_reports_worker_and_result() {
-    let ended = run_pool("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
+    let (jobs, summary) = jobs_and_summary(&result);
     let job = &jobs[0];
     let numbers = |key: &str| job[key].as_u64();
     assert_eq!((numbers("job"), numbers("exit"), numbers("attempts")), (Some(1), Some(3), Some(1)), "{job}");
@@ -60,20 +60,20 @@ fn job_event_reports_worker_and_result() {
         assert_eq!(summary[key], value, "{key}: {summary}");
     }
     assert_eq!(summary["interrupted"], false);
-    assert_eq!(ended.stderr, "", "programs have been told on stdout");
+    assert_eq!(result.stderr, "", "programs have been told on stdout");
 }
 
 #[test]
 fn job_killed_by_signal_has_no_exit_code() {
-    let ended = run_pool("KILL\n", &["--json", "--", "sh", "-c", "kill -$1 $$", "sh"]).expect(1);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool("KILL\n", &["--json", "--", "sh", "-c", "kill -$1 $$", "sh"]).expect(1);
+    let (jobs, _) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["exit"], &jobs[0]["signal"]), (&Value::Null, &9.into()), "{}", jobs[0]);
 }
 
 #[test]
 fn failed_job_is_reported_and_other_jobs_still_run() {
-    let ended = run_pool("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
-    ended.expect_stderr(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
+    let result = run_pool("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
+    result.expect_stderr(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
     assert_eq!(run_pool("0\n7\n", &["-q", "--", "sh", "-c", "exit $1", "sh"]).expect(1).stderr.lines().count(), 1);
 }
 
@@ -84,8 +84,8 @@ fn missing_or_non_executable_command_fails_only_its_job() {
     fs::write(&plain, "text").unwrap();
     fs::set_permissions(&plain, fs::Permissions::from_mode(0o644)).unwrap();
     let plain = plain.to_str().unwrap();
-    let ended = run_pool(format!("no-such-command\n{plain}\ntrue\n"), &["--json", "--", "{}"]).expect(1);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool(format!("no-such-command\n{plain}\ntrue\n"), &["--json", "--", "{}"]).expect(1);
+    let (jobs, _) = jobs_and_summary(&result);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
     assert_eq!(exits, [Some(127), Some(126), Some(0)]);
     let error = jobs[0]["error"].as_str().unwrap();
@@ -98,8 +98,8 @@ fn missing_or_non_executable_command_fails_only_its_job() {
 fn oversized_input_or_nul_byte_fails_only_its_job() {
     // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
     let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
-    let ended = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
+    let (jobs, summary) = jobs_and_summary(&result);
     let errors: Vec<_> = jobs.iter().map(|job| job["error"].as_str().unwrap_or_default()).collect();
     assert!(errors[0].contains("NUL") && errors[0].contains("-0"), "{}", errors[0]);
     assert!(errors[1].contains("too long for an argument"), "{}", errors[1]);
@@ -114,8 +114,8 @@ fn stdin_of_jobs_is_empty() {
 
 #[test]
 fn ten_thousand_jobs_are_each_run_once() {
-    let ended = run_pool(seq(10_000), &["-j8", "--json", "--", "true"]).expect(0);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool(seq(10_000), &["-j8", "--json", "--", "true"]).expect(0);
+    let (jobs, summary) = jobs_and_summary(&result);
     let numbers: Vec<_> = jobs.iter().map(|job| job["job"].as_u64().unwrap()).collect();
     assert_eq!(numbers, (1..=10_000).collect::<Vec<_>>());
     assert_eq!((&summary["jobs"], &summary["ok"]), (&10_000.into(), &10_000.into()));
@@ -132,8 +132,8 @@ fn concurrent_jobs_reach_but_never_exceed_worker_count() {
     let script = "mkdir run.$1; case $1 in 1) echo > b; echo > a;; 2) read _ < a; echo > c;; \
                   3) read _ < b; read _ < c;; esac; ls -d run.* | wc -l; rmdir run.$1";
     let arguments = ["-j3", "--timeout", "20s", "--", "sh", "-c", script, "sh"];
-    let ended = run_pool_in(dir.path(), seq(60), &arguments).expect(0);
-    let most = ended.stdout.lines().map(|count| count.trim().parse::<u32>().unwrap()).max();
+    let result = run_pool_in(dir.path(), seq(60), &arguments).expect(0);
+    let most = result.stdout.lines().map(|count| count.trim().parse::<u32>().unwrap()).max();
     assert!(most <= Some(3), "{most:?} at once");
 }
 
@@ -168,11 +168,11 @@ fn full_queue_pauses_reading_of_input() {
 #[test]
 fn dry_run_prints_the_commands_and_runs_none() {
     let dir = tempfile::tempdir().unwrap();
-    let ended = run_pool_in(dir.path(), "a b\nit's\nt\tb\n", &["--dry-run", "--", "touch", "{}"]).expect(0);
-    assert_eq!(ended.stdout, "touch 'a b'\ntouch 'it'\\''s'\ntouch $'t\\tb'\n");
+    let result = run_pool_in(dir.path(), "a b\nit's\nt\tb\n", &["--dry-run", "--", "touch", "{}"]).expect(0);
+    assert_eq!(result.stdout, "touch 'a b'\ntouch 'it'\\''s'\ntouch $'t\\tb'\n");
     assert_eq!(dir.path().read_dir().unwrap().count(), 0);
-    let ended = run_pool("a\n", &["--dry-run", "--json", "--", "echo"]).expect(0);
-    let plan = events(&ended);
+    let result = run_pool("a\n", &["--dry-run", "--json", "--", "echo"]).expect(0);
+    let plan = events(&result);
     assert_eq!((&plan[0]["event"], &plan[0]["command"]), (&"plan".into(), &"echo a".into()));
     assert_eq!((&plan[1]["event"], &plan[1]["jobs"], plan.len()), (&"summary".into(), &1.into(), 2));
 }
@@ -190,17 +190,17 @@ fn empty_or_unreadable_stdin_runs_no_job() {
 
 #[test]
 fn demo_doubles_each_number_once_and_names_worker() {
-    let ended = run(pool(&["demo"])).expect(0);
-    let lines: Vec<_> = ended.stdout.lines().collect();
-    assert_eq!(lines.len(), 6, "{}", ended.stdout);
+    let result = run(pool(&["demo"])).expect(0);
+    let lines: Vec<_> = result.stdout.lines().collect();
+    assert_eq!(lines.len(), 6, "{}", result.stdout);
     let mut doubled: Vec<_> = lines[..5].iter().map(|line| line.split_once(": ").unwrap().1).collect();
     doubled.sort_unstable();
     assert_eq!(doubled, ["job 1 -> 2", "job 2 -> 4", "job 3 -> 6", "job 4 -> 8", "job 5 -> 10"]);
     assert!(lines[..5].iter().all(|line| ["worker 1", "worker 2", "worker 3"].contains(&&line[..8])));
     assert!(lines[5].starts_with("5 jobs by 3 workers"), "{}", lines[5]);
 
-    let ended = run(pool(&["--json", "demo", "-j2", "--jobs", "100", "--job-time", "1ms"])).expect(0);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run(pool(&["--json", "demo", "-j2", "--jobs", "100", "--job-time", "1ms"])).expect(0);
+    let (jobs, summary) = jobs_and_summary(&result);
     assert!(jobs.iter().all(|job| job["result"].as_u64() == job["job"].as_u64().map(|job| 2 * job)));
     assert_eq!((jobs.len(), &summary["jobs"], &summary["workers"]), (100, &100.into(), &2.into()));
     assert!([1, 2].iter().all(|worker| jobs.iter().any(|job| job["worker"] == *worker)), "both work");
@@ -223,8 +223,8 @@ fn tries_option_counts_first_attempt_but_retries_does_not() {
     {
         let dir = tempfile::tempdir().unwrap();
         let script = "echo >> tries; [ $(wc -l < tries) = 6 ] # {}";
-        let ended = run_pool_in(dir.path(), "a", &[option, number, "--backoff", "0s", "--json", "--shell", script]);
-        assert_eq!(jobs_and_summary(&ended).0[0]["attempts"], attempts, "{option} {number}");
+        let result = run_pool_in(dir.path(), "a", &[option, number, "--backoff", "0s", "--json", "--shell", script]);
+        assert_eq!(jobs_and_summary(&result).0[0]["attempts"], attempts, "{option} {number}");
     }
 }
 

@@ -11,8 +11,8 @@ const FAMILY: &str = "sleep 1000 & echo $$ $! >> pids; wait";
 #[test]
 fn timeout_kills_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
-    let ended = run_pool_in(dir.path(), "a\nb\n", &["--timeout", "3s", "--json", "--", "sh", "-c", FAMILY]).expect(1);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool_in(dir.path(), "a\nb\n", &["--timeout", "3s", "--json", "--", "sh", "-c", FAMILY]).expect(1);
+    let (jobs, summary) = jobs_and_summary(&result);
     assert!(jobs.iter().all(|job| job["status"] == "timeout" && job["signal"] == 15), "{jobs:?}");
     assert_eq!(summary["timeout"], 2);
     let pids = pids(&dir.path().join("pids"), 4);
@@ -26,8 +26,9 @@ fn timeout_kills_children_that_left_process_group() {
     // None of them keeps the job's output open.
     let apart = "setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids";
     let daemon = "(setsid sh -c 'echo $$ >> pids; exec sleep 1000' >/dev/null 2>&1 &)";
-    let deaf = "(setsid sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1000; done' >/dev/null 2>&1 &)";
-    let script = format!("{apart}; {daemon}; {deaf}; echo $$ >> pids; wait; sleep 1000");
+    let survives_sigterm =
+        "(setsid sh -c 'trap : TERM; echo $$ >> pids; while :; do sleep 1000; done' >/dev/null 2>&1 &)";
+    let script = format!("{apart}; {daemon}; {survives_sigterm}; echo $$ >> pids; wait; sleep 1000");
     let arguments = ["--timeout", "3s", "--grace", "300ms", "--json", "--", "sh", "-c", &script];
     let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "a\n", &arguments).expect(1));
     assert_eq!(jobs[0]["status"], "timeout", "{}", jobs[0]);
@@ -66,8 +67,8 @@ fn timeout_spares_processes_of_other_jobs() {
 #[test]
 fn job_ignoring_sigterm_is_killed_after_grace_period() {
     let dir = tempfile::tempdir().unwrap();
-    let deaf = "trap '' TERM; sleep 1000 & echo $$ $! >> pids; wait";
-    let arguments = ["--timeout", "3s", "--grace", "100ms", "--json", "--", "sh", "-c", deaf];
+    let ignores_sigterm = "trap '' TERM; sleep 1000 & echo $$ $! >> pids; wait";
+    let arguments = ["--timeout", "3s", "--grace", "100ms", "--json", "--", "sh", "-c", ignores_sigterm];
     let (jobs, _) = jobs_and_summary(&run_pool_in(dir.path(), "a\n", &arguments).expect(1));
     assert_eq!((&jobs[0]["status"], &jobs[0]["signal"]), (&"timeout".into(), &9.into()), "{}", jobs[0]);
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
@@ -96,16 +97,16 @@ fn job_completes_while_its_background_process_keeps_running() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! > pids; echo done";
     let arguments = ["--grace", "200ms", "--", "sh", "-c", script];
-    let ended = run_pool_in(dir.path(), "a\n", &arguments).expect(0).expect_stderr(&["left processes behind"]);
-    assert_eq!(ended.stdout, "done\n");
+    let result = run_pool_in(dir.path(), "a\n", &arguments).expect(0).expect_stderr(&["left processes behind"]);
+    assert_eq!(result.stdout, "done\n");
     let pids = pids(&dir.path().join("pids"), 1);
     assert!(is_alive(&pids[0]), "as with xargs, it lives on");
     signal(pids[0].parse().unwrap(), "KILL");
 
     // If the background process does not keep the output open, the pool does not wait at all.
     let script = "sleep 1000 >/dev/null 2>&1 & echo $! > pids; echo done";
-    let ended = run_pool_in(dir.path(), "a\n", &["--grace", "1000s", "--", "sh", "-c", script]).expect(0);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("done\n", ""));
+    let result = run_pool_in(dir.path(), "a\n", &["--grace", "1000s", "--", "sh", "-c", script]).expect(0);
+    assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("done\n", ""));
     signal(super::pids(&dir.path().join("pids"), 1)[0].parse().unwrap(), "KILL");
 }
 
@@ -180,8 +181,8 @@ fn halt_soon_finishes_running_jobs_and_starts_no_more() {
     // Job 1 fails only after job 2 has started.
     let script = "case $1 in 1) read _ < gate; exit 1;; 2) echo > gate; echo second;; *) echo more;; esac";
     let arguments = ["-j2", "--halt", "soon", "--json", "--", "sh", "-c", script, "sh"];
-    let ended = run_pool_in(dir.path(), seq(1000), &arguments).expect(1);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool_in(dir.path(), seq(1000), &arguments).expect(1);
+    let (jobs, summary) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["status"], &jobs[1]["status"]), (&"failed".into(), &"ok".into()));
     assert_eq!((&summary["halted"], &summary["cancelled"]), (&true.into(), &0.into()), "{summary}");
     assert!(summary["jobs"].as_u64() < Some(1000), "{summary}");
@@ -227,9 +228,9 @@ fn first_option_prints_first_success_and_kills_other_jobs() {
     let script = "case $1 in 1) echo slow; sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; 2) echo bad; exit 1;; \
                   3) read _ < gate; echo quick;; esac";
     let arguments = ["-j3", "--first", "--", "sh", "-c", script, "sh"];
-    let ended = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
-    assert_eq!(ended.stdout, "quick\n");
-    assert!(!ended.stderr.contains("cancelled"), "nothing is wrong: {}", ended.stderr);
+    let result = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
+    assert_eq!(result.stdout, "quick\n");
+    assert!(!result.stderr.contains("cancelled"), "nothing is wrong: {}", result.stderr);
     assert!(pids(&dir.path().join("pids"), 2).iter().all(|pid| !is_alive(pid)));
 }
 

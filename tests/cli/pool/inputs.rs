@@ -13,8 +13,8 @@ fn ordered(arguments: &[&str]) -> ProcessResult {
 
 #[test]
 fn jobs_can_be_given_as_arguments() {
-    let ended = ordered(&["printf", "<%s>\\n", ":::", "a b", "", "-n"]).expect(0);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("<a b>\n<>\n<-n>\n", ""));
+    let result = ordered(&["printf", "<%s>\\n", ":::", "a b", "", "-n"]).expect(0);
+    assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("<a b>\n<>\n<-n>\n", ""));
     assert_eq!(ordered(&["--shell", ":::", "echo a | tr a b", "echo c"]).expect(0).stdout, "b\nc\n");
 }
 
@@ -31,8 +31,8 @@ fn several_sources_give_every_combination() {
         run(&["echo", ":::", "a", "::::", "numbers", "-", ":::", "z"], "x\ny\n"),
         "a 1 x z, a 1 y z, a 2 x z, a 2 y z, "
     );
-    let ended = run_pool_in(dir.path(), "", &["-k", "--json", "echo", ":::", "a b", ":::", "1"]).expect(0);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool_in(dir.path(), "", &["-k", "--json", "echo", ":::", "a b", ":::", "1"]).expect(0);
+    let (jobs, _) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b 1".into(), &serde_json::json!(["a b", "1"])));
 }
 
@@ -46,11 +46,11 @@ fn jobs_can_be_read_from_file() {
     assert_eq!(run(&["-a", "jobs", "--", "echo"]).expect(0).stdout, "a\nb c\n");
     assert_eq!(run(&["--arg-file=nuls", "-0", "printf", "<%s>"]).expect(0).stdout, "<a\nb><c>");
     assert_eq!(run(&["-a", "-", "echo"]).expect(0).stdout, "from stdin\n");
-    let ended = run(&["-a", "empty", "echo"]).expect(0);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("", ""));
-    let ended =
+    let result = run(&["-a", "empty", "echo"]).expect(0);
+    assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("", ""));
+    let result =
         run(&["-a", "missing", "echo"]).expect(6).expect_stderr(&["cannot read jobs from missing", "No such file"]);
-    assert_eq!(ended.stdout, "");
+    assert_eq!(result.stdout, "");
     run(&["-a", ".", "echo"]).expect(6).expect_stderr(&["cannot read jobs from .:", "directory"]);
     run(&["-a", "jobs", "-a", "missing", "echo"]).expect(6).expect_stderr(&["cannot read jobs from missing"]);
 }
@@ -58,8 +58,8 @@ fn jobs_can_be_read_from_file() {
 #[test]
 fn separator_without_inputs_runs_no_job() {
     for arguments in [&["echo", ":::"][..], &["echo", ":::", "a", ":::"]] {
-        let ended = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
-        assert_eq!(ended.stdout, "");
+        let result = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
+        assert_eq!(result.stdout, "");
     }
     ordered(&["echo", ":::", "a", ":::+", "b"]).expect(2).expect_stderr(&[":::+ is not supported", "--colsep"]);
     ordered(&["echo", "::::"]).expect(2).expect_stderr(&["no file follows ::::"]);
@@ -78,11 +78,11 @@ fn separator_after_double_dash_is_passed_to_command() {
 #[test]
 fn max_args_passes_several_lines_to_one_command() {
     for option in ["-n2", "-L2", "-N2", "--max-args=2", "--max-lines=2"] {
-        let ended = run_pool("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
-        assert_eq!(ended.stdout, "<a b><c><end\n><d><end\n>", "{option}");
+        let result = run_pool("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
+        assert_eq!(result.stdout, "<a b><c><end\n><d><end\n>", "{option}");
     }
-    let ended = run_pool("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{2}:{1}", "--x={}"]).expect(0);
-    let (jobs, summary) = jobs_and_summary(&ended);
+    let result = run_pool("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{2}:{1}", "--x={}"]).expect(0);
+    let (jobs, summary) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b".into(), &serde_json::json!(["a", "b"])));
     assert_eq!((&jobs[1]["input"], &jobs[1]["inputs"]), (&"c".into(), &serde_json::json!(["c"])));
     assert_eq!((&jobs[0]["stdout"], &jobs[1]["stdout"]), (&"b:a --x=a --x=b\n".into(), &":c --x=c\n".into()));
@@ -92,13 +92,13 @@ fn max_args_passes_several_lines_to_one_command() {
 
 #[test]
 fn oversized_batch_is_split_across_commands() {
-    let ended = run_pool(seq(100_000), &["-j1", "-n", "1000000", "--json", "--", "echo"]).expect(0);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool(seq(100_000), &["-j1", "-n", "1000000", "--json", "--", "echo"]).expect(0);
+    let (jobs, _) = jobs_and_summary(&result);
     assert!((2..100).contains(&jobs.len()), "{} commands", jobs.len());
     let all: String = jobs.iter().map(|job| job["stdout"].as_str().unwrap()).collect();
     assert!(all.split_whitespace().eq(seq(100_000).lines()), "each line once, and in order");
-    let ended = run_pool(seq(100_000), &["-n", "1000000", "--shell", "echo {} | wc -w"]).expect(0);
-    assert_eq!(ended.stdout.lines().map(|words| words.trim().parse::<u32>().unwrap()).sum::<u32>(), 100_000);
+    let result = run_pool(seq(100_000), &["-n", "1000000", "--shell", "echo {} | wc -w"]).expect(0);
+    assert_eq!(result.stdout.lines().map(|words| words.trim().parse::<u32>().unwrap()).sum::<u32>(), 100_000);
 }
 
 #[test]
@@ -115,12 +115,12 @@ fn colsep_splits_line_into_columns() {
 
 #[test]
 fn placeholders_select_parts_of_path() {
-    let ended = ordered(&["echo", "{.} {/} {//} {/.}", ":::", "a/b.c/d.tar.gz", "x"]).expect(0);
-    assert_eq!(ended.stdout, "a/b.c/d.tar d.tar.gz a/b.c d.tar\nx x . x\n");
-    let ended = ordered(&["echo", "{1/.}-{2.}-{1//}", ":::", "a/b.c", ":::", "d.e"]).expect(0);
-    assert_eq!(ended.stdout, "b-d-a\n");
-    let ended = ordered(&["--shell", "echo {} \"to {.}.webp\"", ":::", "it's a.png"]).expect(0);
-    assert_eq!(ended.stdout, "it's a.png to it's a.webp\n");
+    let result = ordered(&["echo", "{.} {/} {//} {/.}", ":::", "a/b.c/d.tar.gz", "x"]).expect(0);
+    assert_eq!(result.stdout, "a/b.c/d.tar d.tar.gz a/b.c d.tar\nx x . x\n");
+    let result = ordered(&["echo", "{1/.}-{2.}-{1//}", ":::", "a/b.c", ":::", "d.e"]).expect(0);
+    assert_eq!(result.stdout, "b-d-a\n");
+    let result = ordered(&["--shell", "echo {} \"to {.}.webp\"", ":::", "it's a.png"]).expect(0);
+    assert_eq!(result.stdout, "it's a.png to it's a.webp\n");
 }
 
 #[test]
@@ -137,11 +137,11 @@ fn numbered_placeholder_is_literal_with_single_input() {
 #[test]
 fn custom_placeholder_replaces_braces() {
     for option in [&["-I", ",,"][..], &["-I,,"]] {
-        let ended = run_pool("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
-        assert_eq!(ended.stdout, "<a b.bak><{}>");
+        let result = run_pool("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
+        assert_eq!(result.stdout, "<a b.bak><{}>");
     }
-    let ended = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
-    assert_eq!(ended.stdout, "}{ b a\n");
+    let result = run_pool("a b\n", &["-I", "FILE", "--shell", "echo FILE {} | rev"]).expect(0);
+    assert_eq!(result.stdout, "}{ b a\n");
     run_pool("a\n", &["-I", "", "echo"]).expect(2).expect_stderr(&["-I", "empty"]);
 }
 

@@ -60,8 +60,8 @@ fn resume_with_changed_input_matches_jobs_by_command() {
     assert_eq!(run_logged(dir.path(), "new\nb\na\na\n", &["--resume"], 0), "new a", "the second a has no line yet");
     assert_eq!(run_logged(dir.path(), "a\na\na\nnew\n", &["--resume"], 0), "a");
     // The same input with a different command is a new job.
-    let ended = run_pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "echo", "other"]).expect(0);
-    assert_eq!(ended.stdout, "other a\n");
+    let result = run_pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "echo", "other"]).expect(0);
+    assert_eq!(result.stdout, "other a\n");
 }
 
 #[test]
@@ -70,8 +70,8 @@ fn failed_jobs_are_rerun_only_with_resume_failed() {
     let arguments = ["--joblog", "log", "--", "sh", "-c", "[ -e fixed ] || exit $1", "sh"];
     let go = |option: &str, code| {
         let (first, rest) = arguments.split_at(2);
-        let ended = run_pool_in(dir.path(), "0\n7\n", &[first, &[option, "--json"], rest].concat()).expect(code);
-        let (jobs, summary) = jobs_and_summary(&ended);
+        let result = run_pool_in(dir.path(), "0\n7\n", &[first, &[option, "--json"], rest].concat()).expect(code);
+        let (jobs, summary) = jobs_and_summary(&result);
         (jobs.iter().map(|job| job["job"].as_u64().unwrap()).collect::<Vec<_>>(), summary["skipped"].as_u64().unwrap())
     };
     assert_eq!(go("--resume", 1), (vec![1, 2], 0));
@@ -87,10 +87,10 @@ fn resume_reports_skipped_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--resume", "--", "sh", "-c", "exit $1", "sh"];
     run_pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
-    let ended = run_pool_in(dir.path(), "0\n7\n", &arguments).expect(0);
-    ended.expect_stderr(&["skipped 2 jobs", "1 of them had failed", "--resume-failed"]);
-    let ended = run_pool_in(dir.path(), "0\n", &arguments).expect(0).expect_stderr(&["skipped 1 job that"]);
-    assert!(!ended.stderr.contains("failed"), "{}", ended.stderr);
+    let result = run_pool_in(dir.path(), "0\n7\n", &arguments).expect(0);
+    result.expect_stderr(&["skipped 2 jobs", "1 of them had failed", "--resume-failed"]);
+    let result = run_pool_in(dir.path(), "0\n", &arguments).expect(0).expect_stderr(&["skipped 1 job that"]);
+    assert!(!result.stderr.contains("failed"), "{}", result.stderr);
     assert_eq!(run_pool_in(dir.path(), "0\n7\n", &[&["-q"], &arguments[..]].concat()).expect(0).stderr, "");
 }
 
@@ -113,9 +113,9 @@ fn resume_continues_after_pool_is_killed() {
     command.current_dir(dir.path());
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(seq(5).as_bytes()).unwrap();
-    let (log, begun) = (dir.path().join("log"), dir.path().join("begun"));
+    let (log, started_file) = (dir.path().join("log"), dir.path().join("begun"));
     eventually("two lines in the log, and the third job", || match fs::read_to_string(&log).unwrap_or_default() {
-        text if text.lines().count() == 3 && begun.exists() => Ok(()),
+        text if text.lines().count() == 3 && started_file.exists() => Ok(()),
         text => Err(text),
     });
     process.kill();
@@ -154,8 +154,8 @@ fn existing_log_file_is_never_overwritten() {
     let diary = dir.path().join("diary");
     for (text, line) in [("dear diary\n", "line 1"), (&format!("{HEADER}\n1\t:\tnoon\t0\t0\t0\t0\t0\tx\n"), "line 2")] {
         fs::write(&diary, text).unwrap();
-        let ended = run_pool_in(dir.path(), "b\n", &["--joblog", "diary", "--resume", "--", "echo"]).expect(6);
-        assert_eq!(ended.expect_stderr(&["diary", line, "the file is unchanged"]).stdout, "");
+        let result = run_pool_in(dir.path(), "b\n", &["--joblog", "diary", "--resume", "--", "echo"]).expect(6);
+        assert_eq!(result.expect_stderr(&["diary", line, "the file is unchanged"]).stdout, "");
         assert_eq!(fs::read_to_string(&diary).unwrap(), text);
     }
 }
@@ -164,8 +164,8 @@ fn existing_log_file_is_never_overwritten() {
 fn unwritable_log_is_reported_before_any_job_runs() {
     let dir = tempfile::tempdir().unwrap();
     for log in [".", "no/such/dir/log"] {
-        let ended = run_pool_in(dir.path(), "a\n", &["--joblog", log, "--", "touch"]).expect(6);
-        ended.expect_stderr(&["--joblog", log]);
+        let result = run_pool_in(dir.path(), "a\n", &["--joblog", log, "--", "touch"]).expect(6);
+        result.expect_stderr(&["--joblog", log]);
     }
     assert!(!dir.path().join("a").exists());
     let full = run_pool_in(dir.path(), "a\n", &["--joblog", "/dev/full", "--", "true"]).expect(6);
@@ -196,8 +196,8 @@ fn dry_run_with_resume_lists_new_jobs_and_writes_no_log() {
     let mut command =
         pool(&["--dry-run", "--joblog", "log", "--resume", "--", "sh", "-c", "echo ran $1 >> ran; exit ${2-0}", "sh"]);
     command.current_dir(dir.path());
-    let ended = run_with(command, "a\nb\n").expect(0);
-    assert!(ended.stdout.ends_with(" sh b\n") && ended.stdout.lines().count() == 1, "{}", ended.stdout);
+    let result = run_with(command, "a\nb\n").expect(0);
+    assert!(result.stdout.ends_with(" sh b\n") && result.stdout.lines().count() == 1, "{}", result.stdout);
     assert_eq!(fs::read(dir.path().join("log")).unwrap(), before);
     run_pool_in(dir.path(), "a\n", &["--dry-run", "--joblog", "none", "--", "echo"]).expect(0);
     assert!(!dir.path().join("none").exists());

@@ -15,13 +15,13 @@ fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> 
         format!("{limits}; exec \"$0\" -j {workers} --joblog log --json -- sh -c 'echo $1; exec sleep {seconds}' sh");
     let mut command = Command::new("bash");
     command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
-    let ended = run_with(command, seq(jobs)).expect(0);
-    let (done, summary) = jobs_and_summary(&ended);
+    let result = run_with(command, seq(jobs)).expect(0);
+    let (done, summary) = jobs_and_summary(&result);
     assert_eq!((&summary["ok"], &summary["failed"]), (&jobs.into(), &0.into()), "{summary}");
     assert!(done.iter().all(|job| job["stdout"] == format!("{}\n", job["job"])), "each was run");
     let log = fs::read_to_string(dir.path().join("log")).unwrap();
     assert_eq!(log.lines().count(), 1 + jobs as usize);
-    ended
+    result
 }
 
 #[test]
@@ -49,13 +49,13 @@ fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
         let mut command = Command::new("bash");
         let script = format!("ulimit -n {files}; exec \"$0\" -j4 -- echo");
         command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]);
-        let ended = run_with(command, seq(9));
-        if ended.code == Some(0) {
-            assert_eq!(sorted(&ended.stdout), sorted(&seq(9)), "{files} files");
+        let result = run_with(command, seq(9));
+        if result.code == Some(0) {
+            assert_eq!(sorted(&result.stdout), sorted(&seq(9)), "{files} files");
             successes += 1;
         } else {
-            let ended = ended.expect(6).expect_stderr(&["worker-pool: cannot start", "ulimit -n"]);
-            assert_eq!(ended.stdout, "", "{files} files");
+            let result = result.expect(6).expect_stderr(&["worker-pool: cannot start", "ulimit -n"]);
+            assert_eq!(result.stdout, "", "{files} files");
         }
     }
     assert!(successes >= 8, "most of these are enough: {successes}");
@@ -75,15 +75,15 @@ fn jobs_do_not_inherit_a_raised_limit_of_files() {
         let mut command = Command::new("bash");
         let script = format!("ulimit -S -n {soft}; ulimit -H -n; exec \"$0\" -j 300 -- sh -c 'ulimit -n' sh");
         command.args(["-c", &script, env!("CARGO_BIN_EXE_worker-pool")]);
-        let ended = run_with(command, seq(400)).expect(0);
-        let mut lines = ended.stdout.lines();
+        let result = run_with(command, seq(400)).expect(0);
+        let mut lines = result.stdout.lines();
         let hard = lines.next().unwrap();
         if hard.parse::<u64>().is_ok_and(|hard| hard < 5000) {
             eprintln!("skipped: the hard limit of {hard} files leaves nothing to raise");
             return;
         }
-        assert_eq!(ended.stderr, "", "there is a place for all");
-        assert!(lines.all(|limit| limit == soft.to_string()), "{}", ended.stdout);
+        assert_eq!(result.stderr, "", "there is a place for all");
+        assert!(lines.all(|limit| limit == soft.to_string()), "{}", result.stdout);
     }
 }
 
@@ -124,13 +124,13 @@ fn pool_runs_all_jobs_or_fails_to_start_at_any_process_limit() {
     for processes in 1..=14 {
         let Some(mut command) = limited_to(processes, idle_user(), dir.path(), "worker-pool") else { return };
         command.args(["-j6", "--", "sh", "-c", "echo $1; exec sleep 0.1", "sh"]);
-        let ended = run_with(command, seq(9));
-        if ended.code == Some(0) {
-            assert_eq!(sorted(&ended.stdout), sorted(&seq(9)), "{processes} processes");
+        let result = run_with(command, seq(9));
+        if result.code == Some(0) {
+            assert_eq!(sorted(&result.stdout), sorted(&seq(9)), "{processes} processes");
             successes += 1;
         } else {
-            let ended = ended.expect(6).expect_stderr(&["worker-pool: cannot", "ulimit -u"]);
-            assert_eq!(ended.stdout, "", "{processes} processes");
+            let result = result.expect(6).expect_stderr(&["worker-pool: cannot", "ulimit -u"]);
+            assert_eq!(result.stdout, "", "{processes} processes");
         }
     }
     assert!(successes >= 6, "most of these are enough: {successes}");
@@ -157,10 +157,10 @@ fn unstarted_job_is_not_logged_and_runs_on_resume() {
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     std::io::Write::write_all(&mut stdin, seq(3).as_bytes()).unwrap();
     assert_eq!(process.wait_for_exit().code(), Some(6));
-    let said = process.err.text();
+    let stderr = process.err.text();
     assert!(
-        ["cannot run echo", "no other job was running", "3 not started"].iter().all(|what| said.contains(what)),
-        "{said}"
+        ["cannot run echo", "no other job was running", "3 not started"].iter().all(|what| stderr.contains(what)),
+        "{stderr}"
     );
     assert_eq!(process.out.text(), "");
     assert_eq!(fs::read_to_string(dir.path().join("log")).unwrap().lines().count(), 1, "the header alone");
@@ -200,17 +200,17 @@ fn no_tool_panics_when_threads_cannot_be_created() {
         for processes in 1..=6 {
             let Some(mut command) = limited_to(processes, idle_user(), dir.path(), arguments[0]) else { return };
             command.args(&arguments[1..]);
-            let ended = if arguments[0] == "udp-listen" || arguments.contains(&"serve") {
+            let result = if arguments[0] == "udp-listen" || arguments.contains(&"serve") {
                 start_and_stop_server(command)
             } else {
                 run(command)
             };
-            assert!(!ended.stderr.contains("panicked"), "{arguments:?}, {processes}: {}", ended.stderr);
-            if ended.code == Some(6) {
+            assert!(!result.stderr.contains("panicked"), "{arguments:?}, {processes}: {}", result.stderr);
+            if result.code == Some(6) {
                 refused += 1;
-                assert!(ended.stderr.contains("ulimit -u"), "{arguments:?}, {processes}: {}", ended.stderr);
+                assert!(result.stderr.contains("ulimit -u"), "{arguments:?}, {processes}: {}", result.stderr);
             }
-            assert!(matches!(ended.code, Some(0 | 3 | 6 | 143)), "{arguments:?}, {processes}: {ended:?}");
+            assert!(matches!(result.code, Some(0 | 3 | 6 | 143)), "{arguments:?}, {processes}: {result:?}");
         }
         assert!(refused > 0, "{arguments:?}: one process is too few for any");
     }

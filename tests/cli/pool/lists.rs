@@ -35,16 +35,16 @@ fn utf16_input_is_rejected_before_any_job_runs() {
         [("\u{feff}", u16::to_le_bytes as fn(_) -> _), ("\u{feff}", u16::to_be_bytes), ("", u16::to_le_bytes)]
     {
         let list: Vec<_> = format!("{mark}one\r\ntwo\r\n").encode_utf16().flat_map(bytes).collect();
-        let ended = printed(list, &[]).expect(6).expect_stderr(&["the text is UTF-16", "iconv -f UTF-16"]);
-        assert!(ended.stdout.is_empty() && !ended.stderr.contains("-0"), "{ended:?}");
+        let result = printed(list, &[]).expect(6).expect_stderr(&["the text is UTF-16", "iconv -f UTF-16"]);
+        assert!(result.stdout.is_empty() && !result.stderr.contains("-0"), "{result:?}");
     }
     printed("a\0b\0", &[]).expect(1).expect_stderr(&["use -0"]);
 }
 
 #[test]
 fn carriage_returns_get_one_warning() {
-    let ended = printed("a\r\nb\r\n", &[]).expect(0).expect_stderr(&["job 1 ends with a carriage return", "tr -d"]);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.lines().count()), ("<a\r><b\r>", 1));
+    let result = printed("a\r\nb\r\n", &[]).expect(0).expect_stderr(&["job 1 ends with a carriage return", "tr -d"]);
+    assert_eq!((result.stdout.as_str(), result.stderr.lines().count()), ("<a\r><b\r>", 1));
     for arguments in [&["--csv"][..], &["--colsep", ","], &["--quiet"]] {
         assert_eq!(printed("a\r\n", arguments).expect(0).stderr, "", "{arguments:?}");
     }

@@ -44,17 +44,17 @@ fn run_pool_in(dir: &Path, jobs: impl Into<Vec<u8>>, arguments: &[&str]) -> Proc
 
 /// Parses each line of stdout as JSON.
 #[track_caller]
-fn events(ended: &ProcessResult) -> Vec<Value> {
-    ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
+fn events(result: &ProcessResult) -> Vec<Value> {
+    result.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }
 
 /// Returns the job events, sorted by job number, and the summary. Asserts that the only summary is the last event.
 #[track_caller]
-fn jobs_and_summary(ended: &ProcessResult) -> (Vec<Value>, Value) {
-    let mut events = events(ended);
+fn jobs_and_summary(result: &ProcessResult) -> (Vec<Value>, Value) {
+    let mut events = events(result);
     let summary = events.pop().unwrap_or_default();
-    assert_eq!(summary["event"], "summary", "{}", ended.stdout);
-    assert!(events.iter().all(|event| event["event"] == "job"), "{}", ended.stdout);
+    assert_eq!(summary["event"], "summary", "{}", result.stdout);
+    assert!(events.iter().all(|event| event["event"] == "job"), "{}", result.stdout);
     events.sort_by_key(|job| job["job"].as_u64());
     (events, summary)
 }

@@ -31,20 +31,20 @@ fn keep_order_holds_when_jobs_finish_in_reverse() {
         }
         let json = arguments.contains(&"--json");
         let arguments = [arguments, &["-j3", "--", "sh", "-c", script, "sh"]].concat();
-        let ended = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
+        let result = run_pool_in(dir.path(), seq(3), &arguments).expect(0);
         if json {
-            let order: Vec<_> = events(&ended).iter().filter_map(|event| event["job"].as_u64()).collect();
+            let order: Vec<_> = events(&result).iter().filter_map(|event| event["job"].as_u64()).collect();
             assert_eq!(order, [1, 2, 3]);
         } else {
-            assert_eq!(ended.stdout, "1\n2\n3\n");
+            assert_eq!(result.stdout, "1\n2\n3\n");
         }
     }
 }
 
 #[test]
 fn a_thousand_jobs_keep_their_order() {
-    let ended = run_pool(seq(1000), &["-k", "-j8", "--", "echo"]).expect(0);
-    assert_eq!(ended.stdout, seq(1000));
+    let result = run_pool(seq(1000), &["-k", "-j8", "--", "echo"]).expect(0);
+    assert_eq!(result.stdout, seq(1000));
 }
 
 #[test]
@@ -56,6 +56,6 @@ fn no_job_starts_while_window_is_full() {
     let script = "echo $1 >> begun; \
                   case $1 in 1) read _ < gate2; read _ < gate3; cat begun | wc -l;; 2|3) echo > gate$1;; esac";
     let arguments = ["-k", "--window", "3", "-j4", "--", "sh", "-c", script, "sh"];
-    let ended = run_pool_in(dir.path(), seq(9), &arguments).expect(0);
-    assert_eq!(ended.stdout.trim(), "3");
+    let result = run_pool_in(dir.path(), seq(9), &arguments).expect(0);
+    assert_eq!(result.stdout.trim(), "3");
 }

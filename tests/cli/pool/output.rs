@@ -15,22 +15,22 @@ fn two_mebibytes() -> String {
 #[test]
 fn output_of_jobs_is_not_interleaved() {
     let script = "for i in 1 2 3 4 5 6 7 8 9; do echo $1; done";
-    let ended = run_pool(seq(100), &["-j8", "--", "sh", "-c", script, "sh"]).expect(0);
-    let lines: Vec<_> = ended.stdout.lines().collect();
+    let result = run_pool(seq(100), &["-j8", "--", "sh", "-c", script, "sh"]).expect(0);
+    let lines: Vec<_> = result.stdout.lines().collect();
     assert_eq!(lines.len(), 900);
     assert!(lines.chunks(9).all(|block| block.iter().all(|line| *line == block[0])));
 }
 
 #[test]
 fn job_stderr_goes_to_pool_stderr() {
-    let ended = run_pool("a\n", &["--", "sh", "-c", "echo out; echo err >&2"]).expect(0);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("out\n", "err\n"));
+    let result = run_pool("a\n", &["--", "sh", "-c", "echo out; echo err >&2"]).expect(0);
+    assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("out\n", "err\n"));
 }
 
 #[test]
 fn long_output_is_printed_completely() {
-    let ended = run_pool("1\n", &["--", "sh", "-c", &format!("{PRINT}; {PRINT} >&2")]).expect(0);
-    assert!(ended.stdout == two_mebibytes() && ended.stderr == two_mebibytes(), "{} bytes", ended.stdout.len());
+    let result = run_pool("1\n", &["--", "sh", "-c", &format!("{PRINT}; {PRINT} >&2")]).expect(0);
+    assert!(result.stdout == two_mebibytes() && result.stderr == two_mebibytes(), "{} bytes", result.stdout.len());
 }
 
 #[test]
@@ -93,8 +93,8 @@ fn failure_to_create_spill_file_exits_6() {
         let arguments = [arguments, &["-j1", "--", "sh", "-c", "yes 0123456789"]].concat();
         let mut command = pool(&arguments);
         command.env("TMPDIR", "/no/such/directory");
-        let ended = run_with(command, seq(100)).expect(6);
-        ended.expect_stderr(&["job 1", "/no/such/directory", "TMPDIR"]);
+        let result = run_with(command, seq(100)).expect(6);
+        result.expect_stderr(&["job 1", "/no/such/directory", "TMPDIR"]);
     }
 }
 
@@ -110,13 +110,13 @@ fn text_mode_removes_spill_files() {
 #[test]
 fn tag_option_prefixes_each_line_with_job_input() {
     let script = "printf \"$1 1\\n$1 2\"; echo $1 err >&2";
-    let ended = run_pool("a b\nc\n", &["-k", "--tag", "--", "sh", "-c", script, "sh"]).expect(0);
-    assert_eq!(ended.stdout, "a b\ta b 1\na b\ta b 2\nc\tc 1\nc\tc 2\n", "an unfinished line is finished");
-    assert_eq!(ended.stderr, "a b\ta b err\nc\tc err\n");
+    let result = run_pool("a b\nc\n", &["-k", "--tag", "--", "sh", "-c", script, "sh"]).expect(0);
+    assert_eq!(result.stdout, "a b\ta b 1\na b\ta b 2\nc\tc 1\nc\tc 2\n", "an unfinished line is finished");
+    assert_eq!(result.stderr, "a b\ta b err\nc\tc err\n");
     assert_eq!(run(pool(&["--tag", "-n2", "echo", ":::", "a", "b"])).expect(0).stdout, "a b\ta b\n");
-    let ended = run_pool("1\n", &["--tag", "--", "sh", "-c", PRINT]).expect(0);
+    let result = run_pool("1\n", &["--tag", "--", "sh", "-c", PRINT]).expect(0);
     let wanted: String = two_mebibytes().lines().map(|line| format!("1\t{line}\n")).collect();
-    assert!(ended.stdout == wanted, "what went through a file, too: {} bytes", ended.stdout.len());
+    assert!(result.stdout == wanted, "what went through a file, too: {} bytes", result.stdout.len());
 }
 
 #[test]
@@ -145,12 +145,12 @@ fn line_buffer_prints_lines_while_jobs_run() {
 fn line_buffer_neither_loses_nor_splits_lines() {
     let line = "0123456789".repeat(20);
     let script = format!("yes {line} | head -n 20000");
-    let ended = run(pool(&["-j4", "--lb", "--tag", "sh", "-c", &script, ":::", "1", "2", "3", "4"])).expect(0);
+    let result = run(pool(&["-j4", "--lb", "--tag", "sh", "-c", &script, ":::", "1", "2", "3", "4"])).expect(0);
     for job in 1..=4 {
         let wanted = format!("{job}\t{line}");
-        assert_eq!(ended.stdout.lines().filter(|line| *line == wanted).count(), 20_000, "job {job}");
+        assert_eq!(result.stdout.lines().filter(|line| *line == wanted).count(), 20_000, "job {job}");
     }
-    assert_eq!(ended.stdout.lines().count(), 80_000);
+    assert_eq!(result.stdout.lines().count(), 80_000);
 }
 
 #[test]
@@ -162,6 +162,6 @@ fn line_buffer_loses_nothing_while_the_reader_pauses() {
         { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;
     let mut command = Command::new("sh");
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]).current_dir(dir.path());
-    let ended = run_with(command, "").expect(0);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.as_str()), ("9000\n", ""));
+    let result = run_with(command, "").expect(0);
+    assert_eq!((result.stdout.as_str(), result.stderr.as_str()), ("9000\n", ""));
 }

@@ -117,14 +117,14 @@ fn each_job_is_logged_once_despite_lost_connections() {
     signal(farm.session("a"), "KILL");
     let cut_off = farm.session("b");
     farm.net.cut(3);
-    let ended = wait_for_exit(process).expect(0).expect_stderr(&[
+    let result = wait_for_exit(process).expect(0).expect_stderr(&[
         "lost the connection to a",
         "connected to a again",
         "lost the connection to b",
     ]);
     wait_until_all_exit(&hanging);
     signal(cut_off, "KILL"); // this sshd would otherwise run until its TCP connection times out
-    let (done, summary) = jobs_and_summary(&ended);
+    let (done, summary) = jobs_and_summary(&result);
     assert!(done.iter().all(|job| job["stdout"] == format!("{}\n", job["job"])));
     assert_eq!(
         (&summary["ok"], &summary["lost"], &summary["lost_hosts"]),
@@ -264,9 +264,9 @@ fn remote_jobs_finish_after_ctrl_c_but_stop_after_sigkill() {
 fn slow_login_to_one_host_does_not_disconnect_other_host() {
     let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
     fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
-    let ended =
+    let result =
         farm.run(&["-S", "a/1,b/1", "--json", "echo", ":::", "x", "y"]).expect(0).expect_stderr(&["waiting for "]);
-    assert_eq!(jobs_and_summary(&ended).1["lost_hosts"], json!([]));
+    assert_eq!(jobs_and_summary(&result).1["lost_hosts"], json!([]));
 }
 
 #[test]

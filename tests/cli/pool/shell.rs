@@ -5,8 +5,8 @@ use crate::common::run;
 
 #[test]
 fn shell_runs_pipeline_with_input_as_one_word() {
-    let ended = run_pool("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
-    assert_eq!(ended.stdout, "A  B");
+    let result = run_pool("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
+    assert_eq!(result.stdout, "A  B");
     assert_eq!(
         run_pool("a  b\n", &["-j", "1", "--shell", "echo", "{}.gz", "{#}{%}", "|", "rev"]).expect(0).stdout,
         "11 zg.b  a\n"
@@ -16,8 +16,8 @@ fn shell_runs_pipeline_with_input_as_one_word() {
 
 #[test]
 fn shell_without_command_runs_each_line_as_command() {
-    let ended = run_pool("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
-    let (jobs, _) = jobs_and_summary(&ended);
+    let result = run_pool("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
+    let (jobs, _) = jobs_and_summary(&result);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
     assert_eq!((exits, &jobs[0]["stdout"]), (vec![Some(0), Some(3), Some(0)], &"b\n".into()));
 }
@@ -50,19 +50,19 @@ fn job_input_cannot_inject_shell_code() {
     ];
     let jobs: String = attempts.iter().map(|attempt| format!("{attempt}\n")).collect();
     for template in ["printf '<%s>\\n' {}", "printf '<%s>\\n' \"{}\"", "printf \"<%s>\\n\" \"$(printf %s \"{}\")\""] {
-        let ended = run_pool_in(dir.path(), jobs.as_str(), &["-k", "--shell", "--", template]).expect(0);
+        let result = run_pool_in(dir.path(), jobs.as_str(), &["-k", "--shell", "--", template]).expect(0);
         let wanted: String = attempts.iter().map(|attempt| format!("<{attempt}>\n")).collect();
-        assert_eq!(ended.stdout, wanted, "{template}");
+        assert_eq!(result.stdout, wanted, "{template}");
         assert!(!dir.path().join("pwned").exists(), "{template}");
     }
 }
 
 #[test]
 fn dry_run_output_can_be_pasted_into_shell() {
-    let ended = run_pool("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
+    let result = run_pool("it's\n", &["--shell", "--dry-run", "--", "echo {} | rev"]).expect(0);
     let mut pasted = Command::new("sh");
-    pasted.args(["-c", &ended.stdout]);
-    assert_eq!(run(pasted).expect(0).stdout, "s'ti\n", "{}", ended.stdout);
+    pasted.args(["-c", &result.stdout]);
+    assert_eq!(run(pasted).expect(0).stdout, "s'ti\n", "{}", result.stdout);
 }
 
 #[test]

@@ -124,14 +124,14 @@ fn suspended_time_does_not_count_towards_timeout() {
     fifo(&dir.path().join("gate"));
     fs::write(dir.path().join("job"), "echo $$ >> pids; read _ < gate; echo job done in time\n").unwrap();
     let terminal = Terminal::open(dir.path());
-    let begun = fs::metadata(dir.path().join("job")).unwrap().modified().unwrap();
+    let job_start = fs::metadata(dir.path().join("job")).unwrap().modified().unwrap();
     terminal.send_keys("echo 1 | worker-pool --timeout 4s -- sh job; echo code $?\n");
     let jobs = pids(&dir.path().join("pids"), 1);
     terminal.send_keys("\x1a");
     terminal.wait_for("Stopped");
     wait_for_state(&jobs, |state| state == "T");
     // Keep the pool suspended for longer than the job's timeout.
-    eventually("six seconds", || match begun.elapsed() {
+    eventually("six seconds", || match job_start.elapsed() {
         Ok(age) if age.as_secs() >= 6 => Ok(()),
         age => Err(format!("{age:?}")),
     });
@@ -201,10 +201,10 @@ fn tty_option_gives_job_the_terminal() {
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "printf \"$1? \"; read x; [ -t 1 ] && echo \"$1 is <$x>\"\n").unwrap();
     terminal.send_keys("worker-pool --tty sh job ::: name colour; echo code $?\n");
-    for (asked, answer) in [("name", "ada"), ("colour", "blue")] {
-        terminal.wait_for(&format!("{asked}? "));
+    for (prompt, answer) in [("name", "ada"), ("colour", "blue")] {
+        terminal.wait_for(&format!("{prompt}? "));
         terminal.send_keys(&format!("{answer}\n"));
-        terminal.wait_for(&format!("{asked} is <{answer}>"));
+        terminal.wait_for(&format!("{prompt} is <{answer}>"));
     }
     terminal.wait_for("code 0");
     terminal.send_keys("worker-pool --tty sh job; echo code $?\n");
@@ -238,8 +238,8 @@ fn tty_job_obeys_ctrl_z_fg_ctrl_c_and_timeout() {
 fn tty_option_fails_without_terminal() {
     let mut command = Command::new("setsid");
     command.args(["-w", env!("CARGO_BIN_EXE_worker-pool"), "--tty", "echo", ":::", "a"]);
-    let ended = crate::common::run(command).expect(6).expect_stderr(&["--tty: there is no terminal"]);
-    assert_eq!(ended.stdout, "");
+    let result = crate::common::run(command).expect(6).expect_stderr(&["--tty: there is no terminal"]);
+    assert_eq!(result.stdout, "");
 }
 
 #[test]

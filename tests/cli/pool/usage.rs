@@ -38,7 +38,7 @@ fn invalid_arguments_are_rejected_with_hint() {
 
 #[test]
 fn unsupported_xargs_and_parallel_options_get_hints() {
-    for (options, answer) in [
+    for (options, hint) in [
         (&["--jobs", "4"][..], "-j N"),
         (&["-X"], "-n 1000"),
         (&["-i"], "-I REPLACE"),
@@ -52,8 +52,8 @@ fn unsupported_xargs_and_parallel_options_get_hints() {
         (&["--bar"], "progress bar"),
         (&["-x"], "options of the command follow its name"),
     ] {
-        let ended = run_pool("a", &[options, &["echo", "{}"]].concat()).expect(2).expect_stderr(&[answer]);
-        assert!(!ended.stderr.contains("as a value"), "{}", ended.stderr);
+        let result = run_pool("a", &[options, &["echo", "{}"]].concat()).expect(2).expect_stderr(&[hint]);
+        assert!(!result.stderr.contains("as a value"), "{}", result.stderr);
     }
 }
 
@@ -70,8 +70,8 @@ fn help_has_examples_and_exit_codes() {
         assert!(help.stdout.contains("Examples:") && help.stdout.contains("Usage:"), "{}", help.stdout);
     }
     let help = run(pool(&["--help"])).stdout;
-    for promised in ["Exit codes:", "--keep-order", "--resume", "{%}", "{#}", "--first", "demo"] {
-        assert!(help.contains(promised), "no {promised} in:\n{help}");
+    for expected in ["Exit codes:", "--keep-order", "--resume", "{%}", "{#}", "--first", "demo"] {
+        assert!(help.contains(expected), "no {expected} in:\n{help}");
     }
 }
 

@@ -45,9 +45,9 @@ fn invalid_worker_file_fails_at_start_but_only_warns_later() {
         "200%",
     ]);
     fs::write(dir.path().join("workers"), "1\n").unwrap();
-    let ended =
+    let result =
         run_pool_in(dir.path(), seq(3), &arguments).expect(0).expect_stderr(&["ignored the new value in workers"]);
-    assert_eq!((ended.stdout.as_str(), ended.stderr.lines().count()), ("1\n2\n3\n", 1));
+    assert_eq!((result.stdout.as_str(), result.stderr.lines().count()), ("1\n2\n3\n", 1));
 }
 
 #[test]

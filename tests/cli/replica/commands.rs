@@ -36,8 +36,8 @@ fn dump_and_restore_preserve_data() {
     let (addr, file) = (second.addr.to_string(), dir.path().join("dump"));
     fs::write(&file, &dump).unwrap();
     let restore = ["restore", &addr, file.to_str().unwrap()];
-    let said = replica(&restore).expect(0).stdout;
-    assert_eq!(said, "2 keys written, 1 kept (--force replaces existing keys)\n");
+    let stdout = replica(&restore).expect(0).stdout;
+    assert_eq!(stdout, "2 keys written, 1 kept (--force replaces existing keys)\n");
     let summary = replica(&[&restore[..], &["--force", "--json"]].concat()).expect(0).stdout;
     let summary: Value = serde_json::from_str(&summary).unwrap();
     assert_eq!(summary, json!({ "event": "summary", "written": 3, "deleted": 0, "kept": 0 }));
@@ -58,8 +58,8 @@ fn rolled_back_writes_can_be_restored() {
     ];
     fs::write(&file, lines.join("\n")).unwrap();
     let restore = ["restore", &addr, file.to_str().unwrap()];
-    let ended = replica(&restore).expect(0).expect_stderr(&["1-2.jsonl is not complete"]);
-    assert_eq!(ended.stdout, "1 key written, 1 kept (--force replaces existing keys)\n");
+    let result = replica(&restore).expect(0).expect_stderr(&["1-2.jsonl is not complete"]);
+    assert_eq!(result.stdout, "1 key written, 1 kept (--force replaces existing keys)\n");
     assert_eq!(replica(&[&restore[..], &["--force"]].concat()).expect(0).stdout, "1 key written, 1 deleted\n");
     assert_eq!(replica(&["dump", &addr]).expect(0).stdout, "{\"key\":\"a\",\"value\":2}\n");
     // If any line is invalid, nothing is written.

@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::json as object;
 
-use super::{ask, command_in, get, json, put, wait_leader};
+use super::{command_in, get, json, put, send_request, wait_leader};
 use crate::common::http::Http;
 use crate::common::{Server, eventually};
 use crate::disk::Mount;
@@ -21,10 +21,10 @@ fn node_on_full_disk_halts_with_reason_and_recovers() {
     let mut acknowledged = 0;
     let refused = loop {
         let path = format!("/key/{acknowledged}");
-        let answer =
+        let response =
             connection.request("PUT", &path, &[], value.as_bytes()).expect("a full disk is no reason to hang up");
-        if answer.status != 200 {
-            break answer;
+        if response.status != 200 {
+            break response;
         }
         acknowledged += 1;
         assert!(acknowledged < 40, "24 MiB do not hold this");
@@ -38,8 +38,9 @@ fn node_on_full_disk_halts_with_reason_and_recovers() {
         (&object!("halted"), &object!(null), &health)
     );
     assert!(health.to_string().contains("node-1.replica/log"), "{health}");
-    for answer in [put(&node, "/key/a", "1"), get(&node, "/key/0"), ask(&node, "POST", "/promote", &[], "")] {
-        assert!(answer.clone().expect(503).error().contains("no space left"), "{answer:?}");
+    for response in [put(&node, "/key/a", "1"), get(&node, "/key/0"), send_request(&node, "POST", "/promote", &[], "")]
+    {
+        assert!(response.clone().expect(503).error().contains("no space left"), "{response:?}");
     }
     get(&node, "/leader").expect(503);
     get(&node, "/replica").expect(503);
@@ -63,8 +64,10 @@ fn node_on_full_disk_uses_reserve_to_compact_log() {
     let mut node = Server::start(command_in(&mount.0, &flags));
     wait_leader(&node);
     let reserve = mount.0.join("node-1.replica/log/reserve");
-    let kept = || fs::metadata(&reserve).map_or(0, |file| file.len());
-    eventually("space that is kept back", || if kept() == 16 << 20 { Ok(()) } else { Err(kept().to_string()) });
+    let reserve_size = || fs::metadata(&reserve).map_or(0, |file| file.len());
+    eventually("space that is kept back", || {
+        if reserve_size() == 16 << 20 { Ok(()) } else { Err(reserve_size().to_string()) }
+    });
     let value = "x".repeat(300 << 10);
     let mut connection = Http::connect(node.addr).unwrap();
     let mut write = |number: usize| {

@@ -2,7 +2,7 @@
 
 use serde_json::json as object;
 
-use super::{ask, get, json, put, single_node, without_leader};
+use super::{get, json, put, send_request, single_node, without_leader};
 use crate::common::http::Http;
 
 const MIB: usize = 1 << 20;
@@ -52,17 +52,17 @@ fn keys_may_contain_special_characters() {
     let status = json(get(&node, "/status"));
     assert_eq!(status["totalKeys"], 7);
     assert!(status["keys"].as_array().unwrap().contains(&object!("a b?#")), "{status}");
-    assert_eq!(json(ask(&node, "DELETE", "/key/a/b", &[], ""))["key"], "a/b");
+    assert_eq!(json(send_request(&node, "DELETE", "/key/a/b", &[], ""))["key"], "a/b");
     get(&node, "/key/a%2Fb").expect(404);
-    for (path, says) in [
+    for (path, expected) in [
         ("/key/100%", "not a valid percent code"),
         ("/key/%zz", "not a valid percent code"),
         ("/key/%ff", "is not UTF-8"),
         ("/key/", "1 to 1024"),
     ] {
         for method in ["GET", "PUT", "DELETE"] {
-            let refused = ask(&node, method, path, &[], if method == "PUT" { "1" } else { "" }).expect(400);
-            assert!(refused.error().contains(says), "{refused:?}");
+            let refused = send_request(&node, method, path, &[], if method == "PUT" { "1" } else { "" }).expect(400);
+            assert!(refused.error().contains(expected), "{refused:?}");
         }
     }
     let long = format!("/key/{}", "k".repeat(1025));
@@ -99,16 +99,16 @@ fn invalid_json_and_oversized_values_are_rejected() {
 fn unknown_keys_paths_methods_and_parameters_return_errors() {
     let (node, _dir) = single_node();
     assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
-    let deleted = ask(&node, "DELETE", "/key/no", &[], "").expect(404).json();
+    let deleted = send_request(&node, "DELETE", "/key/no", &[], "").expect(404).json();
     assert_eq!(deleted, object!({ "error": "Key not found", "key": "no" }));
-    let refused = ask(&node, "POST", "/key/k", &[], "1").expect(405);
+    let refused = send_request(&node, "POST", "/key/k", &[], "1").expect(405);
     assert_eq!(refused.header("allow"), Some("DELETE, GET, HEAD, OPTIONS, PUT"));
     assert!(refused.error().contains("PUT /key/KEY"), "{refused:?}");
     for path in ["/", "/key", "/keys/", "/kv/a", "/status/", "/cut"] {
-        let nothing = ask(&node, "GET", path, &[], "").expect(404).json();
+        let nothing = send_request(&node, "GET", path, &[], "").expect(404).json();
         assert_eq!(nothing, object!({ "error": "Not found" }), "{path}");
     }
-    for (path, says) in [
+    for (path, expected) in [
         ("/key/k?after=x", "after must be an offset"),
         ("/key/k?after=-1", "after must be an offset"),
         ("/key/k?timeout=soon", "timeout must be a duration"),
@@ -120,7 +120,7 @@ fn unknown_keys_paths_methods_and_parameters_return_errors() {
         ("/events?after=x", "must be a version"),
     ] {
         let refused = get(&node, path).expect(400);
-        assert!(refused.error().contains(says), "{path}: {refused:?}");
+        assert!(refused.error().contains(expected), "{path}: {refused:?}");
     }
     assert!(put(&node, "/key/k?term=x", "1").expect(400).error().contains("term must be a term"));
     assert!(get(&node, "/key/k").expect(404).error().contains("not found"));
@@ -138,7 +138,7 @@ fn write_with_wrong_term_is_rejected() {
     put(&node, &format!("/key/k?term={term}"), "2").expect(200);
     for other in [term + 1, term - 1] {
         for (method, body) in [("PUT", "3"), ("DELETE", "")] {
-            let refused = ask(&node, method, &format!("/key/k?term={other}"), &[], body).expect(409).json();
+            let refused = send_request(&node, method, &format!("/key/k?term={other}"), &[], body).expect(409).json();
             assert_eq!(refused["term"], term, "{refused}");
         }
     }
@@ -149,7 +149,7 @@ fn write_with_wrong_term_is_rejected() {
 fn node_without_leader_rejects_writes_but_serves_reads() {
     let (node, _dir) = without_leader();
     for (method, body) in [("PUT", "1"), ("DELETE", "")] {
-        let refused = ask(&node, method, "/key/k", &[], body).expect(503);
+        let refused = send_request(&node, method, "/key/k", &[], body).expect(503);
         assert_eq!(refused.header("retry-after"), Some("1"));
         let refused = refused.json();
         assert_eq!((&refused["error"], &refused["leaderId"]), (&object!("Not the leader"), &object!(null)));
@@ -162,7 +162,7 @@ fn node_without_leader_rejects_writes_but_serves_reads() {
 #[test]
 fn conditional_write_changes_only_the_expected_version() {
     let (node, _dir) = single_node();
-    let write = |method, headers: &[&str], value| ask(&node, method, "/key/k", headers, value);
+    let write = |method, headers: &[&str], value| send_request(&node, method, "/key/k", headers, value);
     let written = write("PUT", &["if-none-match: *"], "1").expect(200);
     let tag = written.header("etag").unwrap().to_owned();
     assert_eq!(get(&node, "/key/k").expect(200).header("etag"), Some(&*tag));

@@ -44,33 +44,33 @@ fn without_leader() -> (Server, TempDir) {
 }
 
 fn wait_leader(node: &Server) {
-    eventually("that it leads", || match ask(node, "GET", "/leader", &[], "") {
-        answer if answer.status == 200 => Ok(()),
-        answer => Err(format!("{answer:?}")),
+    eventually("that it leads", || match send_request(node, "GET", "/leader", &[], "") {
+        response if response.status == 200 => Ok(()),
+        response => Err(format!("{response:?}")),
     });
 }
 
 /// Sends a request on a new connection.
 #[track_caller]
-fn ask(node: &Server, method: &str, path: &str, headers: &[&str], body: &str) -> Response {
+fn send_request(node: &Server, method: &str, path: &str, headers: &[&str], body: &str) -> Response {
     let mut connection = Http::connect(node.addr).expect("it listens");
-    let answer = connection.request(method, path, headers, body.as_bytes());
-    answer.unwrap_or_else(|error| panic!("{method} {path}: {error}; stderr:\n{}", node.process.err.text()))
+    let response = connection.request(method, path, headers, body.as_bytes());
+    response.unwrap_or_else(|error| panic!("{method} {path}: {error}; stderr:\n{}", node.process.err.text()))
 }
 
 #[track_caller]
 fn get(node: &Server, path: &str) -> Response {
-    ask(node, "GET", path, &[], "")
+    send_request(node, "GET", path, &[], "")
 }
 
 #[track_caller]
 fn put(node: &Server, path: &str, body: &str) -> Response {
-    ask(node, "PUT", path, &[], body)
+    send_request(node, "PUT", path, &[], body)
 }
 
 #[track_caller]
-fn json(answer: Response) -> Value {
-    answer.expect(200).json()
+fn json(response: Response) -> Value {
+    response.expect(200).json()
 }
 
 /// A firewall can allow connections from a node but block connections to it. If other nodes followed such a node, all writes would fail.
@@ -90,6 +90,6 @@ fn unreachable_peer_is_not_accepted_as_leader() {
         let log = first.process.err.text();
         if log.contains("so it ignores the messages of node-2") { Ok(()) } else { Err(log) }
     });
-    assert_eq!(json(ask(&first, "GET", "/leader", &[], ""))["leaderId"], "node-1");
+    assert_eq!(json(send_request(&first, "GET", "/leader", &[], ""))["leaderId"], "node-1");
     put(&first, "/key/a", "1").expect(200);
 }

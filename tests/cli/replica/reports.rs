@@ -2,7 +2,7 @@
 
 use serde_json::{Value, json as object};
 
-use super::{ask, get, json, put, single_node, without_leader};
+use super::{get, json, put, send_request, single_node, without_leader};
 use crate::common::Server;
 
 #[test]
@@ -44,15 +44,15 @@ fn health_endpoints_report_node_state_by_status_code() {
     }
     assert_eq!(json(get(&node, "/leader"))["leaderId"], "node-1");
     assert!(get(&node, "/replica").expect(503).error().contains("is the leader"));
-    let verdict = json(ask(&node, "POST", "/verify", &[], ""));
+    let verdict = json(send_request(&node, "POST", "/verify", &[], ""));
     assert_eq!(
         (&verdict["same"], &verdict["complete"], &verdict["followers"], &verdict["silent"]),
         (&object!(true), &object!(true), &object!([]), &object!([]))
     );
     assert_eq!(verdict["hash"].as_str().unwrap().len(), 64);
-    assert_eq!(json(ask(&node, "POST", "/promote", &[], ""))["mayLose"], 0, "it leads already");
-    let nobody = ask(&node, "POST", "/step-down?timeout=100ms", &[], "").expect(504);
-    assert!(nobody.error().contains("remains the leader"), "{nobody:?}");
+    assert_eq!(json(send_request(&node, "POST", "/promote", &[], ""))["mayLose"], 0, "it leads already");
+    let no_successor = send_request(&node, "POST", "/step-down?timeout=100ms", &[], "").expect(504);
+    assert!(no_successor.error().contains("remains the leader"), "{no_successor:?}");
     put(&node, "/key/a", "1").expect(200);
 
     let (node, _dir) = without_leader();
@@ -61,9 +61,9 @@ fn health_endpoints_report_node_state_by_status_code() {
     }
     get(&node, "/livez").expect(200);
     assert!(get(&node, "/replica").expect(503).error().contains("this node has no leader"));
-    let none = ask(&node, "POST", "/promote?timeout=300ms", &[], "").expect(504);
+    let none = send_request(&node, "POST", "/promote?timeout=300ms", &[], "").expect(504);
     assert!(none.error().contains("votes of a majority"), "{none:?}");
-    ask(&node, "POST", "/verify", &[], "").expect(503);
+    send_request(&node, "POST", "/verify", &[], "").expect(503);
 }
 
 #[test]
@@ -72,9 +72,9 @@ fn admin_endpoints_reject_invalid_bodies_and_methods() {
     for (path, body) in
         [("/promote", "{\"forec\":true}"), ("/promote", "[true]"), ("/step-down", "{\"to\":7}"), ("/promote", "{")]
     {
-        ask(&node, "POST", path, &[], body).expect(400);
+        send_request(&node, "POST", path, &[], body).expect(400);
     }
-    let bad = ask(&node, "POST", "/step-down", &[], r#"{"to":"a b"}"#).expect(400);
+    let bad = send_request(&node, "POST", "/step-down", &[], r#"{"to":"a b"}"#).expect(400);
     assert!(bad.error().contains("cannot name a node"), "{bad:?}");
     for path in ["/step-down", "/promote", "/verify"] {
         assert_eq!(get(&node, path).expect(405).header("allow"), Some("OPTIONS, POST"));

@@ -124,7 +124,7 @@ fn semi_sync_without_vote_rule_logs_warning() {
 
 #[test]
 fn ineffective_options_log_warning() {
-    for (flags, says) in [
+    for (flags, expected) in [
         (
             &["--replication", "semi-sync", "--lag-timeout", "1s"][..],
             "--lag-timeout has no effect with --replication semi-sync",
@@ -134,7 +134,7 @@ fn ineffective_options_log_warning() {
     ] {
         let dir = tempfile::tempdir().unwrap();
         let node = Server::start(command_in(dir.path(), &[&["--peer", "node-2=127.0.0.1:9"], flags].concat()));
-        node.process.err.line_with(says);
+        node.process.err.line_with(expected);
     }
 }
 
@@ -155,7 +155,7 @@ fn health_command_exits_0_only_for_a_healthy_node() {
     let (node, _dir) = single_node();
     assert_eq!(health(&node.addr.to_string()).expect(0).stdout, "ok\n");
     let (waiting, _dir) = without_leader();
-    let ended = health(&waiting.addr.to_string()).expect(1);
-    assert!(ended.stdout.contains("leader"), "{ended:?}");
+    let result = health(&waiting.addr.to_string()).expect(1);
+    assert!(result.stdout.contains("leader"), "{result:?}");
     health("127.0.0.1:9").expect(3).expect_stderr(&["127.0.0.1:9"]);
 }

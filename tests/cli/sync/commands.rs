@@ -15,8 +15,8 @@ impl Folder {
     #[track_caller]
     fn run_subcommand(&self, what: &str, rest: &[&str], code: i32) -> String {
         let words = self.subcommand_args(what, rest);
-        let ended = sync(&words.iter().map(String::as_str).collect::<Vec<_>>()).expect(code);
-        if code == 0 { ended.stdout } else { ended.stderr }
+        let result = sync(&words.iter().map(String::as_str).collect::<Vec<_>>()).expect(code);
+        if code == 0 { result.stdout } else { result.stderr }
     }
 }
 

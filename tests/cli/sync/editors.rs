@@ -148,14 +148,14 @@ fn new_file_is_sent_only_after_writer_closes_it() {
 #[test]
 fn write_to_open_file_replaced_by_peer_is_not_lost() {
     // Test a large file too. The write would be lost if the peer kept only those chunks of the old version that the new version lacks.
-    for begun in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
+    for initial in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));
-        fs::write(&a, &begun).unwrap();
+        fs::write(&a, &initial).unwrap();
         let (_first, _second) = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 1);
         let mut open = File::options().append(true).open(&b).unwrap();
-        fs::write(&a, begun.clone() + "at one\n").unwrap();
+        fs::write(&a, initial.clone() + "at one\n").unwrap();
         eventually("the peer's version", || {
             let text = fs::read_to_string(&b).unwrap_or_default();
             if text.contains("at one") { Ok(()) } else { Err(text.len()) }

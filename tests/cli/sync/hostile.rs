@@ -150,9 +150,9 @@ fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     ]);
     let offences = || first.process.out.text().matches(r#""event":"offence""#).count();
     for (number, message) in evil.iter().enumerate() {
-        let mut villain = Attacker::connect(&first);
-        villain.send(message);
-        villain.expect_disconnect();
+        let mut attacker = Attacker::connect(&first);
+        attacker.send(message);
+        attacker.expect_disconnect();
         eventually(&format!("offence {number}, {message:?}"), || {
             if offences() > number { Ok(()) } else { Err(first.process.out.text()) }
         });
@@ -160,12 +160,12 @@ fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
     // Send bytes that do not decode as a message.
     let raw = [vec![99], vec![0; 20], [&[8; 73][..], &[255; 4]].concat(), vec![9; MAX_MESSAGE + 2]];
     for (number, bytes) in (1..).zip(raw) {
-        let mut villain = Attacker::connect(&first);
-        villain.send(&Raw(bytes));
-        villain.expect_disconnect();
+        let mut attacker = Attacker::connect(&first);
+        attacker.send(&Raw(bytes));
+        attacker.expect_disconnect();
         eventually(&format!("to say that message {number} is none"), || {
-            let said = first.process.err.text();
-            if said.matches("breaks the protocol").count() >= number { Ok(()) } else { Err(said) }
+            let stderr = first.process.err.text();
+            if stderr.matches("breaks the protocol").count() >= number { Ok(()) } else { Err(stderr) }
         });
     }
     save(&folder.dir(1), &[("b", "2")]);
@@ -183,7 +183,7 @@ fn files_are_never_written_through_symlinks() {
     save(&outside, &[("x", "outside")]);
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
-    let mut villain = Attacker::connect(&first);
+    let mut attacker = Attacker::connect(&first);
     // The attacker sends a symlink and a file below it. A second file targets a directory that the user has just replaced with a symlink.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
     let behind = chain_after(&file("d/x", content(b"evil"), 4), 2, &link);
@@ -191,11 +191,11 @@ fn files_are_never_written_through_symlinks() {
     first.process.signal("STOP");
     fs::rename(a.join("mine"), a.join("moved")).unwrap();
     symlink(&outside, a.join("mine")).unwrap();
-    villain.send(&batch(&[&link]));
-    villain.send(&batch(&[&behind]));
-    villain.send(&batch(&[&mine]));
-    villain.send(&Message::Content("evil".into()));
-    villain.send(&Message::Followed);
+    attacker.send(&batch(&[&link]));
+    attacker.send(&batch(&[&behind]));
+    attacker.send(&batch(&[&mine]));
+    attacker.send(&Message::Content("evil".into()));
+    attacker.send(&Message::Followed);
     first.process.signal("CONT");
     let there = || texts(&tree(&a)).into_values().filter(|text| text == "evil").count();
     eventually("both files, inside", || if there() == 2 { Ok(()) } else { Err(format!("{:#?}", tree(&a))) });
@@ -206,15 +206,15 @@ fn files_are_never_written_through_symlinks() {
 fn replayed_or_forked_logs_lose_no_files() {
     let folder = folder(2);
     let (first, _second) = folder.start_two();
-    let mut villain = Attacker::connect(&first);
+    let mut attacker = Attacker::connect(&first);
     let one = file("one", content(b"1"), 1);
     let (two, other) =
         (chain_after(&file("two", content(b"2"), 1), 2, &one), chain_after(&file("other", content(b"3"), 1), 2, &one));
     for line in [&one, &one, &two, &one, &other, &two] {
-        villain.send(&batch(&[line]));
+        attacker.send(&batch(&[line]));
     }
-    ["1", "2", "3"].iter().for_each(|text| villain.send(&Message::Content((*text).into())));
-    villain.send(&Message::Followed);
+    ["1", "2", "3"].iter().for_each(|text| attacker.send(&Message::Content((*text).into())));
+    attacker.send(&Message::Followed);
     folder.agree_on(&[("one", "1"), ("other", "3"), ("two", "2")]);
     first.process.out.event("forked");
 }
@@ -232,34 +232,34 @@ fn file_is_not_created_from_wrong_chunk_list() {
     let large = chain_after(&file("large", genuine.content(), genuine.size()), 2, &huge);
     // A file with a wrong size. This file must not make the honest peers disconnect from each other.
     let longer = chain_after(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
-    let answer = |villain: &mut Attacker, manifest: &Manifest| {
-        while !matches!(villain.receive().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
+    let send_manifest = |attacker: &mut Attacker, manifest: &Manifest| {
+        while !matches!(attacker.receive().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
         {
         }
         let difference = Difference { beginning: 0, end: 0, between: manifest.clone() };
-        villain.send(&Message::Manifest { content: genuine.content(), like: None, difference });
+        attacker.send(&Message::Manifest { content: genuine.content(), like: None, difference });
     };
-    let send = |villain: &mut Attacker| {
-        while !matches!(villain.receive().expect("it asks"), Message::GetChunk { .. }) {}
-        pieces.iter().for_each(|piece| villain.send(&Message::Chunk(piece.clone().into())));
+    let send = |attacker: &mut Attacker| {
+        while !matches!(attacker.receive().expect("it asks"), Message::GetChunk { .. }) {}
+        pieces.iter().for_each(|piece| attacker.send(&Message::Chunk(piece.clone().into())));
     };
     // Send a manifest whose chunks do not match the content.
-    let mut villain = Attacker::connect(&first);
-    villain.send(&batch(&[&huge, &large, &longer]));
-    villain.send(&Message::Followed);
-    answer(&mut villain, &Manifest { chunks: vec![(ids[0], 150_000)] });
-    villain.expect_disconnect();
+    let mut attacker = Attacker::connect(&first);
+    attacker.send(&batch(&[&huge, &large, &longer]));
+    attacker.send(&Message::Followed);
+    send_manifest(&mut attacker, &Manifest { chunks: vec![(ids[0], 150_000)] });
+    attacker.expect_disconnect();
     // Send the right chunks with wrong lengths: first with the correct total, then with a wrong total.
-    let mut villain = Attacker::connect(&first);
+    let mut attacker = Attacker::connect(&first);
     for wrong in [[80_000, 70_000], [70_000, 70_000]] {
-        answer(&mut villain, &manifest(wrong));
-        send(&mut villain);
+        send_manifest(&mut attacker, &manifest(wrong));
+        send(&mut attacker);
         first.process.out.line_with("a peer sent a wrong list of its chunks");
         assert_eq!(tree(&folder.dir(0)).len(), 0);
     }
     // Finally, send the correct manifest and chunks.
-    answer(&mut villain, &genuine);
-    send(&mut villain);
+    send_manifest(&mut attacker, &genuine);
+    send(&mut attacker);
     for name in ["large", "longer"] {
         eventually("the file", || fs::read(folder.dir(0).join(name)));
         assert_eq!(fs::read(folder.dir(0).join(name)).unwrap(), pieces.concat());
@@ -289,8 +289,8 @@ fn idle_or_invalid_connections_are_closed_and_block_no_peer() {
     folder.agree_on(&[("a", "1")]);
     for stream in silent.iter_mut().chain([&mut nonsense, &mut forged]) {
         stream.set_read_timeout(Some(Duration::from_secs(20))).unwrap();
-        let ended = stream.read_to_end(&mut Vec::new());
-        let why = ended.err().map(|error| error.kind());
+        let read_result = stream.read_to_end(&mut Vec::new());
+        let why = read_result.err().map(|error| error.kind());
         assert!(matches!(why, None | Some(std::io::ErrorKind::ConnectionReset)), "{why:?}");
     }
 }

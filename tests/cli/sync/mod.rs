@@ -54,8 +54,8 @@ impl Folder {
     fn in_directory(count: usize, place: &Path) -> Self {
         let mut folder = Self { home: tempfile::tempdir_in(place).unwrap(), ids: Vec::new() };
         for peer in 0..count {
-            let ended = sync(&["init", folder.dir(peer).to_str().unwrap(), "--folder", "notes"]).expect(0);
-            folder.ids.push(ended.stdout.trim().to_owned());
+            let result = sync(&["init", folder.dir(peer).to_str().unwrap(), "--folder", "notes"]).expect(0);
+            folder.ids.push(result.stdout.trim().to_owned());
         }
         for peer in 0..count {
             for id in folder.ids.iter().filter(|id| **id != folder.ids[peer]) {

@@ -46,10 +46,10 @@ fn commands_resolve_paths_relative_to_working_directory() {
     let paths = |place: &Path, words: &[&str]| {
         let mut command = sync_peer();
         command.current_dir(place).args(words).arg("--json");
-        let said = run(command).expect(0).stdout;
+        let stdout = run(command).expect(0).stdout;
         let path =
             |line: &str| Some(serde_json::from_str::<serde_json::Value>(line).unwrap()["path"].as_str()?.to_owned());
-        said.lines().filter_map(path).collect::<Vec<_>>()
+        stdout.lines().filter_map(path).collect::<Vec<_>>()
     };
     assert_eq!(paths(&a, &["log", "list"]), ["list"]);
     assert_eq!(paths(&a.join("d"), &["log", "one"]), ["d/one"]);

@@ -54,27 +54,27 @@ fn json_output_preserves_exact_path_bytes() {
     for (server, event) in [(&first, "send"), (&second, "receive")] {
         eventually(&format!("to {event} all"), || {
             let events = server.process.out.events();
-            let told: BTreeSet<_> = events.iter().filter(|one| one["event"] == event).map(path_of).collect();
-            if told == all { Ok(()) } else { Err(format!("{told:?}")) }
+            let paths: BTreeSet<_> = events.iter().filter(|one| one["event"] == event).map(path_of).collect();
+            if paths == all { Ok(()) } else { Err(format!("{paths:?}")) }
         });
     }
     sync(&["wait", dir]).expect(0);
-    let said = |words: &[&OsStr]| -> Vec<Value> {
+    let run_json = |words: &[&OsStr]| -> Vec<Value> {
         let mut command = sync_peer();
         command.args(words).arg("--json");
-        let ended = run(command);
-        ended.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+        let result = run(command);
+        result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
     };
     let listed = |words: &[&str]| -> BTreeSet<_> {
         let words: Vec<_> = words.iter().map(OsStr::new).collect();
-        said(&words).iter().filter(|one| !one["path"].is_null()).map(path_of).collect()
+        run_json(&words).iter().filter(|one| !one["path"].is_null()).map(path_of).collect()
     };
     assert_eq!(listed(&["ls", dir]), all);
     assert_eq!(listed(&["log", dir]), all);
     assert_eq!(listed(&["diff", dir, "2000-01-01T00:00:00Z"]), all);
     assert_eq!(listed(&["restore", dir, ".", "--at", "0s"]), all);
     for name in names {
-        let why = said(&[OsStr::new("why"), a.as_os_str(), OsStr::from_bytes(name)]);
+        let why = run_json(&[OsStr::new("why"), a.as_os_str(), OsStr::from_bytes(name)]);
         assert_eq!(path_of(&why[0]), name);
     }
 
@@ -82,7 +82,7 @@ fn json_output_preserves_exact_path_bytes() {
     fs::rename(path(b"bad\xff"), path(b"worse\xfe")).unwrap();
     assert!(Command::new("mkfifo").arg(path(b"pipe\xfd")).status().unwrap().success());
     eventually("the FIFO to be named", || {
-        let status = said(&["status", dir].map(OsStr::new)).remove(0);
+        let status = run_json(&["status", dir].map(OsStr::new)).remove(0);
         match status["skipped"].as_array().and_then(|skipped| skipped.first()) {
             Some(one) if path_of(one) == b"pipe\xfd" => Ok(()),
             _ => Err(status.to_string()),
@@ -109,14 +109,14 @@ fn once_command_distinguishes_rejection_from_unreachable_peer() {
         command.args(["--timeout", "2s", "--peer", &first.addr.to_string()]);
         command
     };
-    let (refused, nobody) = (once(), once());
+    let (refused, unreachable_peer) = (once(), once());
     run(refused).expect(5).expect_stderr(&[
         "no peer was reached",
         "the peer rejected the connection",
         "sync-peer trust",
     ]);
     first.stop();
-    run(nobody).expect(3).expect_stderr(&["no peer was reached", &format!("{}: cannot connect", first.addr)]);
+    run(unreachable_peer).expect(3).expect_stderr(&["no peer was reached", &format!("{}: cannot connect", first.addr)]);
 }
 
 #[test]
@@ -229,9 +229,9 @@ fn documented_repair_recovers_from_damaged_log() {
     let log = b.join(".sync/events.jsonl");
     let text = fs::read_to_string(&log).unwrap();
     fs::write(&log, text.replacen("\"seq\":", "\"sEq\":", 1)).unwrap();
-    let ended = run(folder.command(1, &[&first], "run")).expect(6);
-    assert!(!ended.stdout.contains("\"ready\""), "{}", ended.stdout);
-    ended.expect_stderr(&[
+    let result = run(folder.command(1, &[&first], "run")).expect(6);
+    assert!(!result.stdout.contains("\"ready\""), "{}", result.stdout);
+    result.expect_stderr(&[
         "is damaged",
         "Your files are unchanged",
         "folder 'notes'",
@@ -251,8 +251,8 @@ fn documented_repair_recovers_from_damaged_log() {
 fn wait_command_reports_that_no_peer_is_connected() {
     let folder = Folder::of(2);
     let _first = folder.start(0, &[]);
-    let ended = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);
-    ended.expect(3).expect_stderr(&["no peer is connected to"]);
+    let result = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);
+    result.expect(3).expect_stderr(&["no peer is connected to"]);
 }
 
 /// Both peers must log the advice, and following the advice must fix the mismatch.

@@ -36,17 +36,17 @@ fn pair(
     let mut out = std::io::BufReader::new(first.stdout.take().unwrap());
     let mut line = String::new();
     std::io::BufRead::read_line(&mut out, &mut line).unwrap();
-    let waits: Value = serde_json::from_str(&line).unwrap();
+    let first_event: Value = serde_json::from_str(&line).unwrap();
     // Idle connections must not block the pairing.
-    let _silent = [(); 3].map(|()| TcpStream::connect(waits["addr"].as_str().unwrap()).unwrap());
-    let second = start(&dirs[1], &[waits["addr"].as_str().unwrap()], answers[1]).wait_with_output().unwrap();
+    let _silent = [(); 3].map(|()| TcpStream::connect(first_event["addr"].as_str().unwrap()).unwrap());
+    let second = start(&dirs[1], &[first_event["addr"].as_str().unwrap()], answers[1]).wait_with_output().unwrap();
     let mut rest = String::new();
     std::io::Read::read_to_string(&mut out, &mut rest).unwrap();
     let first = first.wait_with_output().unwrap();
     let events = |text: &str| text.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
-    let said = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
-    let one = (first.status.code().unwrap(), events(&rest), said(first.stderr));
-    let two = (second.status.code().unwrap(), events(&said(second.stdout)), said(second.stderr));
+    let to_text = |bytes: Vec<u8>| String::from_utf8(bytes).unwrap();
+    let one = (first.status.code().unwrap(), events(&rest), to_text(first.stderr));
+    let two = (second.status.code().unwrap(), events(&to_text(second.stdout)), to_text(second.stderr));
     (home, [one, two])
 }
 
@@ -56,13 +56,13 @@ fn trusted(home: &tempfile::TempDir) -> [String; 2] {
 
 #[test]
 fn peers_trust_each_other_after_confirming_pairing_code() {
-    let (home, said) = pair(["yes", "Y"], ["notes", "notes"], &["--name", "the other one"]);
-    for (code, events, errors) in &said {
+    let (home, sides) = pair(["yes", "Y"], ["notes", "notes"], &["--name", "the other one"]);
+    for (code, events, errors) in &sides {
         assert_eq!((*code, events.len()), (0, 2), "{events:?} {errors}");
         assert_eq!(events[1]["name"], "the other one");
     }
-    let code = said[0].1[0]["code"].as_str().unwrap();
-    assert!(code.len() == 6 && code == said[1].1[0]["code"], "{said:?}");
+    let code = sides[0].1[0]["code"].as_str().unwrap();
+    assert!(code.len() == 6 && code == sides[1].1[0]["code"], "{sides:?}");
     let ids = ["ada", "ben"].map(|name| sync(&["id", home.path().join(name).to_str().unwrap()]).expect(0).stdout);
     let trusted = trusted(&home);
     assert!(trusted[0].contains(ids[1].trim()) && trusted[1].contains(ids[0].trim()), "{trusted:?}");
@@ -80,20 +80,20 @@ fn peers_trust_each_other_after_confirming_pairing_code() {
 
 #[test]
 fn pairing_fails_without_confirmation_or_with_other_folder() {
-    let nobody = [String::new(), String::new()];
+    let no_peers = [String::new(), String::new()];
     for answers in [["yes", "no"], ["no", "yes"], ["", "yes"]] {
-        let (home, said) = pair(answers, ["notes", "notes"], &[]);
-        assert!(said.iter().all(|(code, ..)| *code != 0), "{answers:?}: {said:?}");
+        let (home, sides) = pair(answers, ["notes", "notes"], &[]);
+        assert!(sides.iter().all(|(code, ..)| *code != 0), "{answers:?}: {sides:?}");
         assert!(
-            said.iter().any(|(.., errors)| errors.to_lowercase().contains("no peer was added")),
-            "{answers:?}: {said:?}"
+            sides.iter().any(|(.., errors)| errors.to_lowercase().contains("no peer was added")),
+            "{answers:?}: {sides:?}"
         );
-        assert_eq!(trusted(&home), nobody, "{answers:?}");
+        assert_eq!(trusted(&home), no_peers, "{answers:?}");
     }
-    let (home, said) = pair(["yes", "yes"], ["notes", "photos"], &["--timeout", "2s"]);
-    assert!(said[1].2.contains("the folder names 'photos' and 'notes' are different"), "{said:?}");
-    assert_eq!((said[0].0, said[1].0), (124, 5), "the first one waits on");
-    assert_eq!(trusted(&home), nobody);
+    let (home, sides) = pair(["yes", "yes"], ["notes", "photos"], &["--timeout", "2s"]);
+    assert!(sides[1].2.contains("the folder names 'photos' and 'notes' are different"), "{sides:?}");
+    assert_eq!((sides[0].0, sides[1].0), (124, 5), "the first one waits on");
+    assert_eq!(trusted(&home), no_peers);
 }
 
 #[test]
@@ -138,9 +138,9 @@ fn pairing_timeout_reports_peer_with_other_folder_name() {
         command.arg("pair").arg(dir).args(["--timeout", "3s"]).stdin(Stdio::null()).stdout(Stdio::null());
         command.stderr(Stdio::piped()).spawn().unwrap()
     };
-    for ended in dirs.each_ref().map(pair).map(|child| child.wait_with_output().unwrap()) {
-        let said = String::from_utf8(ended.stderr).unwrap();
-        assert!(ended.status.code() == Some(124) && said.contains("a different folder name"), "{said}");
+    for output in dirs.each_ref().map(pair).map(|child| child.wait_with_output().unwrap()) {
+        let stderr = String::from_utf8(output.stderr).unwrap();
+        assert!(output.status.code() == Some(124) && stderr.contains("a different folder name"), "{stderr}");
     }
 }
 
@@ -174,8 +174,8 @@ impl FolderWithHistory {
 
     fn run_subcommand(&self, what: &str, rest: &[&str], code: i32) -> String {
         let dir = self.folder.dir(0);
-        let ended = sync(&[&[what, dir.to_str().unwrap()][..], rest].concat()).expect(code);
-        if code == 0 { ended.stdout } else { ended.stderr }
+        let result = sync(&[&[what, dir.to_str().unwrap()][..], rest].concat()).expect(code);
+        if code == 0 { result.stdout } else { result.stderr }
     }
 
     /// Returns the first 8 characters of the id of the first event for `path`.
@@ -193,8 +193,8 @@ fn blame_shows_line_authors_and_why_shows_last_change() {
     sync(&["trust", past.folder.dir(0).to_str().unwrap(), &id, "--name", "ben"]).expect(0);
     let lines = past.run_subcommand("blame", &["list"], 0);
     let lines: Vec<Vec<&str>> = lines.lines().map(|line| line.split_whitespace().collect()).collect();
-    let who: Vec<_> = lines.iter().map(|line| (line[3], line[1])).collect();
-    assert_eq!(who, [("zero", "ben"), ("one", "here"), ("2", "ben"), ("three", "here"), ("four", "here")]);
+    let authors: Vec<_> = lines.iter().map(|line| (line[3], line[1])).collect();
+    assert_eq!(authors, [("zero", "ben"), ("one", "here"), ("2", "ben"), ("three", "here"), ("four", "here")]);
     assert!(lines[1][0] == lines[3][0] && lines[3][0] != lines[4][0], "two versions of one author: {lines:?}");
     assert!(past.run_subcommand("log", &["list"], 0).contains("  ben       saved    list"));
 

@@ -173,8 +173,8 @@ fn special_files_are_reported_and_do_not_block_other_files() {
     waited.expect_stderr(&["some files could not be synchronised on the other side"]);
     second.stop();
     // `once` fails too, because the directories differ and waiting would not help.
-    let ended = run(folder.command(1, &[&first], "once")).expect(1);
-    assert!(ended.stderr.contains("some files could not be synchronised on the other side"), "{}", ended.stderr);
+    let result = run(folder.command(1, &[&first], "once")).expect(1);
+    assert!(result.stderr.contains("some files could not be synchronised on the other side"), "{}", result.stderr);
     let _second = folder.start(1, &[&first]);
     fs::remove_file(a.join("pipe")).unwrap();
     eventually("what has room now", || fs::read(a.join("pipe")));
@@ -241,6 +241,6 @@ fn replacing_symlink_with_directory_causes_no_conflict() {
         fs::remove_dir_all(b.join("d")).unwrap();
         folder.agree("nothing", BTreeMap::is_empty);
     }
-    let told = [first, second].map(|server| server.process.out.text());
-    assert!(told.iter().all(|told| !told.contains("conflict")), "{told:?}");
+    let outputs = [first, second].map(|server| server.process.out.text());
+    assert!(outputs.iter().all(|outputs| !outputs.contains("conflict")), "{outputs:?}");
 }

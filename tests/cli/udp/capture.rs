@@ -100,9 +100,9 @@ fn unwritable_capture_is_reported_and_summary_is_printed() {
     let file = dir.path().join("packets.pcap");
     fs::write(&file, "of an earlier run").unwrap();
     for (arguments, words) in [(&[][..], "already contains 17 bytes"), (&["--append"], "is not a capture")] {
-        let said = Server::try_start(listen_command(&[&["--pcap", file.to_str().unwrap()], arguments].concat()));
-        let said = said.unwrap_err();
-        assert!(said.contains("--pcap") && said.contains(words), "{said}");
+        let failure = Server::try_start(listen_command(&[&["--pcap", file.to_str().unwrap()], arguments].concat()));
+        let failure = failure.unwrap_err();
+        assert!(failure.contains("--pcap") && failure.contains(words), "{failure}");
     }
     assert_eq!(fs::read_to_string(&file).unwrap(), "of an earlier run");
 }

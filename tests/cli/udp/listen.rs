@@ -227,8 +227,11 @@ fn existing_out_file_is_never_overwritten() {
     let file = dir.path().join("packets.jsonl");
     let path = file.to_str().unwrap();
     std::fs::write(&file, "of an earlier run\n").unwrap();
-    let said = Server::try_start(listen_command(&["--out", path])).unwrap_err();
-    assert!(said.contains(path) && said.contains("already contains 18 bytes") && said.contains("--append"), "{said}");
+    let error = Server::try_start(listen_command(&["--out", path])).unwrap_err();
+    assert!(
+        error.contains(path) && error.contains("already contains 18 bytes") && error.contains("--append"),
+        "{error}"
+    );
     assert_eq!(std::fs::read_to_string(&file).unwrap(), "of an earlier run\n");
 
     let mut server = listener(&["--out", path, "--append"]);
@@ -293,8 +296,8 @@ fn localhost_binds_ipv4_without_fallback_if_port_is_in_use() {
 fn unwritable_out_file_is_reported() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
-    let said = Server::try_start(listen_command(&["--out", path])).unwrap_err();
-    assert!(said.contains("--out") && said.contains(path) && said.contains("directory"), "{said}");
+    let stderr = Server::try_start(listen_command(&["--out", path])).unwrap_err();
+    assert!(stderr.contains("--out") && stderr.contains(path) && stderr.contains("directory"), "{stderr}");
 
     let mut server = listener(&["--out", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();

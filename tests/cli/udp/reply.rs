@@ -23,9 +23,10 @@ fn text_reply_is_truncated_to_request_length() {
     let server = listener(&["--reply", "a long answer"]);
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
-    for (payload, answer) in [(&b"a very long question"[..], &b"a long answer"[..]), (b"short", b"a lon"), (b"", b"")] {
+    for (payload, expected) in [(&b"a very long question"[..], &b"a long answer"[..]), (b"short", b"a lon"), (b"", b"")]
+    {
         client.send(payload).unwrap();
-        assert_eq!(next_datagram(&client), answer);
+        assert_eq!(next_datagram(&client), expected);
     }
 }
 
@@ -40,14 +41,14 @@ fn echo_of_truncated_datagram_is_truncated() {
 
 #[test]
 fn reply_is_sent_from_destination_address_of_request() {
-    for (listen, asked) in [("0.0.0.0:0", "127.0.0.2"), ("[::]:0", "127.0.0.3"), ("[::]:0", "::1")] {
+    for (listen, destination) in [("0.0.0.0:0", "127.0.0.2"), ("[::]:0", "127.0.0.3"), ("[::]:0", "::1")] {
         let mut command = udp_listen();
         command.args(["--json", "--quiet", "--reply", "echo", "--listen", listen]);
         let server = Server::start(command);
-        let client = client(if asked == "::1" { "[::1]:0" } else { "127.0.0.1:0" });
-        client.connect((asked, server.addr.port())).unwrap(); // a connected socket receives only from this address
+        let client = client(if destination == "::1" { "[::1]:0" } else { "127.0.0.1:0" });
+        client.connect((destination, server.addr.port())).unwrap(); // a connected socket receives only from this address
         client.send(b"is it you?").unwrap();
-        assert_eq!(next_datagram(&client), b"is it you?", "{listen} {asked}");
+        assert_eq!(next_datagram(&client), b"is it you?", "{listen} {destination}");
     }
 }
 

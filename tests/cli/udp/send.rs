@@ -121,8 +121,8 @@ fn reply_is_printed_as_text_or_as_json_with_round_trip_time() {
     let addr = server.addr.to_string();
     assert_eq!(send(&[&addr, "hello", "--wait-reply", "10s"]).expect(0).stdout, "hello\n");
     assert_eq!(send(&[&addr, "--hex", "00ff", "--wait-reply", "10s"]).expect(0).stdout, "00ff\n");
-    let told = send(&[&addr, "hello", "--wait-reply", "10s", "--json"]).expect(0);
-    let lines: Vec<serde_json::Value> = told.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let result = send(&[&addr, "hello", "--wait-reply", "10s", "--json"]).expect(0);
+    let lines: Vec<serde_json::Value> = result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     assert_eq!((&lines[0]["event"], &lines[0]["from"], &lines[0]["len"]), (&"reply".into(), &addr.into(), &5.into()));
     assert!(lines[0]["text"] == "hello" && lines[0]["rtt_us"].as_u64().is_some_and(|rtt| rtt > 0), "{lines:?}");
     assert_eq!((&lines[1]["event"], &lines[1]["replies"]), (&"summary".into(), &1.into()));
@@ -173,9 +173,9 @@ fn fewer_replies_than_datagrams_time_out_with_exit_124() {
 #[test]
 fn closed_port_is_reported() {
     // A socket that is connected to another address reserves the port, but the port appears closed to `udp-send`.
-    let nobody = client("127.0.0.1:0");
-    nobody.connect("127.0.0.1:1").unwrap();
-    let addr = nobody.local_addr().unwrap().to_string();
+    let port_holder = client("127.0.0.1:0");
+    port_holder.connect("127.0.0.1:1").unwrap();
+    let addr = port_holder.local_addr().unwrap().to_string();
     send(&[&addr, "hello"]).expect(3).expect_stderr(&[&addr, "nothing listens"]);
     send(&[&addr, "hello", "--wait-reply", "20s"]).expect(3).expect_stderr(&[&addr, "nothing listens"]);
     for size in [&["--size", "64"][..], &["text"]] {
@@ -223,9 +223,9 @@ fn sender_reaches_ipv6_address_and_localhost() {
     let mut command = udp_listen();
     command.args(["--listen", "[::1]:0", "--json", "--reply", "echo"]);
     let server = Server::start(command);
-    let told = send(&[&server.addr.to_string(), "six", "--wait-reply", "10s"]).expect(0);
-    assert_eq!(told.stdout, "six\n");
+    let result = send(&[&server.addr.to_string(), "six", "--wait-reply", "10s"]).expect(0);
+    assert_eq!(result.stdout, "six\n");
     let server = listener(&["--reply", "echo"]);
-    let told = send(&[&format!("localhost:{}", server.addr.port()), "four", "--wait-reply", "10s"]).expect(0);
-    assert_eq!(told.stdout, "four\n");
+    let result = send(&[&format!("localhost:{}", server.addr.port()), "four", "--wait-reply", "10s"]).expect(0);
+    assert_eq!(result.stdout, "four\n");
 }

@@ -162,8 +162,8 @@ fn text_output_prints_run_statistics_before_totals() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
     let text = process.out.text();
     let lines: Vec<_> = text.lines().collect();
-    let told = ": 193 of 200 received, 7 lost (3.50 %), 2 reordered, 3 duplicates; jitter ";
-    assert!(lines.len() == 3 && lines[1].contains(told) && lines[1].contains("  latency p50 "), "{text}");
+    let expected = ": 193 of 200 received, 7 lost (3.50 %), 2 reordered, 3 duplicates; jitter ";
+    assert!(lines.len() == 3 && lines[1].contains(expected) && lines[1].contains("  latency p50 "), "{text}");
     assert!(lines[2].starts_with("196 packets, 12544 bytes, 0 dropped, "), "{text}");
 }
 
@@ -210,15 +210,15 @@ fn interrupted_senders_each_report_their_own_sent_count() {
         expected.push((summary["run"].clone(), summary["sent"].clone()));
     }
     let summary = stop_listener(&mut server);
-    let told = summary["runs"].as_array().unwrap().iter().map(|run| {
+    let counts_per_run = summary["runs"].as_array().unwrap().iter().map(|run| {
         assert_eq!(counts(run)[1..], [&run["sent"], &json!(0), &json!(0), &json!(0)], "{run}");
         (run["run"].clone(), run["sent"].clone())
     });
-    let mut told: Vec<_> = told.collect();
-    for all in [&mut told, &mut expected] {
+    let mut counts_per_run: Vec<_> = counts_per_run.collect();
+    for all in [&mut counts_per_run, &mut expected] {
         all.sort_by_key(|(run, _)| run.to_string());
     }
-    assert_eq!(told, expected);
+    assert_eq!(counts_per_run, expected);
 }
 
 #[test]
@@ -241,8 +241,8 @@ fn jitter_matches_rfc_3550_formula() {
         }
     }
     let run = &summary["runs"][0];
-    let told = run["jitter_us"].as_f64().unwrap();
-    assert!(told > 1000.0 && (told - jitter / 1000.0).abs() < 0.2, "{told} {jitter}");
+    let reported_jitter = run["jitter_us"].as_f64().unwrap();
+    assert!(reported_jitter > 1000.0 && (reported_jitter - jitter / 1000.0).abs() < 0.2, "{reported_jitter} {jitter}");
     assert_eq!(run.get("latency_p50_us"), None, "a clock that nobody knows tells no latency");
 }
 
@@ -281,8 +281,8 @@ fn valid_stamp_is_decoded_and_invalid_stamp_is_shown_raw() {
 fn echoed_stamps_report_round_trip_times() {
     let server = listener(&["--quiet", "--reply", "echo"]);
     let addr = server.addr.to_string();
-    let told = send(&["--json", &addr, "--stamp", "--count", "20", "--wait-reply", "10s"]).expect(0);
-    let lines: Vec<Value> = told.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
+    let result = send(&["--json", &addr, "--stamp", "--count", "20", "--wait-reply", "10s"]).expect(0);
+    let lines: Vec<Value> = result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect();
     let replies: Vec<_> = lines.iter().filter(|line| line["event"] == "reply").collect();
     assert_eq!(
         replies.iter().map(|reply| reply["number"].as_u64().unwrap()).collect::<Vec<_>>(),

@@ -6,14 +6,14 @@ use super::{listen, send};
 
 #[test]
 fn help_has_examples_and_exit_codes() {
-    for ended in [listen(&["--help"]), send(&["--help"])] {
-        let help = ended.expect(0).stdout;
-        for promised in ["Usage:", "Examples:", "Exit codes:", "--json", "--count", "--duration", "--size"] {
-            assert!(help.contains(promised), "no {promised} in:\n{help}");
+    for result in [listen(&["--help"]), send(&["--help"])] {
+        let help = result.expect(0).stdout;
+        for expected in ["Usage:", "Examples:", "Exit codes:", "--json", "--count", "--duration", "--size"] {
+            assert!(help.contains(expected), "no {expected} in:\n{help}");
         }
     }
-    for (ended, name) in [(listen(&["--version"]), "udp-listen"), (send(&["--version"]), "udp-send")] {
-        assert_eq!(ended.expect(0).stdout, format!("{name} {}\n", env!("CARGO_PKG_VERSION")));
+    for (result, name) in [(listen(&["--version"]), "udp-listen"), (send(&["--version"]), "udp-send")] {
+        assert_eq!(result.expect(0).stdout, format!("{name} {}\n", env!("CARGO_PKG_VERSION")));
     }
 }
 

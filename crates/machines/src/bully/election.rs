@@ -10,7 +10,7 @@ use crate::mutant;
 use crate::protocol::{Effects, Time};
 
 /// Maximum backoff before a leader steps down again for a node with a better id that keeps failing to take over.
-const MAX_LEADERSHIP_PAUSE: Duration = Duration::from_mins(5);
+const MAX_YIELD_BACKOFF: Duration = Duration::from_mins(5);
 
 impl Bully {
     /// Starts the node and schedules its first election (the paper's procedure Recovery).
@@ -18,12 +18,12 @@ impl Bully {
     /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout instead if `sticky` is
     /// set, or if a leader may depend on a vote from before the restart.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
-        let is_relied_on = self.config.quorum && self.vote.is_some();
-        if is_relied_on && !mutant!("bully_promises_right_after_a_restart") {
+        let may_back_lease = self.config.quorum && self.vote.is_some();
+        if may_back_lease && !mutant!("bully_promises_right_after_a_restart") {
             self.no_vote_until = now + *self.config.silence().start();
         }
         self.peers.values_mut().for_each(|peer| peer.last_contact = now);
-        let initial_wait = if is_relied_on || self.config.sticky {
+        let initial_wait = if may_back_lease || self.config.sticky {
             self.config.silence()
         } else {
             self.config.heartbeat..=self.config.heartbeat
@@ -136,13 +136,13 @@ impl Bully {
     /// Returns true if this leader should step down for a node with a better id. In quorum mode, the leader doubles a backoff each time,
     /// because the other node may never win and stepping down always stops the leader's command.
     fn decide_to_yield(&mut self, now: Time) -> bool {
-        let pause = match self.yield_backoff {
+        let backoff = match self.yield_backoff {
             _ if !self.config.quorum => return true, // in classic mode, the better node becomes the leader anyway
-            Some((at, pause)) if now.since(at) < pause => return false,
-            Some((_, pause)) => Duration::min(2 * pause, MAX_LEADERSHIP_PAUSE),
+            Some((at, backoff)) if now.since(at) < backoff => return false,
+            Some((_, backoff)) => Duration::min(2 * backoff, MAX_YIELD_BACKOFF),
             None => 2 * self.config.timeout,
         };
-        self.yield_backoff = Some((now, pause));
+        self.yield_backoff = Some((now, backoff));
         true
     }
 
@@ -189,8 +189,8 @@ impl Bully {
         let is_new = term > self.term() || (mutant!("bully_two_promises_a_term") && term == self.term());
         let is_busy = matches!(self.role, Role::Leader { .. } | Role::Leaving { .. }) || self.is_vote_blocked(now);
         // Repeat the vote for the same candidate, because the first response may be lost. This is unnecessary once a leader is known.
-        let is_again = self.vote == Some(vote) && self.leader().is_none();
-        if !is_again && (is_busy || !is_new) {
+        let is_repeated_request = self.vote == Some(vote) && self.leader().is_none();
+        if !is_repeated_request && (is_busy || !is_new) {
             return;
         }
         if is_new {

@@ -33,8 +33,8 @@ pub(super) fn check_local(node: &Bully) {
             );
         }
         Role::Follower { leader: Some((leader, term)), .. } if node.config.quorum => {
-            let promised = node.vote.map_or(Term(0), |promise| promise.term);
-            assert!(*term >= promised, "a node follows {leader} in {term:?}, but it has promised {promised:?}");
+            let vote_term = node.vote.map_or(Term(0), |promise| promise.term);
+            assert!(*term >= vote_term, "a node follows {leader} in {term:?}, but it has promised {vote_term:?}");
         }
         Role::Leader { .. } | Role::Follower { .. } | Role::Leaving { .. } => {}
     }

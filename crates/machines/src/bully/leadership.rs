@@ -188,8 +188,8 @@ impl Bully {
     /// need to elect a leader if that is longer.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
-            let others_need = self.config.grace + self.config.timeout + self.config.margin();
-            self.no_election_until = now + rest.max(others_need);
+            let failover_time = self.config.grace + self.config.timeout + self.config.margin();
+            self.no_election_until = now + rest.max(failover_time);
             self.step_down(now, reason, out);
         }
     }

@@ -158,13 +158,13 @@ impl Bully {
     }
 
     /// Returns the end of the lease, counted from the latest send time that a majority, including this node, has acknowledged.
-    pub(super) fn lease_end(&self, answered: &BTreeMap<Id, Time>) -> Option<Time> {
+    pub(super) fn lease_end(&self, acks: &BTreeMap<Id, Time>) -> Option<Time> {
         if !self.config.quorum || self.peers.is_empty() {
             return None;
         }
         let forever = Some(Time::after_epoch(Duration::MAX)); // this node always counts towards the majority
-        let answers = self.peers.keys().map(|peer| answered.get(peer).copied());
-        let sent = reached_by_majority(answers.chain([forever])).flatten()?;
+        let send_times = self.peers.keys().map(|peer| acks.get(peer).copied());
+        let sent = reached_by_majority(send_times.chain([forever])).flatten()?;
         Some(sent + self.config.lease())
     }
 
@@ -180,8 +180,8 @@ impl Bully {
 
     /// Returns true if this node must not vote, because a leader's lease may depend on it or because it may have lost earlier votes.
     pub(super) fn is_vote_blocked(&self, now: Time) -> bool {
-        let is_relied_on = now < self.no_vote_until && !mutant!("bully_promises_while_it_hears");
-        self.config.quorum && (is_relied_on || !self.awaited_peers.is_empty())
+        let may_back_lease = now < self.no_vote_until && !mutant!("bully_promises_while_it_hears");
+        self.config.quorum && (may_back_lease || !self.awaited_peers.is_empty())
     }
 
     pub(super) fn may_start_election(&self, now: Time) -> bool {

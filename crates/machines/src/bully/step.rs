@@ -73,7 +73,7 @@ impl Bully {
     fn is_plausible(&self, now: Time, from: Id, message: Message) -> bool {
         let Message { term, body } = message;
         let known = self.peers.contains_key(&from) && term.is_plausible_after(self.highest_term);
-        let leads_here = matches!(self.role, Role::Leader { .. }) && term == self.term();
+        let is_leader_of_term = matches!(self.role, Role::Leader { .. }) && term == self.term();
         let Config { quorum, .. } = self.config;
         known
             && match body {
@@ -83,7 +83,7 @@ impl Bully {
                 Body::Claim { .. } => quorum && term > Term(0),
                 // These responses echo a send time from this node's clock, so that time cannot be in the future.
                 Body::Promise { sent } | Body::Following { sent } => quorum && term > Term(0) && sent <= now,
-                Body::Coordinator { .. } => term > Term(0) && !(quorum && leads_here),
+                Body::Coordinator { .. } => term > Term(0) && !(quorum && is_leader_of_term),
                 Body::Released { .. } => term > Term(0),
             }
     }

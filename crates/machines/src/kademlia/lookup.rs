@@ -185,25 +185,26 @@ impl Lookup {
     /// Three kinds of candidates are included but do not count towards `width`: nodes within `crowd_radius`, nodes that store no data, and
     /// additional nodes at the same public address. Otherwise a single attacker could fill the window.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
-        let (mut places, mut crowded, mut passed, mut neighbours) = (width, K, MAX_SKIPPED, width - 1);
+        let (mut regular_left, mut crowded_left, mut skips_left, mut same_source_left) =
+            (width, K, MAX_SKIPPED, width - 1);
         let take = |left: &mut usize| left.checked_sub(1).map(|rest| *left = rest).is_some();
         let mut sources = Vec::new();
         let candidates =
             self.by_distance.iter().filter(|(_, candidate)| !matches!(candidate.state, State::TimedOut { .. }));
         let choose = move |((distance, at), candidate): (&CandidateKey, _)| {
             let candidate: &Candidate = candidate;
-            if places == 0 {
+            if regular_left == 0 {
                 return None;
             }
-            if !candidate.may_store() && take(&mut passed) {
+            if !candidate.may_store() && take(&mut skips_left) {
                 return Some(Some(candidate));
             }
-            let is_neighbour = !at.is_local() && sources.contains(&at.source());
+            let is_same_source = !at.is_local() && sources.contains(&at.source());
             sources.extend((!at.is_local()).then(|| at.source()));
-            let left = match (is_neighbour, distance.high() < self.crowd_radius) {
-                (true, _) => &mut neighbours,
-                (false, true) => &mut crowded,
-                (false, false) => &mut places,
+            let left = match (is_same_source, distance.high() < self.crowd_radius) {
+                (true, _) => &mut same_source_left,
+                (false, true) => &mut crowded_left,
+                (false, false) => &mut regular_left,
             };
             Some(take(left).then_some(candidate))
         };
@@ -221,10 +222,11 @@ impl Lookup {
 
     /// Returns the next query, and counts it as sent.
     pub(super) fn next(&mut self) -> Option<LookupQuery> {
-        let is_lost = self.window(K).next().is_none();
-        let waits = |state| state == State::NotQueried || is_lost && state == State::TimedOut { is_retry: false };
+        let has_no_candidates = self.window(K).next().is_none();
+        let needs_query =
+            |state| state == State::NotQueried || has_no_candidates && state == State::TimedOut { is_retry: false };
         let kind = |state| if state == State::NotQueried { QueryKind::Subject } else { QueryKind::Fallback };
-        if let Some((at, (state, _))) = self.bootstrap_addrs.iter_mut().find(|(_, (state, _))| waits(*state)) {
+        if let Some((at, (state, _))) = self.bootstrap_addrs.iter_mut().find(|(_, (state, _))| needs_query(*state)) {
             let kind = kind(std::mem::replace(state, State::InFlight));
             self.in_flight += 1;
             return Some(LookupQuery { at: *at, id: None, depth: 1, kind });
@@ -250,8 +252,9 @@ impl Lookup {
 
     /// Returns a node to retry, if no query is in flight and too few nodes have responded. Each node is retried only once.
     fn retry_candidate(&self) -> Option<&Candidate> {
-        let silent = self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
-        silent.filter(|_| self.in_flight == 0 && self.is_short_of(K))
+        let timed_out =
+            self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
+        timed_out.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
     /// Returns a query for more nodes, together with the new value for `probes`. Such a query is needed if the closest candidates have all
@@ -286,31 +289,31 @@ impl Lookup {
     }
 
     /// Records the response to a query. `in_time` is false if the query had already timed out.
-    pub(super) fn on_response(&mut self, query: LookupQuery, in_time: bool, answer: &LookupResponse<'_>) {
+    pub(super) fn on_response(&mut self, query: LookupQuery, in_time: bool, response: &LookupResponse<'_>) {
         if let QueryKind::Nodes(around) = query.kind {
             self.waits_for_nodes &= !in_time;
             if around == self.target {
                 self.set_list(query, NodeListState::Complete);
             }
-            return self.add_candidates(answer.nodes, query.depth + 1);
+            return self.add_candidates(response.nodes, query.depth + 1);
         }
         self.in_flight -= usize::from(in_time && query.kind != QueryKind::Repeat);
         self.max_in_flight = ALPHA;
-        let state = State::Responded { stores: answer.stores, list: answer.list };
+        let state = State::Responded { stores: response.stores, list: response.list };
         match query.id {
-            Some(id) if id != answer.from.id => {
+            Some(id) if id != response.from.id => {
                 self.by_distance.remove(&self.key(Contact { id, at: query.at }));
             }
             Some(_) => {}
             None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
-        let (before, place) = (self.closest_known(), self.key(answer.from));
+        let (before, place) = (self.closest_known(), self.key(response.from));
         // A slow node may respond to both the first query and the retry. Keep the first response, because only that response has a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
         {
-            self.by_distance.insert(place, Candidate { contact: answer.from, depth: query.depth, state });
+            self.by_distance.insert(place, Candidate { contact: response.from, depth: query.depth, state });
         }
-        self.add_candidates(answer.nodes, query.depth + 1);
+        self.add_candidates(response.nodes, query.depth + 1);
         self.has_converged = self.closest_known() >= before && before.is_some();
     }
 
@@ -352,12 +355,12 @@ impl Lookup {
 
     /// Returns true if the closest nodes have all responded and no query is left to send.
     pub(super) fn is_done(&self) -> bool {
-        let is_lost = self.window(K).next().is_none();
-        let may_answer = |(state, _): &(State, _)| {
+        let has_no_candidates = self.window(K).next().is_none();
+        let may_respond = |(state, _): &(State, _)| {
             matches!(state, State::NotQueried | State::InFlight)
-                || is_lost && *state == State::TimedOut { is_retry: false }
+                || has_no_candidates && *state == State::TimedOut { is_retry: false }
         };
-        !self.bootstrap_addrs.values().any(may_answer)
+        !self.bootstrap_addrs.values().any(may_respond)
             && !self.waits_for_nodes
             && !self.has_pending_candidates()
             && self.retry_candidate().is_none()
@@ -368,9 +371,9 @@ impl Lookup {
     pub(super) fn skipped(&self) -> impl Iterator<Item = Endpoint> {
         let last = self.window(K).last().filter(|_| !self.is_short_of(K));
         let radius = last.map(|last| last.contact.id.distance(self.target));
-        let entrances =
+        let bootstrap_nodes =
             self.bootstrap_addrs.iter().filter_map(|(at, (state, id))| Some((Contact { id: (*id)?, at: *at }, *state)));
-        let all = self.by_distance.values().map(|node| (node.contact, node.state)).chain(entrances);
+        let all = self.by_distance.values().map(|node| (node.contact, node.state)).chain(bootstrap_nodes);
         all.filter(|(_, state)| matches!(state, State::TimedOut { .. } | State::Responded { stores: false, .. }))
             .filter(move |(node, _)| radius.is_none_or(|radius| node.id.distance(self.target) < radius))
             .map(|(node, _)| node.at)
@@ -395,8 +398,8 @@ impl Lookup {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }
 
-    pub(super) fn add_bootstrap_addrs(&mut self, entrances: impl Iterator<Item = Endpoint>) {
-        for at in entrances {
+    pub(super) fn add_bootstrap_addrs(&mut self, addrs: impl Iterator<Item = Endpoint>) {
+        for at in addrs {
             if self.by_distance.values().all(|candidate| candidate.contact.at != at) {
                 self.bootstrap_addrs.entry(at).or_insert((State::NotQueried, None));
             }

@@ -39,11 +39,11 @@ impl Pace {
     /// If the rate limit allows a query now, charges the query and returns true.
     pub(super) fn try_charge(&mut self, now: Time, to: Source) -> bool {
         let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
-        let is_free = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
-        if is_free {
+        let is_allowed = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
+        if is_allowed {
             account.paid_at = account.paid_at.max(now) + CHARGE;
         }
-        is_free
+        is_allowed
     }
 
     /// Refunds the charge for a query to which a netbelt node has responded.

@@ -38,9 +38,11 @@ impl Kademlia {
                 continue;
             }
             let known = network.table.closest(target, INITIAL_CANDIDATES);
-            let entrances: Vec<_> = self.bootstrap_addrs.iter().filter(|at| at.family() == *family).copied().collect();
-            let entrances = if known.is_empty() || matches!(id, SearchId::Join(..)) { &entrances[..] } else { &[] };
-            let mut lookup = Lookup::new(target, known, entrances, is_urgent);
+            let bootstrap_addrs: Vec<_> =
+                self.bootstrap_addrs.iter().filter(|at| at.family() == *family).copied().collect();
+            let bootstrap_addrs =
+                if known.is_empty() || matches!(id, SearchId::Join(..)) { &bootstrap_addrs[..] } else { &[] };
+            let mut lookup = Lookup::new(target, known, bootstrap_addrs, is_urgent);
             if let Some(places) = places {
                 lookup.require(places);
             }
@@ -102,14 +104,14 @@ impl Kademlia {
     pub(super) fn on_search_response(
         &mut self,
         now: Time,
-        question: &PendingQuery,
+        pending: &PendingQuery,
         message: &Message,
         reply: Option<&Reply>,
         out: &mut Effects<Self>,
     ) {
-        let Purpose::Search { search, next, .. } = question.purpose else { return };
+        let Purpose::Search { search, next, .. } = pending.purpose else { return };
         let Some(searching) = self.searches.get_mut(&search) else { return };
-        let (family, in_time) = (question.to.family(), question.state == State::Sent);
+        let (family, in_time) = (pending.to.family(), pending.state == State::Sent);
         let Some(reply) = reply else {
             if in_time {
                 self.on_search_failure(search, next, None);
@@ -120,25 +122,25 @@ impl Kademlia {
         if is_counted && (!in_time || next.kind == QueryKind::Repeat) {
             searching.on_late_response();
         }
-        let from = Contact { id: reply.id, at: question.to };
+        let from = Contact { id: reply.id, at: pending.to };
         let has = is_counted && searching.on_reply(from, next.kind, reply);
         let is_own = |node: &Contact| self.networks.get(&node.at.family()).is_some_and(|network| network.id == node.id);
-        let nodes = reply
-            .plausible_nodes(question.to)
-            .filter(|node| !is_own(node) && !self.unresponsive.contains(now, node.at));
-        let (here, there): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
+        let nodes =
+            reply.plausible_nodes(pending.to).filter(|node| !is_own(node) && !self.unresponsive.contains(now, node.at));
+        let (same_family, other_family): (Vec<_>, Vec<_>) = nodes.partition(|node| node.at.family() == family);
         let stores = reply.token.is_some()
             || searching.search.required_places().is_none()
             || mutant!("dht_counts_nodes_without_store");
-        let answer = LookupResponse { from, nodes: &here, stores, list: node_list_state(message, reply, family) };
+        let response =
+            LookupResponse { from, nodes: &same_family, stores, list: node_list_state(message, reply, family) };
         for (other, lookup) in &mut searching.lookups {
             if *other == family {
-                lookup.on_response(next, in_time, &answer);
+                lookup.on_response(next, in_time, &response);
             } else {
-                lookup.add_candidates(&there, next.depth + 1);
+                lookup.add_candidates(&other_family, next.depth + 1);
             }
         }
-        self.emit_hop(now, question, Some((message, reply)), has, out);
+        self.emit_hop(now, pending, Some((message, reply)), has, out);
         self.advance_search(now, search, out);
     }
 
@@ -146,26 +148,28 @@ impl Kademlia {
     pub(super) fn emit_hop(
         &self,
         now: Time,
-        question: &PendingQuery,
-        answer: Option<(&Message, &Reply)>,
+        pending: &PendingQuery,
+        response: Option<(&Message, &Reply)>,
         has: bool,
         out: &mut Effects<Self>,
     ) {
-        let Purpose::Search { search: search @ SearchId::Application(id), next, .. } = question.purpose else { return };
+        let Purpose::Search { search: search @ SearchId::Application(id), next, .. } = pending.purpose else { return };
         let searching = self.searches.get(&search).filter(|searching| searching.trace);
-        let is_hop =
-            matches!((next.kind, answer), (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Repeat, Some(_)));
+        let is_hop = matches!(
+            (next.kind, response),
+            (QueryKind::Subject | QueryKind::Fallback, _) | (QueryKind::Repeat, Some(_))
+        );
         let Some(searching) = searching.filter(|_| is_hop) else { return };
-        let name = answer.map(|(_, reply)| reply.id).or(question.id);
+        let node_id = response.map(|(_, reply)| reply.id).or(pending.id);
         let hop = Hop {
-            at: question.to,
-            id: name,
-            distance: name.map(|name| name.distance(searching.search.target()).bits()),
+            at: pending.to,
+            id: node_id,
+            distance: node_id.map(|node_id| node_id.distance(searching.search.target()).bits()),
             depth: next.depth,
-            asked: question.sent_at.since(searching.started_at),
-            took: answer.map(|_| now.since(question.sent_at)),
-            client: answer.and_then(|(message, _)| message.client),
-            nodes: answer.map_or(0, |(_, reply)| reply.nodes.len()),
+            asked: pending.sent_at.since(searching.started_at),
+            took: response.map(|_| now.since(pending.sent_at)),
+            client: response.and_then(|(message, _)| message.client),
+            nodes: response.map_or(0, |(_, reply)| reply.nodes.len()),
             has,
         };
         out.emit(Event::Answered { id, hop: Box::new(hop) });
@@ -242,14 +246,14 @@ impl Kademlia {
         now: Time,
         store: RequestId,
         (place, step): (usize, Step),
-        answer: Option<Result<&Reply, &Refusal>>,
+        response: Option<Result<&Reply, &Refusal>>,
         out: &mut Effects<Self>,
     ) {
         let Some(storing) = self.stores.get_mut(&store).filter(|storing| storing.step(place) == Some(step)) else {
             return;
         };
         let contact = storing.places[place].contact;
-        match answer.map(|answer| storing.on_response(place, answer)) {
+        match response.map(|response| storing.on_response(place, response)) {
             None => storing.abandon(place),
             Some(Step::Done) => {}
             Some(step) => {

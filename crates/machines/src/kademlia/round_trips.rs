@@ -19,13 +19,13 @@ pub(super) struct RoundTrips {
 }
 
 impl RoundTrips {
-    pub(super) fn on_response(&mut self, took: Duration) {
+    pub(super) fn on_response(&mut self, round_trip: Duration) {
         let Some(smoothed) = self.smoothed else {
-            (self.smoothed, self.variation) = (Some(took), took / 2);
+            (self.smoothed, self.variation) = (Some(round_trip), round_trip / 2);
             return;
         };
-        self.variation = (self.variation * 3 + smoothed.abs_diff(took)) / 4;
-        self.smoothed = Some((smoothed * 7 + took) / 8);
+        self.variation = (self.variation * 3 + smoothed.abs_diff(round_trip)) / 4;
+        self.smoothed = Some((smoothed * 7 + round_trip) / 8);
     }
 
     /// Returns the timeout for a query. `last` is the last round-trip time of the queried node, if known.
@@ -46,8 +46,8 @@ mod tests {
         let ms = Duration::from_millis;
         let mut trips = RoundTrips::default();
         assert_eq!(trips.timeout(None), INITIAL_TIMEOUT);
-        for took in [120, 180, 150, 160, 140] {
-            trips.on_response(ms(took));
+        for millis in [120, 180, 150, 160, 140] {
+            trips.on_response(ms(millis));
         }
         let usual = trips.timeout(None);
         assert!(usual > ms(180) && usual < ms(500), "{usual:?}");

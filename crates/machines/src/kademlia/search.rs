@@ -65,9 +65,9 @@ impl Search {
         }
     }
 
-    pub(super) const fn method(&self, ask: QueryKind) -> Method {
+    pub(super) const fn method(&self, kind: QueryKind) -> Method {
         let target = self.target();
-        match (self, ask) {
+        match (self, kind) {
             (_, QueryKind::Nodes(target)) => Method::FindNode { target },
             (Self::Nodes(_), _) | (_, QueryKind::Fallback) => Method::FindNode { target },
             (Self::Item { .. } | Self::Places { .. }, QueryKind::Subject | QueryKind::Repeat) => {
@@ -102,9 +102,9 @@ impl SearchState {
     }
 
     /// Records a reply. Returns true if the reply contains the item or new peers.
-    pub(super) fn on_reply(&mut self, from: Contact, ask: QueryKind, reply: &Reply) -> bool {
+    pub(super) fn on_reply(&mut self, from: Contact, kind: QueryKind, reply: &Reply) -> bool {
         self.found.answered += 1;
-        if ask != QueryKind::Fallback {
+        if kind != QueryKind::Fallback {
             self.overdue.remove(&from.at);
         }
         let peers = self.found.peers.len();
@@ -193,9 +193,11 @@ impl SearchState {
 
     /// Returns a second query for each slow node, because the first query or its response may have been lost.
     pub(super) fn take_repeats(&mut self) -> Vec<LookupQuery> {
-        let silent = self.overdue_holders();
-        let due =
-            self.overdue.values_mut().filter(|overdue| !overdue.is_repeated && silent.contains(&overdue.query.at));
+        let overdue_holders = self.overdue_holders();
+        let due = self
+            .overdue
+            .values_mut()
+            .filter(|overdue| !overdue.is_repeated && overdue_holders.contains(&overdue.query.at));
         let repeat = |overdue: &mut Overdue| {
             overdue.is_repeated = true;
             LookupQuery { kind: QueryKind::Repeat, ..overdue.query }

@@ -63,23 +63,23 @@ impl Kademlia {
     }
 
     fn respond(&mut self, now: Time, to: Endpoint, request: &Message, body: Body, out: &mut Effects<Self>) {
-        let mut answer = Message::new(request.transaction.clone(), body);
-        answer.you_are = Some(to);
-        let (bytes, limit) = if matches!(answer.body, Body::Error(_)) {
+        let mut response = Message::new(request.transaction.clone(), body);
+        response.you_are = Some(to);
+        let (bytes, limit) = if matches!(response.body, Body::Error(_)) {
             // A longer error would amplify an attack with a forged source address.
             let limit = if request.size == 0 { request.encoded_len() } else { request.size.into() };
-            (answer.shrink_error(limit), limit.min(Message::MAX_BYTES))
+            (response.shrink_error(limit), limit.min(Message::MAX_BYTES))
         } else if request.client == Some(Message::OLD_CLIENT) {
             // Old netbelt releases end a search when a response has no nodes, so keep as many nodes as the datagram allows.
-            (answer.fit(to.family()), to.family().room())
+            (response.fit(to.family()), to.family().room())
         } else {
-            let has_item = matches!(answer.body, Body::Reply(Reply { item: Some(_), .. }));
+            let has_item = matches!(response.body, Body::Reply(Reply { item: Some(_), .. }));
             let limit = if has_item { to.family().room() } else { Message::MAX_BYTES };
-            (answer.shrink(to.family(), Message::MAX_BYTES), limit)
+            (response.shrink(to.family(), Message::MAX_BYTES), limit)
         };
         // The response can still be too large, because it repeats the query's transaction id. That id can have any length.
         if bytes <= limit && self.budget.allows(now, to, bytes, &self.config.limits) {
-            out.send(to, answer);
+            out.send(to, response);
         }
     }
 

@@ -70,9 +70,9 @@ impl StoreState {
     }
 
     /// Records the response of the node at index `place`, and returns the next step for that node.
-    pub(super) fn on_response(&mut self, place: usize, answer: Result<&Reply, &Refusal>) -> Step {
+    pub(super) fn on_response(&mut self, place: usize, response: Result<&Reply, &Refusal>) -> Step {
         let (contact, mut next) = (self.places[place].contact, Step::Done);
-        match (&self.data, self.steps[place], answer) {
+        match (&self.data, self.steps[place], response) {
             (_, Step::Done, _) => {}
             (Store::Item { .. }, Step::Write, Ok(_)) if !mutant!("dht_put_not_read_back") => {
                 next = Step::Read { conflict: None };
@@ -85,8 +85,8 @@ impl StoreState {
                 next = Step::Read { conflict: Some(*code) };
             }
             (_, Step::Write, Err(refusal)) => self.count_refusal(refusal.code),
-            (Store::Item { item, .. }, Step::Read { conflict }, answer) => {
-                match (answer.ok().and_then(|reply| reply.item.as_ref()), conflict) {
+            (Store::Item { item, .. }, Step::Read { conflict }, response) => {
+                match (response.ok().and_then(|reply| reply.item.as_ref()), conflict) {
                     (Some(read), _) if read.value == item.value && read.seq() == item.seq() => {
                         self.holders.push(contact);
                     }

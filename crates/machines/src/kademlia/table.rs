@@ -206,17 +206,17 @@ impl Table {
             self.changes.push(Change::Joined(contact));
             return self.insert(index, node);
         }
-        let is_gone = |node: &RoutingEntry| node.timeouts > 0 || mutant!("dht_evicts_without_ping");
+        let has_timed_out = |node: &RoutingEntry| node.timeouts > 0 || mutant!("dht_evicts_without_ping");
         // A node whose id does not match its address (BEP 42) could have chosen the id to be near an item. Prefer nodes with a matching id.
-        let is_bound = |contact: Contact| contact.id.fits(contact.at.ip());
+        let has_valid_id = |contact: Contact| contact.id.fits(contact.at.ip());
         let shares_address = |contact: Contact| self.nodes_sharing_address(contact.at).next().is_some();
         let is_replaceable = |node: &RoutingEntry| {
-            is_gone(node)
-                || is_bound(contact) && !is_bound(node.contact)
+            has_timed_out(node)
+                || has_valid_id(contact) && !has_valid_id(node.contact)
                 || shares_address(node.contact) && !shares_address(contact)
         };
-        if let Some(gone) = self.range(index..index + 1).find(|at| is_replaceable(&self.nodes[*at])) {
-            self.nodes[gone] = node;
+        if let Some(evicted) = self.range(index..index + 1).find(|at| is_replaceable(&self.nodes[*at])) {
+            self.nodes[evicted] = node;
             self.changes.push(Change::Joined(contact));
             return;
         }
@@ -278,8 +278,8 @@ impl Table {
         let target = if mutant!("dht_distance_from_own_id") { self.own } else { target };
         let mut closest: Vec<(Distance, Contact)> = Vec::with_capacity(count + K);
         for buckets in self.buckets_by_distance(target) {
-            let lives = self.nodes[self.range(buckets)].iter().filter(|node| node.timeouts == 0);
-            closest.extend(lives.map(|node| (node.contact.id.distance(target), node.contact)));
+            let responsive = self.nodes[self.range(buckets)].iter().filter(|node| node.timeouts == 0);
+            closest.extend(responsive.map(|node| (node.contact.id.distance(target), node.contact)));
             if closest.len() >= count {
                 break;
             }
@@ -329,20 +329,21 @@ impl Table {
 
     /// Returns a random id in a bucket that has free space and is due for a refresh. Marks the bucket as refreshed.
     pub(super) fn next_refresh_target(&mut self, now: Time, rng: &mut ChaCha8Rng) -> Option<Id> {
-        let (now, wide, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with the prefix `own` are in deeper buckets
+        let (now, root_buckets, own) = (seconds(now), 1 << PREFIX_BITS, prefix(self.own)); // ids with the prefix `own` are in deeper buckets
         let is_due = |index: &usize| {
-            let asked = self.buckets[*index].last_refresh;
-            asked.is_none_or(|asked| now.saturating_sub(asked) >= REFRESH_INTERVAL.as_secs() as Seconds)
+            let last_refresh = self.buckets[*index].last_refresh;
+            last_refresh
+                .is_none_or(|last_refresh| now.saturating_sub(last_refresh) >= REFRESH_INTERVAL.as_secs() as Seconds)
         };
         let has_room = |index: &usize| *index != own && self.bucket(*index).len() < self.capacity(*index);
         let index = (0..self.buckets.len()).find(|index| is_due(index) && has_room(index))?;
         self.buckets[index].last_refresh = Some(now);
         let mut id = Id::default();
         rng.fill_bytes(&mut id.0);
-        if index < wide {
+        if index < root_buckets {
             id.0[0] = (index as u8) << (8 - PREFIX_BITS) | id.0[0] & (0xff >> PREFIX_BITS);
         } else {
-            let shared = index - wide + PREFIX_BITS as usize;
+            let shared = index - root_buckets + PREFIX_BITS as usize;
             for bit in 0..=shared {
                 let (byte, mask) = (bit / 8, 0x80 >> (bit % 8));
                 let own = self.own.0[byte] & mask;

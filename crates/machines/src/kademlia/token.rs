@@ -45,8 +45,8 @@ impl Tokens {
         Bytes::copy_from_slice(&token(&self.secrets[0], to, target))
     }
 
-    pub(super) fn is_valid(&self, shown: &[u8], from: Endpoint, target: Id) -> bool {
-        self.secrets.iter().any(|secret| token(secret, from, target) == *shown)
+    pub(super) fn is_valid(&self, received: &[u8], from: Endpoint, target: Id) -> bool {
+        self.secrets.iter().any(|secret| token(secret, from, target) == *received)
     }
 }
 

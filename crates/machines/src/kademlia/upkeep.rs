@@ -90,14 +90,14 @@ impl Kademlia {
         &mut self,
         now: Time,
         responder: Contact,
-        took: Duration,
+        round_trip: Duration,
         you_are: Option<Endpoint>,
         out: &mut Effects<Self>,
     ) {
         let family = responder.at.family();
         let Some(network) = self.networks.get_mut(&family) else { return };
         let was_alone = network.table.len() == 0;
-        network.table.on_response(now, responder, took);
+        network.table.on_response(now, responder, round_trip);
         let elected = you_are.and_then(|seen| network.votes.vote(responder.at, seen));
         if let Some(ip) = elected
             && !network.id.fits(ip)
@@ -182,7 +182,7 @@ impl Kademlia {
         self.unresponsive.prune(now);
         free_if_empty(&mut self.queries);
         free_if_empty(&mut self.searches);
-        let (mut asks, mut alone) = (Vec::new(), Vec::new());
+        let (mut queries, mut empty_networks) = (Vec::new(), Vec::new());
         for (family, network) in &mut self.networks {
             network.tokens.rotate(now, &mut self.rng);
             network.peers.expire(now);
@@ -191,7 +191,7 @@ impl Kademlia {
             }
             if network.table.len() == 0 {
                 network.has_joined = false;
-                alone.push(*family);
+                empty_networks.push(*family);
                 out.emit(Event::Alone { family: *family });
                 continue;
             }
@@ -201,17 +201,17 @@ impl Kademlia {
             for _ in 0..REFRESHES_PER_ROUND {
                 let Some(target) = network.table.next_refresh_target(now, &mut self.rng) else { break };
                 let closest = network.table.closest(target, 1);
-                asks.extend(closest.first().map(|closest| (*closest, Purpose::Refresh(target))));
+                queries.extend(closest.first().map(|closest| (*closest, Purpose::Refresh(target))));
             }
-            asks.extend(network.table.next_stale_node(now).map(|stale| (stale, Purpose::Ping)));
+            queries.extend(network.table.next_stale_node(now).map(|stale| (stale, Purpose::Ping)));
         }
-        out.set_timer(Timer::Upkeep, if asks.is_empty() { IDLE_INTERVAL } else { BUSY_INTERVAL });
-        for family in alone {
+        out.set_timer(Timer::Upkeep, if queries.is_empty() { IDLE_INTERVAL } else { BUSY_INTERVAL });
+        for family in empty_networks {
             if self.bootstrap_addrs.iter().any(|at| at.family() == family) {
                 self.join(now, family, out);
             }
         }
-        for (contact, purpose) in asks {
+        for (contact, purpose) in queries {
             self.start_query(now, contact.at, Some(contact.id), purpose, out);
         }
     }

@@ -191,11 +191,11 @@ impl Reader {
         if len > MAX_CHUNK {
             return Err(BackupError::Damaged(self.offset + 4));
         }
-        let whole = if len == 0 { 16 } else { 8 + len };
-        if self.buffer.len() < whole {
+        let part_len = if len == 0 { 16 } else { 8 + len };
+        if self.buffer.len() < part_len {
             return Ok(None);
         }
-        let mut part = self.take(whole);
+        let mut part = self.take(part_len);
         part.advance(4);
         if len == 0 {
             let chunks = part.get_u64();
@@ -268,15 +268,15 @@ mod tests {
 
         #[test]
         fn truncation_and_bit_flips_are_detected(header in header(), chunks in chunks()) {
-            let whole = backup(header, &chunks);
-            for cut in 0..whole.len() {
-                prop_assert_eq!(read(&whole[..cut], 64), Err(BackupError::Truncated(cut as u64)));
-                let mut flipped = whole.clone();
+            let file = backup(header, &chunks);
+            for cut in 0..file.len() {
+                prop_assert_eq!(read(&file[..cut], 64), Err(BackupError::Truncated(cut as u64)));
+                let mut flipped = file.clone();
                 flipped[cut] ^= 1 << (cut % 8);
                 prop_assert!(read(&flipped, 64).is_err(), "byte {}", cut);
             }
-            let longer = [&whole[..], &[0]].concat();
-            prop_assert_eq!(read(&longer, longer.len()), Err(BackupError::TooLong(whole.len() as u64)));
+            let longer = [&file[..], &[0]].concat();
+            prop_assert_eq!(read(&longer, longer.len()), Err(BackupError::TooLong(file.len() as u64)));
         }
     }
 

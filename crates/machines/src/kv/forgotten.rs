@@ -111,18 +111,18 @@ mod tests {
     #[test]
     fn latest_million_names_are_kept_and_older_are_dropped() {
         let mut forgotten = Forgotten::default();
-        let most = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1);
+        let capacity = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1);
         let name = |number: usize| format!("client-{number}").into_bytes();
-        for number in 0..most {
+        for number in 0..capacity {
             forgotten.add(&name(number), 0);
         }
-        assert_eq!(forgotten.len(), most - FORGOTTEN_GENERATION, "the oldest generation has gone");
+        assert_eq!(forgotten.len(), capacity - FORGOTTEN_GENERATION, "the oldest generation has gone");
         assert!(forgotten.len() >= 1_000_000);
-        for number in (FORGOTTEN_GENERATION..most).step_by(997) {
+        for number in (FORGOTTEN_GENERATION..capacity).step_by(997) {
             assert!(forgotten.may_contain(&name(number), 0), "{number}");
         }
         assert!((0..FORGOTTEN_GENERATION).step_by(997).all(|number| !forgotten.may_contain(&name(number), 0)));
-        assert!((most..2 * most).step_by(997).all(|number| !forgotten.may_contain(&name(number), 0)));
+        assert!((capacity..2 * capacity).step_by(997).all(|number| !forgotten.may_contain(&name(number), 0)));
     }
 
     #[test]

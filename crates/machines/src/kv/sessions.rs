@@ -95,8 +95,8 @@ impl Default for Sessions {
 
 impl Sessions {
     /// Sets the maximum number of sessions. All nodes must use the same value.
-    pub(super) const fn set_max_clients(&mut self, most: usize) {
-        self.max_clients = most;
+    pub(super) const fn set_max_clients(&mut self, max_clients: usize) {
+        self.max_clients = max_clients;
     }
 
     pub(super) const fn max_clients(&self) -> usize {
@@ -110,7 +110,7 @@ impl Sessions {
             let is_forgotten = forgotten.is_some_and(|forgotten| forgotten.may_contain(&id.client, version));
             return if is_forgotten { Known::NameForgotten } else { Known::New };
         };
-        match client.outcomes.binary_search_by_key(&id.sequence, |answered| answered.sequence) {
+        match client.outcomes.binary_search_by_key(&id.sequence, |applied| applied.sequence) {
             Ok(place) if client.outcomes[place].checksum != checksum => Known::Taken,
             Ok(place) => match client.outcomes[place].outcome {
                 StoredOutcome::Set { version } => Known::Answered(Outcome::Set { version }),
@@ -144,7 +144,7 @@ impl Sessions {
         let client = self.clients.entry(name.clone()).or_default();
         self.by_age.insert(self.clock, name);
         client.last_used = self.clock;
-        let place = client.outcomes.partition_point(|answered| answered.sequence < id.sequence);
+        let place = client.outcomes.partition_point(|applied| applied.sequence < id.sequence);
         client.outcomes.insert(place, AppliedRequest { sequence: id.sequence, checksum, outcome });
         if client.outcomes.len() > SESSION_WINDOW {
             client.highest_discarded = Some(client.outcomes.remove(0).sequence);

@@ -124,8 +124,8 @@ impl State {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
 
-    pub(crate) const fn limit_clients(&mut self, most: usize) {
-        self.sessions.set_max_clients(most);
+    pub(crate) const fn limit_clients(&mut self, max_clients: usize) {
+        self.sessions.set_max_clients(max_clients);
     }
 
     /// Replaces this state with `restored`. All open views are closed, and their ids are not reused.

@@ -199,8 +199,8 @@ mod tests {
         assert_eq!(set(&mut store, "a", "1", Some(&Condition::Value(Bytes::from("0")))), absent);
         assert_eq!(set(&mut store, "a", "1", Some(&Condition::Version(1))), absent);
         assert_eq!(set(&mut store, "a", "1", Some(&Condition::Absent)), Outcome::Set { version: 1 });
-        let taken = Outcome::ConditionFailed { current: store.get(b"a").cloned() };
-        assert_eq!(set(&mut store, "a", "2", Some(&Condition::Absent)), taken);
+        let failure = Outcome::ConditionFailed { current: store.get(b"a").cloned() };
+        assert_eq!(set(&mut store, "a", "2", Some(&Condition::Absent)), failure);
         assert_eq!((store.version(), store.len()), (1, 1));
         assert_eq!(set(&mut store, "a", "2", Some(&Condition::Value(Bytes::from("1")))), Outcome::Set { version: 2 });
     }

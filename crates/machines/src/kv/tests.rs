@@ -275,7 +275,7 @@ fn id_reused_for_different_operation_is_rejected() {
 }
 
 /// Returns a delete operation whose checksum is `target`. CRC-32 is linear, so Gaussian elimination finds four suitable key bytes.
-fn deletion_with(wanted: u32) -> Operation {
+fn deletion_with(target: u32) -> Operation {
     let deletion = |end: u32| {
         let key = [b"k".as_slice(), &end.to_be_bytes()].concat();
         Operation::Delete { key: Bytes::from(key), condition: None }
@@ -294,7 +294,7 @@ fn deletion_with(wanted: u32) -> Operation {
             rows.sort_unstable_by_key(|row| std::cmp::Reverse(row.0));
         }
     }
-    let (left, end) = rows.iter().fold((wanted ^ base, 0), |(left, end), row| {
+    let (left, end) = rows.iter().fold((target ^ base, 0), |(left, end), row| {
         if left & (1 << row.0.ilog2()) != 0 { (left ^ row.0, end ^ row.1) } else { (left, end) }
     });
     assert_eq!(left, 0, "each checksum can be reached");

@@ -35,9 +35,9 @@ impl<P: Protocol> Bench<P> {
 
     /// Steps the machine, then reports an instant disk sync. [`Bench::step_with_busy_disk`] reports no sync.
     pub(crate) fn step(&mut self, input: Input<P>) -> StepEffects<P> {
-        let did = self.step_with_busy_disk(input);
+        let grouped = self.step_with_busy_disk(input);
         self.step_with_busy_disk(Input::Synced { took: Duration::ZERO, more: false });
-        did
+        grouped
     }
 
     pub(crate) fn step_with_busy_disk(&mut self, input: Input<P>) -> StepEffects<P> {

@@ -46,7 +46,7 @@ impl Raft {
         }
     }
 
-    pub(super) fn on_note_timer(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn on_persist_commit_timer(&mut self, out: &mut Effects<Self>) {
         self.persisted_commit.is_timer_set = false;
         self.persist_commit_index(out);
     }

@@ -139,13 +139,13 @@ mod tests {
     #[test]
     fn learners_do_not_count_towards_majority() {
         let add = Change::Add { node: n(4), addr: "d".to_owned() };
-        let three_and_one = Configuration::of_voters((1..=3).map(n)).with_change(add).unwrap();
-        assert!(three_and_one.is_majority(&BTreeSet::from([n(1), n(3)])));
-        assert!(!three_and_one.is_majority(&BTreeSet::from([n(1), n(4)])));
+        let with_learner = Configuration::of_voters((1..=3).map(n)).with_change(add).unwrap();
+        assert!(with_learner.is_majority(&BTreeSet::from([n(1), n(3)])));
+        assert!(!with_learner.is_majority(&BTreeSet::from([n(1), n(4)])));
         let match_index = |id: NodeId| if id == n(1) { 5 } else { u64::from(id == n(4)) * 9 };
-        assert_eq!(three_and_one.reached_by_majority(match_index), Some(0));
-        assert_eq!(three_and_one.with_voter(n(4)).reached_by_majority(match_index), Some(0));
-        assert_eq!(three_and_one.with_voter(n(4)).voters().count(), 4);
+        assert_eq!(with_learner.reached_by_majority(match_index), Some(0));
+        assert_eq!(with_learner.with_voter(n(4)).reached_by_majority(match_index), Some(0));
+        assert_eq!(with_learner.with_voter(n(4)).voters().count(), 4);
     }
 
     #[test]

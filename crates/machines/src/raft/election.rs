@@ -76,14 +76,14 @@ impl Raft {
         last: Position,
         out: &mut Effects<Self>,
     ) {
-        let free = match ballot {
+        let is_vote_available = match ballot {
             // A pre-vote is granted only for a future term, in which this node cannot have voted yet.
             Ballot::PreVote => term > self.term(),
             Ballot::Vote => self.hard_state.voted_for.is_none_or(|candidate| candidate == from),
         };
-        let granted = free && (mutant!("vote_for_shorter_log") || last >= self.log.last());
+        let granted = is_vote_available && (mutant!("vote_for_shorter_log") || last >= self.log.last());
         if !granted {
-            self.log_no_vote(from, term, last, free);
+            self.log_rejected_vote(from, term, last, is_vote_available);
         }
         if granted && ballot == Ballot::Vote {
             self.set_hard_state(HardState { voted_for: Some(from), ..self.hard_state }, out);
@@ -94,14 +94,14 @@ impl Raft {
         out.send(from, Message { term, body: Body::Vote { ballot, granted } });
     }
 
-    fn log_no_vote(&self, from: NodeId, term: Term, last: Position, free: bool) {
+    fn log_rejected_vote(&self, from: NodeId, term: Term, last: Position, is_vote_available: bool) {
         let (own, own_term) = (self.log.last(), self.term());
-        let why = match self.hard_state.voted_for {
-            _ if free => format!("its log ends at {last}, the log of this node at {own}"),
+        let reason = match self.hard_state.voted_for {
+            _ if is_vote_available => format!("its log ends at {last}, the log of this node at {own}"),
             Some(other) if term == own_term => format!("this node has voted for {other}"),
             _ => format!("this node is in term {own_term}"),
         };
-        tracing::debug!("no vote for {from} in term {term}: {why}");
+        tracing::debug!("no vote for {from} in term {term}: {reason}");
     }
 
     pub(super) fn on_vote(
@@ -183,9 +183,9 @@ impl Raft {
         self.config.check_quorum
             && !mutant!("no_stickiness")
             && match &self.role {
-                Role::Follower(follower) => {
-                    follower.leader.is_some_and(|(_, heard)| now.since(heard) < *self.config.election_timeout.start())
-                }
+                Role::Follower(follower) => follower
+                    .leader
+                    .is_some_and(|(_, last_contact)| now.since(last_contact) < *self.config.election_timeout.start()),
                 Role::PreCandidate { .. } | Role::Candidate { .. } => false,
                 Role::Leader(_) => true,
             }

@@ -100,8 +100,8 @@ impl Log {
     /// Removes the entry at `index` and all later entries. `index` must be after the base.
     pub fn truncate_from(&mut self, index: Index) {
         let place = self.offset(index).expect("what is gone was applied, hence committed, and stays");
-        let gone = self.entries.drain(place.min(self.entries.len())..);
-        self.bytes -= gone.map(|entry| entry.size()).sum::<usize>();
+        let removed = self.entries.drain(place.min(self.entries.len())..);
+        self.bytes -= removed.map(|entry| entry.size()).sum::<usize>();
         if !mutant!("truncation_keeps_members") {
             self.configurations.retain(|(position, _)| position.index < index);
         }
@@ -110,8 +110,8 @@ impl Log {
     /// Removes the entries up to and including `through`. The entries must have been applied.
     pub fn compact(&mut self, through: Index) {
         let Some(base) = self.position(through) else { return };
-        let gone = self.entries.drain(..(through.0 - self.base.index.0) as usize);
-        self.bytes -= gone.map(|entry| entry.size()).sum::<usize>();
+        let removed = self.entries.drain(..(through.0 - self.base.index.0) as usize);
+        self.bytes -= removed.map(|entry| entry.size()).sum::<usize>();
         self.base = base;
         let passed = self.configurations.partition_point(|(position, _)| position.index <= through);
         self.configurations.drain(..passed - 1);

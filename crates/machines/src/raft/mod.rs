@@ -164,7 +164,7 @@ impl Protocol for Raft {
             Input::Elapsed(Timer::Flush) => self.flush(now, out),
             Input::Elapsed(Timer::Apply) => self.apply(out),
             Input::Elapsed(Timer::Compact) => self.compact(out),
-            Input::Elapsed(Timer::Note) => self.on_note_timer(out),
+            Input::Elapsed(Timer::Note) => self.on_persist_commit_timer(out),
             Input::Synced { took, more } => self.timeouts.on_synced(now, took, more),
             Input::Requested(Command::Propose { ticket, command }) => self.propose(ticket, command, out),
             Input::Requested(Command::Read { ticket }) => self.read(ticket, out),

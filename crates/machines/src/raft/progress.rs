@@ -137,10 +137,10 @@ impl Progress {
 
     /// Records that the follower's log matches up to `index`. Returns true if `match_index` advanced.
     pub fn matched(&mut self, index: Index) -> bool {
-        let news = index > self.match_index;
+        let has_advanced = index > self.match_index;
         self.match_index = self.match_index.max(index);
         self.next_index = self.next_index.max(index.next());
-        let agreed = match &mut self.flow {
+        let can_pipeline = match &mut self.flow {
             Flow::Probe { .. } => true,
             // The follower also acknowledges heartbeats during an install. Only a match that covers the snapshot ends the install.
             Flow::Snapshot(install) => install.last.is_some_and(|last| index >= last.index),
@@ -151,11 +151,11 @@ impl Progress {
                 false
             }
         };
-        if agreed {
+        if can_pipeline {
             self.next_index = self.match_index.next();
             self.flow = Flow::Replicate { in_flight: VecDeque::new(), bytes: 0 };
         }
-        news
+        has_advanced
     }
 
     /// Records that the follower rejected the append after `prev`, and backs off to `retry`. Returns false if the rejection is stale.

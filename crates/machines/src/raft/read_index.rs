@@ -27,9 +27,9 @@ impl Raft {
     }
 
     /// Queues a follower's read index request for the next round.
-    pub(super) fn on_read_index(&mut self, from: NodeId, question: u64, out: &mut Effects<Self>) {
+    pub(super) fn on_read_index(&mut self, from: NodeId, request_id: u64, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
-            leader.reads.pending.push(Reader::Follower { node: from, question });
+            leader.reads.pending.push(Reader::Follower { node: from, request_id });
             Self::flush_soon(out);
         }
     }
@@ -70,7 +70,7 @@ impl Raft {
             for reader in readers {
                 match reader {
                     Reader::Local(ticket) => local.push(ticket),
-                    Reader::Follower { node, question } => followers.push((node, question, index)),
+                    Reader::Follower { node, request_id } => followers.push((node, request_id, index)),
                 }
             }
             if !local.is_empty() {
@@ -78,9 +78,9 @@ impl Raft {
             }
         }
         self.serve_reads(out);
-        for (node, question, index) in followers {
+        for (node, request_id, index) in followers {
             self.send_empty_append(node, out); // Send the commit index, so that the follower can apply up to `index`.
-            self.send(node, Body::ReadIndexIs { question, index }, out);
+            self.send(node, Body::ReadIndexIs { question: request_id, index }, out);
         }
     }
 
@@ -91,22 +91,22 @@ impl Raft {
         if reads.pending.is_empty() {
             return;
         }
-        let question = self.next_read_request_id;
-        self.next_read_request_id = question.wrapping_add(1);
+        let request_id = self.next_read_request_id;
+        self.next_read_request_id = request_id.wrapping_add(1);
         reads.in_flight.push_back(ReadIndexRequest {
-            question,
+            request_id,
             sent_at: now,
             tickets: std::mem::take(&mut reads.pending),
         });
-        self.send(leader, Body::ReadIndex { question }, out);
+        self.send(leader, Body::ReadIndex { question: request_id }, out);
     }
 
-    pub(super) fn on_read_index_response(&mut self, question: u64, index: Index, out: &mut Effects<Self>) {
+    pub(super) fn on_read_index_response(&mut self, request_id: u64, index: Index, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;
-        let Some(place) = reads.in_flight.iter().position(|asked| asked.question == question) else { return };
-        let asked = reads.in_flight.remove(place).expect("it was found there");
-        self.pending_reads.push((index, asked.tickets));
+        let Some(place) = reads.in_flight.iter().position(|request| request.request_id == request_id) else { return };
+        let request = reads.in_flight.remove(place).expect("it was found there");
+        self.pending_reads.push((index, request.tickets));
         self.serve_reads(out);
     }
 
@@ -124,10 +124,10 @@ impl Raft {
     pub(super) fn retry_read_index_requests(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let reads = &mut follower.reads;
-        let patience = *self.config.election_timeout.start();
-        let lost = |asked: &mut ReadIndexRequest| now.since(asked.sent_at) > patience;
-        while let Some(asked) = reads.in_flight.pop_front_if(lost) {
-            reads.pending.extend(asked.tickets);
+        let timeout = *self.config.election_timeout.start();
+        let lost = |request: &mut ReadIndexRequest| now.since(request.sent_at) > timeout;
+        while let Some(request) = reads.in_flight.pop_front_if(lost) {
+            reads.pending.extend(request.tickets);
             Self::flush_soon(out);
         }
     }

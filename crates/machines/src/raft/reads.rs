@@ -21,7 +21,7 @@ pub(super) struct LeaderReads {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Reader {
     Local(Ticket),
-    Follower { node: NodeId, question: u64 },
+    Follower { node: NodeId, request_id: u64 },
 }
 
 impl LeaderReads {
@@ -47,14 +47,14 @@ pub(super) struct FollowerReads {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct ReadIndexRequest {
-    pub(super) question: u64,
+    pub(super) request_id: u64,
     pub(super) sent_at: Time,
     pub(super) tickets: Vec<Ticket>,
 }
 
 impl FollowerReads {
     pub(super) fn take_all(&mut self) -> Vec<Ticket> {
-        let asked = self.in_flight.drain(..).flat_map(|asked| asked.tickets);
-        self.pending.drain(..).chain(asked).collect()
+        let in_flight = self.in_flight.drain(..).flat_map(|in_flight| in_flight.tickets);
+        self.pending.drain(..).chain(in_flight).collect()
     }
 }

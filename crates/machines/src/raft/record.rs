@@ -128,7 +128,7 @@ impl Recovery {
                 }
             }
             Record::Append(entries) => {
-                self.snapshot_state.take_if(|begun| !begun.append(&entries));
+                self.snapshot_state.take_if(|snapshot| !snapshot.append(&entries));
                 self.state.take_if(|state| !state.append(&entries));
             }
             Record::SnapshotBegin(Checkpoint { hard_state, last, configuration }) => {
@@ -139,7 +139,7 @@ impl Recovery {
                 }
                 return Recovered::Begun;
             }
-            Record::SnapshotTail(entries) => drop(self.snapshot_state.take_if(|begun| !begun.append(&entries))),
+            Record::SnapshotTail(entries) => drop(self.snapshot_state.take_if(|snapshot| !snapshot.append(&entries))),
             Record::SnapshotChunk(data) => {
                 if self.snapshot_state.is_some() {
                     return Recovered::Chunk(data);
@@ -147,8 +147,8 @@ impl Recovery {
             }
             Record::Committed(index) => self.committed = self.committed.max(index),
             Record::SnapshotEnd => {
-                if let Some(begun) = self.snapshot_state.take() {
-                    self.state = Some(begun);
+                if let Some(snapshot) = self.snapshot_state.take() {
+                    self.state = Some(snapshot);
                     return Recovered::Whole;
                 }
             }

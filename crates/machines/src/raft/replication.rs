@@ -52,8 +52,8 @@ impl Raft {
         let new_round = self.open_read_round();
         let held_back = self.should_delay_batch(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
-        let waits = held_back || leader.transfer.is_some();
-        let proposals = if waits { Vec::new() } else { std::mem::take(&mut leader.proposals) };
+        let must_wait = held_back || leader.transfer.is_some();
+        let proposals = if must_wait { Vec::new() } else { std::mem::take(&mut leader.proposals) };
 
         let term = self.hard_state.current_term;
         let mut index = self.log.last().index;
@@ -163,31 +163,31 @@ impl Raft {
     /// Sends heartbeats to all followers. Steps down instead if no majority has responded within the minimum election timeout, because
     /// another leader may then exist (thesis §6.2).
     pub(super) fn on_heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {
-        let patience = *self.config.election_timeout.start();
+        let timeout = *self.config.election_timeout.start();
         let Role::Leader(leader) = &mut self.role else { return };
-        let mut heard = BTreeSet::from([self.config.id]);
+        let mut responsive = BTreeSet::from([self.config.id]);
         for (peer, progress) in &mut leader.progress {
-            let is_heard = now.since(progress.heard) < patience;
-            progress.reachable &= is_heard && now.since(progress.answered) < self.config.disk_patience;
-            heard.extend(is_heard.then_some(*peer));
+            let is_responsive = now.since(progress.heard) < timeout;
+            progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
+            responsive.extend(is_responsive.then_some(*peer));
         }
         // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks cannot be checked first, because
         // this leader cannot send them anything to persist.
-        let others: BTreeSet<_> = heard.iter().copied().filter(|id| *id != self.config.id).collect();
+        let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
             && !mutant!("leads_with_a_disk_that_stands_still")
         {
             return self.become_follower(self.term(), None, out);
         }
-        if self.config.check_quorum && !mutant!("no_check_quorum") && !self.configuration().is_majority(&heard) {
+        if self.config.check_quorum && !mutant!("no_check_quorum") && !self.configuration().is_majority(&responsive) {
             return self.become_follower(self.term(), None, out);
         }
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.abort_expired_transfer(now, out);
         for peer in self.peers() {
             self.send_empty_append(peer, out);
-            if heard.contains(&peer) {
+            if responsive.contains(&peer) {
                 self.resend_lost_chunk(now, peer, out);
             } else {
                 self.abort_install(peer, out);
@@ -237,19 +237,19 @@ impl Raft {
         match outcome {
             AppendOutcome::Matched(index) => {
                 let installed = matches!(progress.flow, Flow::Snapshot(_));
-                let news = progress.matched(index);
+                let has_advanced = progress.matched(index);
                 if installed && !matches!(progress.flow, Flow::Snapshot(_)) {
                     out.emit(Event::ChunksUnwanted { to: from });
                 }
-                if news {
+                if has_advanced {
                     self.advance_commit(out);
                 }
             }
             AppendOutcome::Conflict { prev, first, term } => {
                 // Back off by a whole term (Raft §5.3). If this log has entries of the follower's term, retry after the last of them.
                 // Otherwise retry at the follower's first entry of that term.
-                let ours = term.and_then(|term| self.log.last_index_of(term));
-                progress.refused(prev.index, ours.map_or(first, Index::next));
+                let own_last_of_term = term.and_then(|term| self.log.last_index_of(term));
+                progress.refused(prev.index, own_last_of_term.map_or(first, Index::next));
             }
         }
         self.confirm_reads(out);
@@ -322,8 +322,8 @@ impl Raft {
                 self.persist_append(new, out);
             }
             // Do not commit beyond this append, because later entries may differ from the leader's (Figure 2, AppendEntries RPC 5).
-            let vouched = if mutant!("commit_beyond_append") { self.log.last().index } else { matched };
-            self.commit_through(commit.min(vouched), out);
+            let commit_limit = if mutant!("commit_beyond_append") { self.log.last().index } else { matched };
+            self.commit_through(commit.min(commit_limit), out);
             AppendOutcome::Matched(matched)
         } else {
             let last = self.log.last();
@@ -362,7 +362,7 @@ impl Raft {
             Role::Leader(_) => return false,
             Role::Follower(follower) => match &mut follower.leader {
                 Some((leader, _)) if *leader != from => return false,
-                Some((_, heard)) => *heard = now,
+                Some((_, last_contact)) => *last_contact = now,
                 None => follower.leader = Some((from, now)),
             },
             Role::PreCandidate { .. } | Role::Candidate { .. } => {
@@ -387,9 +387,9 @@ impl Raft {
     /// Builds the rejection of an append, with a hint where the leader should retry (Raft §5.3).
     pub(super) fn conflict_at(&self, prev: Position) -> AppendOutcome {
         match self.log.position(prev.index) {
-            Some(ours) => {
-                let first = self.log.first_index_not_before(ours.term);
-                AppendOutcome::Conflict { prev, first, term: Some(ours.term) }
+            Some(own) => {
+                let first = self.log.first_index_not_before(own.term);
+                AppendOutcome::Conflict { prev, first, term: Some(own.term) }
             }
             None => AppendOutcome::Conflict { prev, first: self.log.last().index.next(), term: None },
         }

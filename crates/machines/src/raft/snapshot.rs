@@ -118,9 +118,9 @@ impl Raft {
             .filter(|progress| progress.reachable && !matches!(progress.flow, Flow::Snapshot(_)));
         let needed = catching_up.map(|progress| progress.match_index).fold(self.last_applied, Index::min);
         let (mut through, mut bytes) = (self.log.base().index, 0);
-        let most = needed.min(Index(through.0 + self.config.apply_batch));
+        let limit = needed.min(Index(through.0 + self.config.apply_batch));
         while bytes < excess
-            && through < most
+            && through < limit
             && let Some(entry) = self.log.get(through.next())
         {
             bytes += entry.size();
@@ -134,12 +134,12 @@ impl Raft {
 
     /// Lowers the compaction limit `through`, so that the log keeps all entries after any snapshot that is being sent to a follower.
     fn limit_to_installs(&self, through: Index) -> Index {
-        let on_their_way =
+        let in_flight =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
                 Flow::Snapshot(install) => install.last.map(|last| last.index),
                 Flow::Probe { .. } | Flow::Replicate { .. } => None,
             });
-        on_their_way.fold(through, Index::min)
+        in_flight.fold(through, Index::min)
     }
 }
 
@@ -200,11 +200,11 @@ impl Raft {
     /// Resends an unacknowledged chunk after a timeout. Eventually aborts the install, so that a follower that cannot decode the snapshot
     /// does not block log compaction for ever.
     pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
-        let patience = *self.config.election_timeout.start();
+        let resend_timeout = *self.config.election_timeout.start();
         let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
         if now.since(unanswered.first) >= INSTALL_TIMEOUT {
             self.abort_install(to, out);
-        } else if now.since(unanswered.last) >= patience {
+        } else if now.since(unanswered.last) >= resend_timeout {
             unanswered.last = now;
             let part = unanswered.part.clone();
             self.send(to, Body::InstallSnapshot(part), out);

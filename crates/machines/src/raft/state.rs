@@ -174,7 +174,7 @@ impl Raft {
 
     /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.
     pub fn disk_stands_still(&self, now: Time) -> bool {
-        self.timeouts.disk_stands_still(now, self.config.disk_patience)
+        self.timeouts.is_disk_stalled(now, self.config.disk_patience)
     }
 
     pub(super) const fn term(&self) -> Term {

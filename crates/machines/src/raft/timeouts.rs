@@ -68,8 +68,8 @@ impl AdaptiveTimeouts {
     }
 
     /// Returns true if a write has been pending for at least `configured`, and for at least four times the usual sync time.
-    pub(super) fn disk_stands_still(&self, now: Time, configured: Duration) -> bool {
-        let patience = configured.max(self.usual_sync().saturating_mul(4));
-        self.busy_since.is_some_and(|since| now.since(since) >= patience)
+    pub(super) fn is_disk_stalled(&self, now: Time, configured: Duration) -> bool {
+        let timeout = configured.max(self.usual_sync().saturating_mul(4));
+        self.busy_since.is_some_and(|since| now.since(since) >= timeout)
     }
 }

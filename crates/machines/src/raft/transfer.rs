@@ -48,10 +48,10 @@ impl Raft {
 
     /// Returns the reachable voter with the highest match index.
     pub(super) fn best_follower(&self) -> Option<NodeId> {
-        let nobody = BTreeMap::new();
-        let followers = self.progress().unwrap_or(&nobody).iter();
-        let able = followers.filter(|(id, progress)| progress.reachable && self.configuration().is_voter(**id));
-        able.max_by_key(|(_, progress)| progress.match_index).map(|(id, _)| *id)
+        let empty = BTreeMap::new();
+        let followers = self.progress().unwrap_or(&empty).iter();
+        let eligible = followers.filter(|(id, progress)| progress.reachable && self.configuration().is_voter(**id));
+        eligible.max_by_key(|(_, progress)| progress.match_index).map(|(id, _)| *id)
     }
 
     /// Sends `TimeoutNow` to the successor as soon as the successor has every entry.

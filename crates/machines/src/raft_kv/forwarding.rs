@@ -78,13 +78,13 @@ impl RaftKv {
             return;
         }
         // Ignore a result that does not fit the kind of request, which only a faulty leader sends. The request then stays pending.
-        let is_an_answer = match (&request.work, &result) {
+        let fits_request = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
             (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),
             (Work::Administer(_), Forwarding::Done) => true,
             (_, Forwarding::Applied(_) | Forwarding::Done) => false,
         };
-        if !is_an_answer {
+        if !fits_request {
             return;
         }
         match result {

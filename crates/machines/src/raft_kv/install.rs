@@ -98,7 +98,7 @@ impl RaftKv {
         let later = self.proposed.split_off(&last.index.next());
         for (_, (_, origin)) in std::mem::replace(&mut self.proposed, later) {
             if let Origin::Local(id) = origin {
-                self.outcome_unknown(id, out);
+                self.on_unknown_outcome(id, out);
             }
         }
         out.emit(Event::Changed { through: self.store().version() });

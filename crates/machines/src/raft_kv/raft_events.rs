@@ -75,7 +75,7 @@ impl RaftKv {
         // An older proposal with this index was truncated from this log. Its outcome is unknown, because another node may still have it and
         // commit it.
         if let Some((_, Origin::Local(id))) = self.proposed.insert(position.index, (position, origin)) {
-            self.outcome_unknown(id, out);
+            self.on_unknown_outcome(id, out);
         }
     }
 
@@ -91,14 +91,14 @@ impl RaftKv {
 
     /// Applies committed entries. Returns true if this node is the leader and should [initialise](Self::init_cluster) the cluster.
     pub(super) fn apply(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) -> bool {
-        let (before, mut init, mut tell) = (self.store().version(), false, false);
+        let (before, mut init, mut should_report) = (self.store().version(), false, false);
         for entry in entries {
-            tell |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
+            should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
                     // At a leader's no-op, all earlier entries have been applied, so the leader knows whether the cluster is initialised.
-                    let is_ours = entry.position.term == self.raft.hard_state().current_term;
-                    init |= is_ours && self.raft.role() == RoleName::Leader && self.should_init_cluster();
+                    let is_current_term = entry.position.term == self.raft.hard_state().current_term;
+                    init |= is_current_term && self.raft.role() == RoleName::Leader && self.should_init_cluster();
                     None
                 }
                 Payload::Configuration(_) => None,
@@ -133,7 +133,7 @@ impl RaftKv {
         if through > before {
             out.emit(Event::Changed { through });
         }
-        if tell {
+        if should_report {
             self.report_ready(out);
         }
         init

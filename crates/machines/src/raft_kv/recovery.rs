@@ -88,7 +88,7 @@ impl Recovery {
     /// Returns the number of the latest complete snapshot if this pass did not restore it. The caller must then replay all records again
     /// with `keeping`. Call this after the last record.
     pub fn lacks(&self) -> Option<usize> {
-        self.latest_complete.filter(|whole| *whole != self.snapshot_to_restore)
+        self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }
 
     /// Returns the recovered node. `snapshot_every` is the minimum number of bytes that the node applies between two snapshots.

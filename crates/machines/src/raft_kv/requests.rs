@@ -13,8 +13,8 @@ impl RaftKv {
     pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
         let is_write = matches!(ask, Ask::Write(_) | Ask::Administer(_));
-        let has_no_room = if is_write { !self.accepts_writes(now) } else { self.is_overloaded() };
-        if has_no_room && !matches!(ask, Ask::CloseView(_)) {
+        let must_reject = if is_write { !self.accepts_writes(now) } else { self.is_overloaded() };
+        if must_reject && !matches!(ask, Ask::CloseView(_)) {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
         let work = match ask {
@@ -89,13 +89,13 @@ impl RaftKv {
             Work::Administer(Administration::Transfer(Some(to))) if *to == leader => {
                 self.answer(id, Ok(Answer::Done), out);
             }
-            Work::Administer(what) => {
+            Work::Administer(administration) => {
                 request.stage = Stage::Forwarded(term);
-                let what = what.clone();
+                let administration = administration.clone();
                 if leader == self.raft.config().id {
-                    self.administer(now, Origin::Local(id), what, out);
+                    self.administer(now, Origin::Local(id), administration, out);
                 } else {
-                    out.send(leader, Message::Administer { id, term, what });
+                    out.send(leader, Message::Administer { id, term, what: administration });
                 }
             }
             Work::Read(_) | Work::OpenView => {
@@ -106,9 +106,15 @@ impl RaftKv {
         }
     }
 
-    pub(super) fn administer(&mut self, now: Time, origin: Origin, what: Administration, out: &mut Effects<Self>) {
+    pub(super) fn administer(
+        &mut self,
+        now: Time,
+        origin: Origin,
+        administration: Administration,
+        out: &mut Effects<Self>,
+    ) {
         let ticket = self.take_ticket(origin);
-        let command = match what {
+        let command = match administration {
             Administration::Change(change) => raft::Command::Change { ticket, change },
             Administration::Transfer(to) => raft::Command::Transfer { ticket, to },
         };
@@ -168,16 +174,16 @@ impl RaftKv {
                 // The leader has changed. The transfer succeeded if it named the new leader, or named no successor.
                 (Work::Administer(Administration::Transfer(to)), Some(leader)) => {
                     let taken_over = to.is_none_or(|to| to == leader);
-                    let refused = RequestError::Refused(Refusal::NotTakenOver);
-                    self.answer(id, if taken_over { Ok(Answer::Done) } else { Err(refused) }, out);
+                    let error = RequestError::Refused(Refusal::NotTakenOver);
+                    self.answer(id, if taken_over { Ok(Answer::Done) } else { Err(error) }, out);
                 }
-                _ => self.outcome_unknown(id, out),
+                _ => self.on_unknown_outcome(id, out),
             }
         }
     }
 
     /// Handles a write whose outcome is unknown. Retries the write if it has a session, and fails it otherwise.
-    pub(super) fn outcome_unknown(&mut self, id: RequestId, out: &mut Effects<Self>) {
+    pub(super) fn on_unknown_outcome(&mut self, id: RequestId, out: &mut Effects<Self>) {
         match self.requests.get_mut(&id) {
             Some(request) if request.has_session() => {
                 request.may_be_done = true;

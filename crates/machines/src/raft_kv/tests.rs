@@ -193,14 +193,14 @@ fn old_cluster_is_upgraded_once_all_members_are_ready() {
         .encode()
         .into_bytes();
     let ready = |term| Message::Forward { id: RequestId(0), term: Term(term), request: request.clone() };
-    let hear = |node: &mut RaftKv, from, message| {
+    let deliver = |node: &mut RaftKv, from, message| {
         step(node, Input::Received { from: NodeId::numbered(from), message });
         flush_and_count_entries(node)
     };
-    assert_eq!(hear(&mut node, 2, ready(1)), 1, "said to an earlier leader");
-    assert_eq!(hear(&mut node, 2, ready(2)), 1);
-    assert_eq!(hear(&mut node, 3, ready(2)), 2, "now all have");
-    assert_eq!(hear(&mut node, 3, ready(2)), 2, "said again");
+    assert_eq!(deliver(&mut node, 2, ready(1)), 1, "said to an earlier leader");
+    assert_eq!(deliver(&mut node, 2, ready(2)), 1);
+    assert_eq!(deliver(&mut node, 3, ready(2)), 2, "now all have");
+    assert_eq!(deliver(&mut node, 3, ready(2)), 2, "said again");
     acknowledge(&mut node, 2);
     assert!(node.state().sessions().keeps_forgotten());
     assert_eq!(node.state().cluster(), Some(5));
@@ -225,7 +225,7 @@ fn readiness_report_is_recognised_by_its_prefix() {
 
 #[test]
 fn follower_in_old_cluster_reports_upgrade_readiness() {
-    for (keep_forgotten, told) in [(false, 1), (true, 0)] {
+    for (keep_forgotten, expected_reports) in [(false, 1), (true, 0)] {
         let mut node = leader();
         node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }));
         let append = raft::Append {
@@ -236,7 +236,7 @@ fn follower_in_old_cluster_reports_upgrade_readiness() {
         };
         let sent = receive(&mut node, Message::Raft(raft::Message { term: Term(3), body: Body::Append(append) }));
         let is_ready = |message: &&Message| matches!(message, Message::Forward { term: Term(3), request, .. } if SessionRequest::is_to_keep_forgotten(request));
-        assert_eq!(sent.iter().filter(is_ready).count(), told, "{sent:?}");
+        assert_eq!(sent.iter().filter(is_ready).count(), expected_reports, "{sent:?}");
     }
 }
 
@@ -252,7 +252,7 @@ fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
     let set = Forwarding::Applied(Outcome::Set { version: 1 });
     let deleted = Forwarding::Applied(Outcome::Deleted { existed: true });
     let named = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
-    let asks = [
+    let cases = [
         (Ask::Write(write(None)), vec![&deleted, &Forwarding::Done], &set),
         (Ask::Write(write(Some(named))), vec![&deleted, &Forwarding::Done], &set),
         (
@@ -261,20 +261,20 @@ fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
             &Forwarding::Done,
         ),
     ];
-    for (ask, others, fitting) in asks {
+    for (ask, others, fitting) in cases {
         let mut node = leader();
         receive(&mut node, heartbeat(3));
         step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_secs(5) }));
-        let mut answered = |result: &Forwarding| {
+        let mut response_to = |result: &Forwarding| {
             let message = Message::Forwarded { id: RequestId(1), term: Term(3), result: result.clone() };
-            let did =
+            let effects =
                 StepEffects::from_step(&mut node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
-            did.events.into_iter().find_map(answer)
+            effects.events.into_iter().find_map(answer)
         };
         for other in others {
-            assert_eq!(answered(other), None, "{other:?}");
+            assert_eq!(response_to(other), None, "{other:?}");
         }
-        assert!(matches!(answered(fitting), Some(Ok(_))), "{fitting:?}");
+        assert!(matches!(response_to(fitting), Some(Ok(_))), "{fitting:?}");
     }
 }
 
@@ -292,19 +292,21 @@ fn write_is_retried_with_new_leader_only_if_it_has_session() {
         assert!(matches!(sent[..], [Message::Forward { term: Term(3), .. }]));
 
         let from = NodeId::numbered(3);
-        let heard = StepEffects::from_step(&mut node, Time::ZERO, Input::Received { from, message: heartbeat(4) });
-        let woken = StepEffects::from_step(&mut node, Time::ZERO, Input::Elapsed(Timer::Deadline));
-        let forwarded = heard.sent.iter().chain(&woken.sent).find_map(|(to, message)| match message {
-            Message::Forward { term, .. } => Some((*to, *term)),
-            Message::Raft(_) | Message::Administer { .. } | Message::Forwarded { .. } => None,
-        });
-        let answered = heard.events.into_iter().chain(woken.events).find_map(answer);
+        let after_heartbeat =
+            StepEffects::from_step(&mut node, Time::ZERO, Input::Received { from, message: heartbeat(4) });
+        let after_deadline = StepEffects::from_step(&mut node, Time::ZERO, Input::Elapsed(Timer::Deadline));
+        let forwarded =
+            after_heartbeat.sent.iter().chain(&after_deadline.sent).find_map(|(to, message)| match message {
+                Message::Forward { term, .. } => Some((*to, *term)),
+                Message::Raft(_) | Message::Administer { .. } | Message::Forwarded { .. } => None,
+            });
+        let response = after_heartbeat.events.into_iter().chain(after_deadline.events).find_map(answer);
         assert_eq!(forwarded, sent_again_in.map(|term: u64| (from, Term(term))));
-        assert_eq!(answered, sent_again_in.is_none().then_some(Err(RequestError::OutcomeUnknown)));
+        assert_eq!(response, sent_again_in.is_none().then_some(Err(RequestError::OutcomeUnknown)));
         if sent_again_in.is_some() {
-            let refused = Message::Forwarded { id: RequestId(1), term: Term(4), result: Forwarding::Overloaded };
+            let rejection = Message::Forwarded { id: RequestId(1), term: Term(4), result: Forwarding::Overloaded };
             let mut effects = Effects::new();
-            node.step(Time::ZERO, Input::Received { from, message: refused }, &mut effects);
+            node.step(Time::ZERO, Input::Received { from, message: rejection }, &mut effects);
             let unknown = effects.drain().any(|effect| {
                 matches!(effect, Effect::EmitAtOnce(Event::Answered { answer: Err(RequestError::OutcomeUnknown), .. }))
             });
@@ -314,17 +316,17 @@ fn write_is_retried_with_new_leader_only_if_it_has_session() {
 }
 
 /// A follower that receives snapshot chunks, with the records that it has persisted.
-struct Straggler {
+struct LaggingFollower {
     node: RaftKv,
     records: Vec<Record>,
-    refused: Vec<String>,
+    rejections: Vec<String>,
 }
 
-impl Straggler {
+impl LaggingFollower {
     fn new() -> Self {
         let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
         let node = RaftKv::recover(config, u64::MAX, []).unwrap();
-        Self { node, records: Vec::new(), refused: Vec::new() }
+        Self { node, records: Vec::new(), rejections: Vec::new() }
     }
 
     /// Delivers one snapshot chunk. Returns true if the follower responded.
@@ -333,12 +335,13 @@ impl Straggler {
         let configuration = raft::Configuration::of_voters((1..=3).map(NodeId::numbered));
         let part = raft::InstallSnapshot { last, configuration, number, data: data.clone(), done };
         let message = Message::Raft(raft::Message { term: Term(term), body: Body::InstallSnapshot(part) });
-        let did =
+        let effects =
             StepEffects::from_step(&mut self.node, Time::ZERO, Input::Received { from: NodeId::numbered(2), message });
-        self.records.extend(did.persisted);
-        let refused = |event| if let Event::SnapshotRefused { why, .. } = event { Some(why.to_string()) } else { None };
-        self.refused.extend(did.events.into_iter().filter_map(refused));
-        !did.sent.is_empty()
+        self.records.extend(effects.persisted);
+        let rejection_reason =
+            |event| if let Event::SnapshotRefused { why, .. } = event { Some(why.to_string()) } else { None };
+        self.rejections.extend(effects.events.into_iter().filter_map(rejection_reason));
+        !effects.sent.is_empty()
     }
 
     /// Returns the node that recovery builds from the persisted records.
@@ -364,37 +367,37 @@ fn snapshot_chunks() -> Vec<Bytes> {
 fn damaged_snapshot_chunk_is_rejected_and_state_is_unchanged() {
     let parts = snapshot_chunks();
     let last = parts.len() as u64 - 1;
-    let whole = |straggler: &mut Straggler, term| {
+    let install_all_chunks = |follower: &mut LaggingFollower, term| {
         for (number, part) in (0..).zip(&parts) {
-            assert!(straggler.install(term, number, part, number == last));
+            assert!(follower.install(term, number, part, number == last));
         }
-        assert_eq!((straggler.node.store().len(), straggler.node.raft().last_applied()), (20, Index(9)));
-        assert_eq!(straggler.restarted().store().len(), 20);
+        assert_eq!((follower.node.store().len(), follower.node.raft().last_applied()), (20, Index(9)));
+        assert_eq!(follower.restarted().store().len(), 20);
     };
     let damaged = Bytes::from([&[0xff; 8], &parts[1][8..]].concat());
     let shorter = parts[1].slice(..parts[1].len() - 1);
     let cases =
         [(1, &damaged, false), (1, &shorter, false), (0, &shorter, false), (1, &parts[1], true), (0, &parts[0], true)];
-    for (bad_one, bad, done) in cases {
-        let mut straggler = Straggler::new();
-        (0..bad_one).for_each(|number| assert!(straggler.install(2, number, &parts[number as usize], false)));
-        let before = straggler.records.len();
-        assert!(!straggler.install(2, bad_one, bad, done), "what is refused is not answered");
-        assert_eq!(straggler.refused.len(), 1);
-        assert!(!straggler.node.raft().is_taking_snapshot());
+    for (bad_number, bad, done) in cases {
+        let mut follower = LaggingFollower::new();
+        (0..bad_number).for_each(|number| assert!(follower.install(2, number, &parts[number as usize], false)));
+        let before = follower.records.len();
+        assert!(!follower.install(2, bad_number, bad, done), "what is refused is not answered");
+        assert_eq!(follower.rejections.len(), 1);
+        assert!(!follower.node.raft().is_taking_snapshot());
 
         // The leader's retries add nothing to the log, and the rejection is reported only once.
-        assert!(!straggler.install(2, bad_one, bad, done));
-        assert!(!straggler.install(2, 0, &parts[0], false));
-        let kept = straggler.records[before..].iter().filter(|record| !matches!(record, Record::HardState(_)));
-        assert_eq!((kept.count(), straggler.refused.len()), (0, 1));
-        let restarted = straggler.restarted();
+        assert!(!follower.install(2, bad_number, bad, done));
+        assert!(!follower.install(2, 0, &parts[0], false));
+        let kept = follower.records[before..].iter().filter(|record| !matches!(record, Record::HardState(_)));
+        assert_eq!((kept.count(), follower.rejections.len()), (0, 1));
+        let restarted = follower.restarted();
         assert_eq!((restarted.store().len(), restarted.raft().last_applied()), (0, Index(0)));
-        assert_eq!((straggler.node.store().len(), straggler.node.raft().last_applied()), (0, Index(0)));
+        assert_eq!((follower.node.store().len(), follower.node.raft().last_applied()), (0, Index(0)));
 
-        whole(&mut straggler, 3); // A valid snapshot in a later term is accepted.
-        let mut straggler =
-            Straggler { node: restarted, records: straggler.records[..before].to_vec(), refused: Vec::new() };
-        whole(&mut straggler, 3);
+        install_all_chunks(&mut follower, 3); // A valid snapshot in a later term is accepted.
+        let mut follower =
+            LaggingFollower { node: restarted, records: follower.records[..before].to_vec(), rejections: Vec::new() };
+        install_all_chunks(&mut follower, 3);
     }
 }

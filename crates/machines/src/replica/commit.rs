@@ -55,9 +55,9 @@ impl Replica {
         }
         let reached = self.offset_on_all(nodes);
         if mutant!("replica_shrinks_after_acknowledging") {
-            let near: BTreeSet<_> = nodes.iter().copied().filter(|node| !self.is_lagging(*node, now)).collect();
-            if near.len() >= self.config.min_in_sync() {
-                return self.offset_on_all(&near);
+            let not_lagging: BTreeSet<_> = nodes.iter().copied().filter(|node| !self.is_lagging(*node, now)).collect();
+            if not_lagging.len() >= self.config.min_in_sync() {
+                return self.offset_on_all(&not_lagging);
             }
         }
         if reached >= since {
@@ -119,10 +119,10 @@ impl Replica {
             return;
         }
         let late = nodes.iter().filter(|node| self.is_lagging(**node, now));
-        let most = nodes.len().saturating_sub(self.config.min_in_sync());
-        let leave: BTreeSet<_> = late.copied().take(most).collect();
-        if !leave.is_empty() {
-            self.change_in_sync(now, nodes - &leave, out);
+        let max_removals = nodes.len().saturating_sub(self.config.min_in_sync());
+        let removed: BTreeSet<_> = late.copied().take(max_removals).collect();
+        if !removed.is_empty() {
+            self.change_in_sync(now, nodes - &removed, out);
         }
     }
 

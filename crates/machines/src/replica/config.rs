@@ -183,9 +183,9 @@ impl Config {
 
     /// Returns one sentence that describes how safe an acknowledged write is.
     pub fn guarantee(&self) -> String {
-        let majority_has_it = self.min_replicas + 1 >= majority(self.nodes());
+        let is_on_majority = self.min_replicas + 1 >= majority(self.nodes());
         match (self.rule, self.replication) {
-            (Rule::Vote, Replication::SemiSync) if majority_has_it => {
+            (Rule::Vote, Replication::SemiSync) if is_on_majority => {
                 "an acknowledged write is on a majority of disks, and every new leader has it".to_owned()
             }
             (Rule::Vote, Replication::Sync) => {

@@ -80,8 +80,8 @@ impl Replica {
     fn elect_if_all_peers_are_up(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let just_started = follower.leader.is_none() && follower.reason == Reason::Start;
-        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive && peer.leader.is_none());
-        if just_started && all_are_here && self.is_best_candidate() && self.may_start_election() {
+        let all_are_up = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive && peer.leader.is_none());
+        if just_started && all_are_up && self.is_best_candidate() && self.may_start_election() {
             match self.config.rule {
                 Rule::Vote => self.start_pre_vote(now, Reason::Start, out),
                 Rule::Lowest | Rule::Highest => self.become_leader(now, Reason::Start, out),
@@ -123,8 +123,8 @@ impl Replica {
 
     /// Returns true if all peers are up, or if an election timeout has passed since this node started.
     pub(super) fn has_waited_for_peers(&self, now: Time) -> bool {
-        let all_are_here = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive);
-        all_are_here || now.since(self.started_at) >= self.config.timeout()
+        let all_are_up = self.unnamed == 0 && self.peers.values().all(|peer| peer.is_alive);
+        all_are_up || now.since(self.started_at) >= self.config.timeout()
     }
 
     /// Returns true if this node is eligible to become the leader.
@@ -132,9 +132,9 @@ impl Replica {
     /// In `sync` mode without votes, the reachable nodes must overlap with every possible in-sync set. `is_best_candidate` then ensures
     /// that no write is lost. The overlap is not required if `min_replicas` is 0, or with `Rule::Vote`, where the voters compare logs.
     pub(super) fn may_start_election(&self) -> bool {
-        let is_free = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
+        let is_exempt = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();
-        let is_in_sync = is_free
+        let is_in_sync = is_exempt
             || self.config.min_replicas == 0
             || reachable + self.config.min_in_sync() > self.config.nodes()
             || mutant!("replica_leads_out_of_sync");

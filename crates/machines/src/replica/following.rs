@@ -110,16 +110,16 @@ impl Replica {
     /// Returns true while the rollback must wait for the response. Leaders of older versions do not respond, so the wait ends after an
     /// election timeout. Always returns false with `Rule::Vote`.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
-        let (timeout, standing) = (self.config.timeout(), self.election_position());
+        let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };
         let Some(Leadership { leader, last_contact, .. }) = follower.leader else { return false };
         let objection = *follower.objection.get_or_insert(Objection { since: last_contact, is_overruled: false });
-        let waits =
+        let must_wait =
             self.config.rule != Rule::Vote && !objection.is_overruled && last_contact.since(objection.since) < timeout;
-        if waits {
-            self.send(leader, Body::Alive { last: standing, leader: None }, out);
+        if must_wait {
+            self.send(leader, Body::Alive { last: position, leader: None }, out);
         }
-        waits
+        must_wait
     }
 
     pub(super) fn rejected_write(&self, entry: &Entry) -> Option<RejectedWrite> {

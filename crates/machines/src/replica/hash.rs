@@ -59,16 +59,16 @@ impl Replica {
         if !matches!(self.role, Role::Leader(_)) {
             return;
         }
-        let (of, told) = &self.hashing.follower_hashes;
-        let told = if *of == at { told.clone() } else { BTreeMap::new() };
-        let living = self.peers.iter().filter(|(_, peer)| peer.is_alive);
-        let all_have_reported = living.into_iter().all(|(id, _)| told.contains_key(id));
+        let (reported_at, reported) = &self.hashing.follower_hashes;
+        let reported = if *reported_at == at { reported.clone() } else { BTreeMap::new() };
+        let live_peers = self.peers.iter().filter(|(_, peer)| peer.is_alive);
+        let all_have_reported = live_peers.into_iter().all(|(id, _)| reported.contains_key(id));
         if !all_have_reported && now.since(since) < self.config.heartbeat {
             return;
         }
         self.hashing.waiting_since = None;
-        let agreeing = |theirs: StateHash| told.values().filter(|told| **told == theirs).count();
-        let mut others = told.values().copied().filter(|theirs| *theirs != hash);
+        let agreeing = |theirs: StateHash| reported.values().filter(|reported| **reported == theirs).count();
+        let mut others = reported.values().copied().filter(|theirs| *theirs != hash);
         if let Some(theirs) = others.find(|theirs| self.is_majority(agreeing(*theirs))) {
             self.counters.hashes += 1;
             self.counters.differing += 1;
@@ -88,9 +88,9 @@ impl Replica {
     }
 
     fn compare(&mut self, out: &mut Effects<Self>) {
-        let (Some((at, own)), Some((of, leader))) = (self.hashing.own, self.hashing.expected) else { return };
+        let (Some((at, own)), Some((expected_at, leader))) = (self.hashing.own, self.hashing.expected) else { return };
         let at = at.offset;
-        if at != of || matches!(self.role, Role::Leader(_)) {
+        if at != expected_at || matches!(self.role, Role::Leader(_)) {
             return;
         }
         self.hashing.expected = None;
@@ -110,14 +110,14 @@ impl Replica {
         hash: StateHash,
         out: &mut Effects<Self>,
     ) {
-        let told = &mut self.hashing.follower_hashes;
-        if !self.log.contains(at) || at.reach() < told.0.reach() {
+        let reported = &mut self.hashing.follower_hashes;
+        if !self.log.contains(at) || at.reach() < reported.0.reach() {
             return; // the hash is from another epoch, or is stale
         }
-        if at != told.0 {
-            *told = (at, BTreeMap::new());
+        if at != reported.0 {
+            *reported = (at, BTreeMap::new());
         }
-        told.1.insert(from, hash);
+        reported.1.insert(from, hash);
         self.settle_hash(now, out);
         self.end_verifications(out);
     }
@@ -136,17 +136,17 @@ impl Replica {
 
     /// Responds to the pending `Verify` requests once all live followers have reported their hashes.
     fn end_verifications(&mut self, out: &mut Effects<Self>) {
-        let Some((known, _)) = self.hashing.own else { return };
-        let living = self.peers.iter().filter(|(_, peer)| peer.is_alive).map(|(id, _)| *id);
-        let all_have_reported = self.hashing.follower_hashes.0 == known
-            && living.into_iter().all(|id| self.hashing.follower_hashes.1.contains_key(&id));
-        let none_lives = self.peers.values().all(|peer| !peer.is_alive);
-        if !all_have_reported && !none_lives {
+        let Some((hashed_at, _)) = self.hashing.own else { return };
+        let live_peers = self.peers.iter().filter(|(_, peer)| peer.is_alive).map(|(id, _)| *id);
+        let all_have_reported = self.hashing.follower_hashes.0 == hashed_at
+            && live_peers.into_iter().all(|id| self.hashing.follower_hashes.1.contains_key(&id));
+        let all_are_down = self.peers.values().all(|peer| !peer.is_alive);
+        if !all_have_reported && !all_are_down {
             return;
         }
         for (id, at) in self.verifications() {
-            if at <= known.offset
-                && let Some(verdict) = self.verdict(Some(known.offset))
+            if at <= hashed_at.offset
+                && let Some(verdict) = self.verdict(Some(hashed_at.offset))
             {
                 self.respond(id, Ok(verdict), out);
             }
@@ -172,13 +172,13 @@ impl Replica {
 
     /// Returns the result of the latest hash comparison, unless it is older than offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
-        let (known, hash) = self.hashing.own.filter(|(known, _)| Some(known.offset) >= at)?;
-        let told = if self.hashing.follower_hashes.0 == known {
+        let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
+        let reported = if self.hashing.follower_hashes.0 == hashed_at {
             self.hashing.follower_hashes.1.clone()
         } else {
             BTreeMap::new()
         };
-        let followers = told.into_iter().map(|(id, theirs)| (id, theirs == hash)).collect();
-        Some(Answer::Verified { at: known.offset, hash, followers })
+        let followers = reported.into_iter().map(|(id, theirs)| (id, theirs == hash)).collect();
+        Some(Answer::Verified { at: hashed_at.offset, hash, followers })
     }
 }

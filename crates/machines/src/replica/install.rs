@@ -100,8 +100,8 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&to) else { return };
         let Flow::Install(install) = &progress.flow else { return };
-        let silent = progress.acked_send_time.is_none_or(|heard| now.since(heard) >= self.config.timeout());
-        if silent && now.since(install.since) >= self.config.timeout() {
+        let is_unresponsive = progress.acked_send_time.is_none_or(|sent| now.since(sent) >= self.config.timeout());
+        if is_unresponsive && now.since(install.since) >= self.config.timeout() {
             if let Some(view) = progress.abandon_copy() {
                 self.state.close_view(view);
             }
@@ -125,11 +125,11 @@ impl Replica {
     /// Abandons full copies that are too slow, before the log that is kept for them exhausts the memory. The limit for the log is the size
     /// of the state plus four backlogs.
     pub(super) fn abandon_slow_copies(&mut self) {
-        let most = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
+        let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
         // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode they may wait for this copy.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
-        if log <= most || !is_copying(&self.role) || log - self.memory_after(self.commit) <= most {
+        if log <= limit || !is_copying(&self.role) || log - self.memory_after(self.commit) <= limit {
             return;
         }
         let Role::Leader(leader) = &mut self.role else { return };
@@ -156,13 +156,13 @@ impl Replica {
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
         // If the fork is in the compacted part of this log, the node needs the copy even if it has already applied `base`.
-        let cannot_go_back = common.offset < last && common.offset < self.log.base().at.offset;
-        if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !cannot_go_back {
+        let is_fork_compacted = common.offset < last && common.offset < self.log.base().at.offset;
+        if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !is_fork_compacted {
             follower.incoming.take_if(|incoming| incoming.base == base);
             return self.send_appended(from, epoch, base.at.offset, out); // this node already has the state in the copy
         }
-        let is_given_up = follower.resync_fork.is_some();
-        if self.log.had(base.at) && base.at.offset < self.log.base().at.offset && !is_given_up && !cannot_go_back {
+        let needs_resync = follower.resync_fork.is_some();
+        if self.log.had(base.at) && base.at.offset < self.log.base().at.offset && !needs_resync && !is_fork_compacted {
             return; // stale copy: installing it would lose entries that were acknowledged later
         }
         if follower.incoming.as_ref().is_some_and(|incoming| incoming.base.at.offset > base.at.offset) {
@@ -212,10 +212,10 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         // If this log contains the leader's `last` entry, any later entries came from the leader after it sent this chunk.
-        let has_nothing_else = common.offset == last || self.log.last().offset <= common.offset;
+        let has_no_diverged_entries = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
-        if !has_nothing_else && !is_kept {
+        if !has_no_diverged_entries && !is_kept {
             return self.diverge(now, common, out);
         }
         let at = base.at;

@@ -88,10 +88,10 @@ impl Replica {
 
     /// Becomes a follower without a leader, and restarts the election timer.
     pub(super) fn wait_for_leader(&mut self, reason: Reason, out: &mut Effects<Self>) {
-        let had = (self.role(), self.leader());
+        let previous = (self.role(), self.leader());
         self.role = Role::follower(reason);
         out.set_timer(Timer::Election, self.config.election_timeout.clone());
-        if had != (self.role(), self.leader()) {
+        if previous != (self.role(), self.leader()) {
             self.emit_role(reason, out);
         }
     }
@@ -176,7 +176,7 @@ impl Replica {
     pub(super) fn mark_timed_out_peers(&mut self, now: Time, out: &mut Effects<Self>) {
         let timeout = self.config.timeout();
         for (id, peer) in &mut self.peers {
-            if peer.is_alive && peer.last_contact.is_none_or(|heard| now.since(heard) >= timeout) {
+            if peer.is_alive && peer.last_contact.is_none_or(|last_contact| now.since(last_contact) >= timeout) {
                 peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
@@ -205,7 +205,7 @@ impl Replica {
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows =
-            |progress: &&Progress| progress.acked_send_time.is_some_and(|said| now.since(said) < self.config.timeout());
+            |progress: &&Progress| progress.acked_send_time.is_some_and(|sent| now.since(sent) < self.config.timeout());
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 

@@ -308,11 +308,11 @@ pub enum RequestError {
     NoSuchPeer(NodeId),
 }
 
-fn other_term(asked: Term, current: Term) -> String {
-    if asked < current {
-        format!("term {} is over: the current term is {}", asked.0, current.0)
+fn other_term(required: Term, current: Term) -> String {
+    if required < current {
+        format!("term {} is over: the current term is {}", required.0, current.0)
     } else {
-        format!("term {} has not started: the newest term that this node knows is {}", asked.0, current.0)
+        format!("term {} has not started: the newest term that this node knows is {}", required.0, current.0)
     }
 }
 

@@ -327,8 +327,8 @@ impl Replica {
     /// the election timeout. Returns `None` if the follower has never responded.
     pub(super) fn follower_lag(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
-        let silent = now.since(progress.acked_send_time?);
-        let silent = if silent < self.config.timeout() { Duration::ZERO } else { silent };
-        Some(progress.behind_since.map_or(Duration::ZERO, |since| now.since(since)).max(silent))
+        let since_ack = now.since(progress.acked_send_time?);
+        let since_ack = if since_ack < self.config.timeout() { Duration::ZERO } else { since_ack };
+        Some(progress.behind_since.map_or(Duration::ZERO, |since| now.since(since)).max(since_ack))
     }
 }

@@ -130,7 +130,7 @@ impl Recovery {
         match record {
             Record::Promise(promise) => self.vote = promise,
             Record::Append(entries) => {
-                self.pending_snapshot.take_if(|begun| !begun.log.replay_after_base(&entries));
+                self.pending_snapshot.take_if(|snapshot| !snapshot.log.replay_after_base(&entries));
                 self.log.take_if(|log| !log.replay(&entries));
             }
             Record::Committed(offset) => self.committed = offset,
@@ -141,17 +141,19 @@ impl Recovery {
                 self.pending_snapshot =
                     Some(PendingSnapshot { log: Log::new(base), restorer: Restorer::default(), error: None });
             }
-            Record::SnapshotTail(entries) => drop(self.pending_snapshot.take_if(|begun| !begun.log.replay(&entries))),
+            Record::SnapshotTail(entries) => {
+                drop(self.pending_snapshot.take_if(|snapshot| !snapshot.log.replay(&entries)))
+            }
             Record::SnapshotChunk(data) => {
-                if let Some(begun) = &mut self.pending_snapshot
-                    && begun.error.is_none()
+                if let Some(snapshot) = &mut self.pending_snapshot
+                    && snapshot.error.is_none()
                 {
-                    begun.error = begun.restorer.push(data).err();
+                    snapshot.error = snapshot.restorer.push(data).err();
                 }
             }
             Record::SnapshotEnd => {
-                if let Some(begun) = self.pending_snapshot.take() {
-                    self.finish_snapshot(begun);
+                if let Some(snapshot) = self.pending_snapshot.take() {
+                    self.finish_snapshot(snapshot);
                 }
             }
         }

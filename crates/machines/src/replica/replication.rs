@@ -262,12 +262,12 @@ impl Replica {
         let Role::Leader(leader) = &mut self.role else { return };
         leader.is_resend_timer_set = false;
         let mut late = Vec::new();
-        let mut waits = false;
+        let mut is_timer_needed = false;
         for (id, progress) in &mut leader.followers {
             if !progress.has_in_flight() {
                 continue;
             }
-            waits = true; // keep the timer even if the follower is down, because it may return
+            is_timer_needed = true; // keep the timer even if the follower is down, because it may return
             let is_alive = self.peers.get(id).is_some_and(|peer| peer.is_alive);
             if !is_alive || now.since(progress.resend_timeout_start) < progress.resend_timeout(resend, longest) {
                 continue;
@@ -290,7 +290,7 @@ impl Replica {
         }
         self.review_followers(now, out);
         let Role::Leader(leader) = &mut self.role else { return };
-        if waits && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
+        if is_timer_needed && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
             out.set_timer(Timer::Resend, resend..=resend);
         }
     }

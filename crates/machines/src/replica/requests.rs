@@ -88,10 +88,10 @@ impl Replica {
 
     fn check_write_allowed(&self, now: Time, term: Option<Term>) -> Result<(), RequestError> {
         let current = self.term_if_leader();
-        if let (Some(asked), true) = (term, current.is_some() || term < Some(self.term()))
-            && asked != self.term()
+        if let (Some(required), true) = (term, current.is_some() || term < Some(self.term()))
+            && required != self.term()
         {
-            return Err(RequestError::TermMoved { asked, current: self.term(), leader: self.leader() });
+            return Err(RequestError::TermMoved { asked: required, current: self.term(), leader: self.leader() });
         }
         if current.is_none() {
             return Err(RequestError::NotLeader { role: self.role(), leader: self.leader() });
@@ -234,12 +234,12 @@ impl Replica {
         let ahead =
             self.peer_furthest_ahead().map(|(ahead, last)| (ahead, last.offset.since(self.log.last().offset).max(1)));
         let leader = self.leader().filter(|_| self.has_live_leader(now));
-        let by_force = force && self.config.rule != Rule::Vote;
+        let is_forced = force && self.config.rule != Rule::Vote;
         match (ahead, leader) {
-            (Some((ahead, entries)), None) if !by_force => {
+            (Some((ahead, entries)), None) if !is_forced => {
                 out.emit(Event::Answered { id, answer: Err(RequestError::Behind { ahead, entries }) });
             }
-            (ahead, _) if by_force => {
+            (ahead, _) if is_forced => {
                 let may_lose = ahead.map_or(0, |(_, entries)| entries);
                 self.add_pending(now, id, Work::Promote { may_lose, is_certain: false }, deadline, out);
                 self.has_hash_mismatch = false; // a forced promotion accepts this node's state as correct
@@ -279,11 +279,11 @@ impl Replica {
                 Work::Write | Work::Read { .. } | Work::StepDown | Work::Verify { .. } | Work::Snapshot => {}
             }
         }
-        let silent = self.peers.iter().filter(|(_, peer)| !peer.is_alive).map(|(id, _)| *id);
-        let silent: BTreeSet<_> = silent.collect();
+        let unreachable_peers = self.peers.iter().filter(|(_, peer)| !peer.is_alive).map(|(id, _)| *id);
+        let unreachable_peers: BTreeSet<_> = unreachable_peers.collect();
         for (id, may_lose, is_certain) in promoted {
-            let unheard = if is_certain { BTreeSet::new() } else { silent.clone() };
-            let may_lose = (is_certain || silent.is_empty() && self.unnamed == 0).then_some(may_lose);
+            let unheard = if is_certain { BTreeSet::new() } else { unreachable_peers.clone() };
+            let may_lose = (is_certain || unreachable_peers.is_empty() && self.unnamed == 0).then_some(may_lose);
             self.respond(id, Ok(Answer::Promoted { term, may_lose, unheard }), out);
         }
     }

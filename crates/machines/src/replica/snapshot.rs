@@ -74,8 +74,8 @@ impl Replica {
     }
 
     fn end_snapshot_requests(&mut self, answer: &Result<Answer, RequestError>, out: &mut Effects<Self>) {
-        let asked = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::Snapshot));
-        for id in asked.map(|(id, _)| *id).collect::<Vec<_>>() {
+        let waiting = self.requests.iter().filter(|(_, pending)| matches!(pending.work, Work::Snapshot));
+        for id in waiting.map(|(id, _)| *id).collect::<Vec<_>>() {
             self.respond(id, answer.clone(), out);
         }
     }
@@ -104,16 +104,16 @@ impl Replica {
     /// follower needs after a full copy.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
-        let most = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
+        let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
         let excess = self.log_memory().saturating_sub(self.config.backlog);
         // Compact many entries at a time, because each compaction scans the log.
-        if excess <= self.config.backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= most {
+        if excess <= self.config.backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
             return;
         }
         let (mut through, mut freed) = (self.log.base().at.offset, 0);
-        let most = most.min(Offset(through.0 + MAX_TRIM_ENTRIES));
+        let limit = limit.min(Offset(through.0 + MAX_TRIM_ENTRIES));
         while freed < excess
-            && through < most
+            && through < limit
             && let Some(entry) = self.log.get(through.next())
         {
             freed += entry.size() as u64 + ENTRY_MEMORY;

@@ -67,8 +67,8 @@ impl Replica {
             Body::Append(append) => self.on_append(now, from, append, out),
             Body::Appended { epoch, sent, matched } => self.on_appended(now, from, (epoch, term, sent), matched, out),
             Body::Histories { epoch, sent, histories, base, last, whole } => {
-                let known = (histories, base, last);
-                self.on_histories(now, from, (epoch, term, sent), &known, whole, out);
+                let summary = (histories, base, last);
+                self.on_histories(now, from, (epoch, term, sent), &summary, whole, out);
             }
             Body::Chunk(chunk) => self.on_chunk(now, from, chunk, out),
             Body::ChunkTaken { sent, at, next } => self.on_chunk_taken(now, from, sent, (at, next), out),

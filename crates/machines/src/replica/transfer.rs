@@ -58,9 +58,9 @@ impl Replica {
         let Some(Transfer { to, .. }) = leader.transfer else { return false };
         let last = self.log.last().offset;
         leader.followers.iter().any(|(id, progress)| {
-            let is_wanted = to.is_none_or(|to| to == *id);
+            let is_target = to.is_none_or(|to| to == *id);
             let is_alive = self.peers.get(id).is_some_and(|peer| peer.is_alive);
-            is_wanted && is_alive && last.since(progress.matched) <= MAX_SUCCESSOR_LAG
+            is_target && is_alive && last.since(progress.matched) <= MAX_SUCCESSOR_LAG
         })
     }
 

@@ -242,12 +242,12 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
 
 /// Calls `run` and converts a panic into an error, so that a failed assertion in a machine is reported as a violation.
 pub fn catch_panic<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
-    let said = |panic: &(dyn Any + Send)| {
+    let panic_message = |panic: &(dyn Any + Send)| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());
         text.or_else(|| panic.downcast_ref::<String>().cloned()).unwrap_or_else(|| "no message".to_owned())
     };
     catch_unwind(AssertUnwindSafe(run))
-        .unwrap_or_else(|panic| Err(format!("a node's own assertion failed: {}", said(&*panic))))
+        .unwrap_or_else(|panic| Err(format!("a node's own assertion failed: {}", panic_message(&*panic))))
 }
 
 struct Run<S: Scenario> {

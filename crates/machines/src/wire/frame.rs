@@ -222,8 +222,8 @@ mod tests {
     fn oversized_length_prefix_is_rejected_immediately() {
         let mut scanner = Scanner::new(Framing::Length, 1 << 20);
         assert_eq!(scanner.first(&[0xff; 3]), Ok(None));
-        let refused = scanner.first(&[0xff; 4]);
-        assert_eq!(refused, Err(FrameError::TooLarge { len: u32::MAX as usize, max: 1 << 20 }));
+        let result = scanner.first(&[0xff; 4]);
+        assert_eq!(result, Err(FrameError::TooLarge { len: u32::MAX as usize, max: 1 << 20 }));
     }
 
     #[test]

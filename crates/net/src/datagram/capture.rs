@@ -36,22 +36,22 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     if !header.starts_with(&found) {
         return invalid("it is not a capture that udp-listen has written".to_owned());
     }
-    let mut whole = if found == header { header.len() as u64 } else { return Ok(0) };
+    let mut valid_len = if found == header { header.len() as u64 } else { return Ok(0) };
     let mut record = [[0; 4]; 4];
-    while length - whole >= size_of_val(&record) as u64 {
+    while length - valid_len >= size_of_val(&record) as u64 {
         file.read_exact(record.as_flattened_mut())?;
         let [_, nanoseconds, kept, size] = record.map(u32::from_le_bytes);
         if nanoseconds >= 1_000_000_000 || kept > size || !SIZES.contains(&kept) || !SIZES.contains(&size) {
-            return invalid(format!("it is damaged at byte {whole}"));
+            return invalid(format!("it is damaged at byte {valid_len}"));
         }
-        let end = whole + size_of_val(&record) as u64 + u64::from(kept);
+        let end = valid_len + size_of_val(&record) as u64 + u64::from(kept);
         if end > length {
             break;
         }
         file.seek_relative(kept.into())?;
-        whole = end;
+        valid_len = end;
     }
-    Ok(whole)
+    Ok(valid_len)
 }
 
 /// Appends `datagram`, received on `port`, as a pcap record with at most `kept` bytes of payload. `datagram` must contain its whole

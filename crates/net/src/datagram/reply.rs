@@ -93,8 +93,8 @@ impl RateLimit {
     pub fn allows(&mut self, source: IpAddr, now: Duration) -> bool {
         let mut hasher = DefaultHasher::new();
         (self.seed, network(source)).hash(&mut hasher);
-        let place = (hasher.finish() % self.buckets.len() as u64) as usize;
-        let bucket = &mut self.buckets[place];
+        let index = (hasher.finish() % self.buckets.len() as u64) as usize;
+        let bucket = &mut self.buckets[index];
         let since = now.saturating_sub(bucket.refilled_at).as_secs_f64();
         bucket.tokens = (bucket.tokens + since * self.per_second).min(self.per_second);
         bucket.refilled_at = bucket.refilled_at.max(now);
@@ -119,8 +119,8 @@ fn network(source: IpAddr) -> u128 {
 ///
 /// # Errors
 /// Returns the kernel's error, which is [`io::ErrorKind::WouldBlock`] if the send buffer is full.
-pub fn send(socket: &UdpSocket, bytes: &[u8], to: SocketAddr, asked: Destination) -> io::Result<()> {
-    let (source, to) = (asked.as_source(), SockaddrStorage::from(to));
+pub fn send(socket: &UdpSocket, bytes: &[u8], to: SocketAddr, destination: Destination) -> io::Result<()> {
+    let (source, to) = (destination.as_source(), SockaddrStorage::from(to));
     sendmsg(
         socket.as_raw_fd(),
         &[IoSlice::new(bytes)],
@@ -146,30 +146,30 @@ mod tests {
         Some(Destination { ip, local: ip, interface: 1 })
     }
 
-    fn judge(from: &str, to: Option<Destination>) -> Result<(), Withheld> {
+    fn check(from: &str, to: Option<Destination>) -> Result<(), Withheld> {
         may_answer(from.parse().unwrap(), to, &OWN, 9000).map(|_| ())
     }
 
     #[test]
     fn ordinary_client_gets_reply() {
-        assert_eq!(judge("127.0.0.1:40000", unicast("127.0.0.1")), Ok(()));
-        assert_eq!(judge("[2001:db8::7]:1024", unicast("2001:db8::1")), Ok(()));
-        assert_eq!(judge("198.51.100.7:9000", unicast("192.0.2.1")), Ok(()), "another machine on the same port");
+        assert_eq!(check("127.0.0.1:40000", unicast("127.0.0.1")), Ok(()));
+        assert_eq!(check("[2001:db8::7]:1024", unicast("2001:db8::1")), Ok(()));
+        assert_eq!(check("198.51.100.7:9000", unicast("192.0.2.1")), Ok(()), "another machine on the same port");
     }
 
     #[test]
     fn low_port_own_address_and_multicast_get_no_reply() {
-        assert_eq!(judge("198.51.100.7:19", unicast("192.0.2.1")), Err(Withheld::LowPort));
-        assert_eq!(judge("198.51.100.7:1023", unicast("192.0.2.1")), Err(Withheld::LowPort));
+        assert_eq!(check("198.51.100.7:19", unicast("192.0.2.1")), Err(Withheld::LowPort));
+        assert_eq!(check("198.51.100.7:1023", unicast("192.0.2.1")), Err(Withheld::LowPort));
         for own in ["127.0.0.1:9000", "127.9.9.9:9000", "192.0.2.1:9000", "[::1]:9000", "[::ffff:192.0.2.1]:9000"] {
-            assert_eq!(judge(own, unicast("192.0.2.1")), Err(Withheld::OwnAddress), "{own}");
+            assert_eq!(check(own, unicast("192.0.2.1")), Err(Withheld::OwnAddress), "{own}");
         }
         for many in ["224.0.0.1", "239.1.2.3", "255.255.255.255", "ff02::1"] {
-            assert_eq!(judge("198.51.100.7:4000", unicast(many)), Err(Withheld::ManyDestinations), "{many}");
+            assert_eq!(check("198.51.100.7:4000", unicast(many)), Err(Withheld::ManyDestinations), "{many}");
         }
         let directed = Destination { local: "192.0.2.1".parse().unwrap(), ..unicast("192.0.2.255").unwrap() };
-        assert_eq!(judge("198.51.100.7:4000", Some(directed)), Err(Withheld::ManyDestinations));
-        assert_eq!(judge("198.51.100.7:4000", None), Err(Withheld::UnknownDestination));
+        assert_eq!(check("198.51.100.7:4000", Some(directed)), Err(Withheld::ManyDestinations));
+        assert_eq!(check("198.51.100.7:4000", None), Err(Withheld::UnknownDestination));
     }
 
     #[test]

@@ -36,8 +36,8 @@ impl Runs {
     pub fn take(&mut self, stamp: &Stamp, from: SocketAddr, at: Option<Duration>) {
         let known = self.runs.iter().position(|run| run.id == stamp.run);
         if known.is_none() {
-            let heard_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
-            let is_whole = stamp.since <= heard_for || (stamp.number == 1 && !stamp.is_end);
+            let tracked_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
+            let is_whole = stamp.since <= tracked_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
                 return; // ignore the end marker of a run that was not tracked
             }
@@ -45,8 +45,8 @@ impl Runs {
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
             self.runs.push(Run::new(stamp.run, from, if is_whole { 1 } else { stamp.number }, is_here));
         }
-        let place = known.unwrap_or(self.runs.len() - 1);
-        let run = &mut self.runs[place];
+        let index = known.unwrap_or(self.runs.len() - 1);
+        let run = &mut self.runs[index];
         run.last_arrival = run.last_arrival.max(at.unwrap_or_default());
         run.is_updated = true;
         if stamp.is_end {
@@ -71,10 +71,10 @@ impl Runs {
         if self.runs.len() < UDP_RUNS {
             return;
         }
-        let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(place, _)| place);
-        if let Some(place) = oldest {
+        let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(index, _)| index);
+        if let Some(index) = oldest {
             // If the evicted run continues, its earlier datagrams must not count as lost.
-            self.tracked_since = self.tracked_since.max(self.runs.remove(place).last_arrival);
+            self.tracked_since = self.tracked_since.max(self.runs.remove(index).last_arrival);
         }
     }
 }
@@ -297,11 +297,11 @@ mod tests {
         }
         let known: Vec<_> = runs.all().iter().map(|run| run.id).collect();
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
-        let news = |runs: &mut Runs| runs.news().count();
-        assert_eq!((news(&mut runs), news(&mut runs)), (UDP_RUNS, 0));
+        let count_updated = |runs: &mut Runs| runs.news().count();
+        assert_eq!((count_updated(&mut runs), count_updated(&mut runs)), (UDP_RUNS, 0));
         deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run resumes; its earlier datagrams are not losses
         assert_eq!(runs.all().last().unwrap().lost(), 0);
-        assert_eq!(news(&mut runs), 1);
+        assert_eq!(count_updated(&mut runs), 1);
     }
 
     #[test]
@@ -310,8 +310,8 @@ mod tests {
         let ms = Duration::from_millis;
         // Transit times of 10, 26, 10 and 10 ms give differences of 16, 16 and 0 ms.
         let mut expected = 0.0;
-        for (arrived, left, difference) in [(10, 0, 0.0), (46, 20, 16e6), (50, 40, 16e6), (70, 60, 0.0)] {
-            jitter.record(START + ms(arrived), ms(left));
+        for (arrived, sent, difference) in [(10, 0, 0.0), (46, 20, 16e6), (50, 40, 16e6), (70, 60, 0.0)] {
+            jitter.record(START + ms(arrived), ms(sent));
             expected += (difference - expected) / 16.0;
             assert!(jitter.estimate.is_none_or(|estimate| estimate == expected), "{jitter:?} {expected}");
         }

@@ -148,8 +148,8 @@ impl Sender {
     /// # Errors
     /// Returns the kernel's error. "Connection refused" refers to an earlier datagram.
     pub fn send(&self, datagrams: &[&[u8]]) -> io::Result<usize> {
-        let careful = self.send_single.get();
-        let batch = if careful { 1 } else { self.batch };
+        let send_single = self.send_single.get();
+        let batch = if send_single { 1 } else { self.batch };
         let datagrams = &datagrams[..datagrams.len().min(batch)];
         let (sent, tried) = match self.socket.try_io(Interest::WRITABLE, || self.send_now(datagrams)) {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
@@ -157,7 +157,7 @@ impl Sender {
         };
         // The kernel discards an error that occurs after the first datagram of a batch. After a partly sent batch, the next datagram is
         // therefore sent alone, and the socket is checked for an error.
-        if careful && let Some(error) = self.socket.take_error()? {
+        if send_single && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
         self.send_single.set(sent < tried);
@@ -174,13 +174,13 @@ impl Sender {
         let socket = self.socket.as_raw_fd();
         let flags = MsgFlags::MSG_DONTWAIT;
         if self.use_gso.get() && datagrams.len() > 1 {
-            let alike = gso_prefix(datagrams);
-            if let (2.., Ok(size)) = (alike.len(), u16::try_from(alike[0].len())) {
-                let slices: Vec<_> = alike.iter().map(|bytes| IoSlice::new(bytes)).collect();
-                let cut = [ControlMessage::UdpGsoSegments(&size)];
-                match sendmsg(socket, &slices, &cut, flags, self.to.as_ref()) {
+            let batch = gso_prefix(datagrams);
+            if let (2.., Ok(size)) = (batch.len(), u16::try_from(batch[0].len())) {
+                let slices: Vec<_> = batch.iter().map(|bytes| IoSlice::new(bytes)).collect();
+                let control = [ControlMessage::UdpGsoSegments(&size)];
+                match sendmsg(socket, &slices, &control, flags, self.to.as_ref()) {
                     // ENOBUFS means that a full local queue dropped the datagrams. They count as sent and lost, like a drop at a router.
-                    Ok(_) | Err(Errno::ENOBUFS) => return Ok((alike.len(), alike.len())),
+                    Ok(_) | Err(Errno::ENOBUFS) => return Ok((batch.len(), batch.len())),
                     // The datagrams are too large for the device, or it has no checksum offload. Fall back to `sendmmsg`.
                     Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.use_gso.set(false),
                     Err(error) => return Err(error.into()),
@@ -204,8 +204,8 @@ impl Sender {
 fn gso_prefix<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     let size = datagrams.first().map_or(0, |first| first.len());
     let most = longest(IpAddr::V4(Ipv4Addr::UNSPECIFIED)).checked_div(size).unwrap_or(1).clamp(1, UDP_SEND_BATCH);
-    let alike = datagrams.iter().take(most).take_while(|datagram| datagram.len() == size).count();
-    &datagrams[..alike]
+    let count = datagrams.iter().take(most).take_while(|datagram| datagram.len() == size).count();
+    &datagrams[..count]
 }
 
 /// Returns the maximum payload of a datagram to this address: 65,535 bytes minus the UDP header and, for IPv4, the IP header (RFC 768, 791,
@@ -297,11 +297,11 @@ mod tests {
     #[tokio::test]
     async fn batches_to_closed_port_report_connection_refused() {
         // This socket reserves the port. It is connected to another address, so the port appears closed to the sender.
-        let nobody = UdpSocket::bind("127.0.0.1:0").await.unwrap();
-        nobody.connect("127.0.0.1:1").await.unwrap();
-        let (alike, different) = ([&b"x"[..]; 64], std::array::from_fn::<_, 64, _>(|n| &b"xyz"[..n % 2]));
-        for datagrams in [alike, different] {
-            let sender = Sender::open(nobody.local_addr().unwrap(), &Options::default(), 64).unwrap();
+        let reserved = UdpSocket::bind("127.0.0.1:0").await.unwrap();
+        reserved.connect("127.0.0.1:1").await.unwrap();
+        let (equal, different) = ([&b"x"[..]; 64], std::array::from_fn::<_, 64, _>(|n| &b"xyz"[..n % 2]));
+        for datagrams in [equal, different] {
+            let sender = Sender::open(reserved.local_addr().unwrap(), &Options::default(), 64).unwrap();
             let mut tries = 0..10;
             let error = loop {
                 tries.next().expect("somebody says that nothing listens there");

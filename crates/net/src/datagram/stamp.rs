@@ -39,8 +39,8 @@ impl Stamp {
         bytes[7] = if self.is_end { 2 } else { 1 };
         let fields =
             [self.run, self.number, nanoseconds(self.at), nanoseconds(self.since), self.machine.unwrap_or_default()];
-        for (place, field) in bytes[8..].chunks_exact_mut(8).zip(fields) {
-            place.copy_from_slice(&field.to_be_bytes());
+        for (slot, field) in bytes[8..].chunks_exact_mut(8).zip(fields) {
+            slot.copy_from_slice(&field.to_be_bytes());
         }
         bytes
     }
@@ -125,19 +125,19 @@ mod tests {
         let whole = stamp.bytes();
         assert_eq!(Stamp::read(&whole), Some(stamp));
         assert_eq!(Stamp::read(&whole[..STAMP_BYTES - 1]), None);
-        for (place, byte) in [(0, b'n'), (6, b'Q'), (7, 0), (7, 3), (23, 0)] {
+        for (offset, byte) in [(0, b'n'), (6, b'Q'), (7, 0), (7, 3), (23, 0)] {
             let mut other = whole;
-            other[place] = byte;
-            assert_eq!(Stamp::read(&other), None, "{place}");
+            other[offset] = byte;
+            assert_eq!(Stamp::read(&other), None, "{offset}");
         }
     }
 
     #[test]
     fn machine_mark_is_reproducible_and_differs_per_run() {
-        let here = Machine::here();
-        assert!(here.mark(1).is_some());
-        assert_eq!(here.mark(1), Machine::here().mark(1));
-        assert_ne!(here.mark(1), here.mark(2));
+        let local = Machine::here();
+        assert!(local.mark(1).is_some());
+        assert_eq!(local.mark(1), Machine::here().mark(1));
+        assert_ne!(local.mark(1), local.mark(2));
         assert_eq!(Machine { boot_id: None }.mark(1), None);
     }
 

@@ -50,8 +50,8 @@ impl DialOutcome {
 }
 
 /// Returns the error message of the first peer that reported another node with this node's name.
-pub(super) fn duplicate_in(calls: &BTreeMap<NodeId, DialOutcome>) -> Option<&str> {
-    calls.values().find_map(DialOutcome::duplicate)
+pub(super) fn duplicate_in(outcomes: &BTreeMap<NodeId, DialOutcome>) -> Option<&str> {
+    outcomes.values().find_map(DialOutcome::duplicate)
 }
 
 /// Derives the error code from the message, because older versions send no code. A node that restarts during a rolling upgrade needs the
@@ -90,18 +90,18 @@ mod tests {
 
     #[test]
     fn new_node_tolerates_only_conflicts_without_error_code() {
-        let came =
+        let classify =
             |status, code, is_new| DialOutcome::classify(Some(Rejection { status, code, why: "reason" }), is_new);
-        let otherwise = || DialOutcome::Misconfigured("reason".to_owned());
+        let misconfigured = || DialOutcome::Misconfigured("reason".to_owned());
         for is_new in [false, true] {
-            assert!(came(StatusCode::CONFLICT, Some(DUPLICATE), is_new).duplicate().is_some());
+            assert!(classify(StatusCode::CONFLICT, Some(DUPLICATE), is_new).duplicate().is_some());
             for code in [OTHER_SETTINGS, UNKNOWN_NODE] {
-                assert_eq!(came(StatusCode::CONFLICT, Some(code), is_new), otherwise());
+                assert_eq!(classify(StatusCode::CONFLICT, Some(code), is_new), misconfigured());
             }
-            assert_eq!(came(StatusCode::SERVICE_UNAVAILABLE, None, is_new), DialOutcome::NoConflict);
+            assert_eq!(classify(StatusCode::SERVICE_UNAVAILABLE, None, is_new), DialOutcome::NoConflict);
         }
-        assert_eq!(came(StatusCode::CONFLICT, None, false), otherwise());
-        assert_eq!(came(StatusCode::CONFLICT, None, true), DialOutcome::NoConflict);
+        assert_eq!(classify(StatusCode::CONFLICT, None, false), misconfigured());
+        assert_eq!(classify(StatusCode::CONFLICT, None, true), DialOutcome::NoConflict);
         assert_eq!(DialOutcome::classify(None, false), DialOutcome::NoConflict);
     }
 

@@ -46,24 +46,24 @@ impl<'a> Handshake<'a> {
     /// Decides how to proceed after the peer's response. `member` is the peer's entry in the cluster configuration, if any.
     pub(super) fn judge(&mut self, status: StatusCode, headers: &HeaderMap, member: Option<&MemberAddr>) -> Verdict {
         let Self { known, to, was_new, .. } = *self;
-        let is_taken = status == StatusCode::SWITCHING_PROTOCOLS;
+        let is_upgraded = status == StatusCode::SWITCHING_PROTOCOLS;
         let hello = hello_in(headers);
-        if self.requested_boot.is_none() && !is_taken {
+        if self.requested_boot.is_none() && !is_upgraded {
             self.requested_boot = hello.as_ref().and_then(|hello| known.boot_to_prove(hello));
             if self.requested_boot.is_some() {
                 return Verdict::Retry;
             }
         }
-        let met = hello.as_ref().map(|hello| {
-            let met = verify_peer(known, to, hello, member);
-            met.map_err(|rejected| known.turn_away(to.as_str(), &rejected)).is_ok()
+        let verified = hello.as_ref().map(|hello| {
+            let verified = verify_peer(known, to, hello, member);
+            verified.map_err(|rejected| known.turn_away(to.as_str(), &rejected)).is_ok()
         });
-        if !is_taken {
+        if !is_upgraded {
             let is_one_new = was_new || hello.is_some_and(|hello| hello.has_begun == Some(false));
-            let waits = met.is_some() && is_one_new && status == StatusCode::SERVICE_UNAVAILABLE;
-            return if waits { Verdict::Skip } else { Verdict::RejectedByPeer };
+            let is_waiting = verified.is_some() && is_one_new && status == StatusCode::SERVICE_UNAVAILABLE;
+            return if is_waiting { Verdict::Skip } else { Verdict::RejectedByPeer };
         }
-        match met {
+        match verified {
             None => Verdict::Reject("it does not say who it is: run the same version everywhere"),
             Some(true) if !was_new => Verdict::Accept,
             Some(_) => Verdict::Skip,
@@ -102,9 +102,9 @@ pub(super) fn verify_peer(
     hello: &Hello,
     member: Option<&MemberAddr>,
 ) -> Result<(), PeerRejected> {
-    let met = known.meet(peer.as_str(), hello, member);
+    let result = known.meet(peer.as_str(), hello, member);
     known.record_hello(peer.as_str(), hello);
-    met
+    result
 }
 
 /// Records the rejection of `from` and builds the error response.
@@ -143,7 +143,7 @@ fn error_with_identity(known: &KnownPeers, from: NodeId, hello: &Hello, status: 
 }
 
 fn introduce_to(known: &KnownPeers, from: NodeId, hello: &Hello, headers: &mut HeaderMap) {
-    let is_meant = |knows: &Known| knows.incarnation == known.incarnation();
-    let asked = hello.knows.filter(is_meant).and_then(|knows| knows.start);
-    introduce(&known.hello(from.as_str(), asked), headers);
+    let is_own_incarnation = |knows: &Known| knows.incarnation == known.incarnation();
+    let requested_boot = hello.knows.filter(is_own_incarnation).and_then(|knows| knows.start);
+    introduce(&known.hello(from.as_str(), requested_boot), headers);
 }

@@ -70,16 +70,16 @@ impl EventStream {
 
     /// Runs `connection` to completion. Returns `None` if its event stream is aborted first.
     pub(super) async fn run<T>(&self, mut connection: Pin<&mut impl Future<Output = T>>) -> Option<T> {
-        let mut cut = None;
+        let mut aborted = None;
         std::future::poll_fn(|context| {
-            let begun = self.slot().map(|slot| (slot, Instant::now()));
+            let start = self.slot().map(|slot| (slot, Instant::now()));
             let polled = connection.as_mut().poll(context);
-            if let Some((slot, begun)) = begun {
-                slot.time_spent.add(begun.elapsed());
+            if let Some((slot, start)) = start {
+                slot.time_spent.add(start.elapsed());
             }
             if let (Poll::Pending, Some(slot)) = (&polled, self.slot()) {
-                let cut = cut.get_or_insert_with(|| Box::pin(slot.abort.clone().cancelled_owned()));
-                if cut.as_mut().poll(context).is_ready() {
+                let aborted = aborted.get_or_insert_with(|| Box::pin(slot.abort.clone().cancelled_owned()));
+                if aborted.as_mut().poll(context).is_ready() {
                     return Poll::Ready(None);
                 }
             }

@@ -114,18 +114,18 @@ impl Connection {
     }
 
     async fn exchange(&mut self, now: Instant) -> Result<Response<'_>, ClientError> {
-        let (wire, alarm, deadline) = (&mut self.wire, &mut self.timer, now + self.timeout);
+        let (wire, timer, deadline) = (&mut self.wire, &mut self.timer, now + self.timeout);
         let exchanged = {
             let mut exchange = pin!(wire.exchange());
             loop {
                 tokio::select! {
                     biased;
                     exchanged = &mut exchange => break Some(exchanged),
-                    () = alarm.as_mut() => {
+                    () = timer.as_mut() => {
                         if Instant::now() >= deadline {
                             break None;
                         }
-                        alarm.as_mut().reset(deadline); // the timer was set for an earlier request
+                        timer.as_mut().reset(deadline); // the timer was set for an earlier request
                     }
                 }
             }

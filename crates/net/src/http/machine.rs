@@ -56,7 +56,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     pub(super) async fn request(
         &self,
         command: impl FnOnce(u64) -> P::Command,
-        may_have: SideEffect,
+        side_effect: SideEffect,
         timeout: Duration,
     ) -> Result<A, Refusal> {
         if let Some(why) = self.halted.get() {
@@ -67,14 +67,14 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         let until = Instant::now() + timeout + ANSWER_GRACE;
         let (answered, _forget) = self.pending.register(id, until);
         self.handle.request(command(id)).await?;
-        answered.await.map_err(|_| self.no_response_error(may_have, until))
+        answered.await.map_err(|_| self.no_response_error(side_effect, until))
     }
 
-    fn no_response_error(&self, may_have: SideEffect, until: Instant) -> Refusal {
+    fn no_response_error(&self, side_effect: SideEffect, until: Instant) -> Refusal {
         let unknown = |why| Refusal::new(StatusCode::GATEWAY_TIMEOUT, &format!("outcome unknown: {why}"));
         if until <= Instant::now() {
             let why = self.disk.stall_reason().unwrap_or_else(|| "this node's disk is slow".to_owned());
-            return match may_have {
+            return match side_effect {
                 SideEffect::ReadOnly => {
                     let message = format!("no answer in time: {why}");
                     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &message).retry_after(1)
@@ -82,7 +82,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
                 SideEffect::DiskWrite | SideEffect::StateChange => unknown(why),
             };
         }
-        match (self.halted.get(), may_have) {
+        match (self.halted.get(), side_effect) {
             (Some(why), SideEffect::StateChange) => unknown(why.clone()),
             // The disk rejected the write, so the snapshot was certainly not saved.
             (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
@@ -96,17 +96,17 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     /// Runs a closure on the machine's state. See [`inspect_with_timeout`].
     pub(super) async fn inspect<T: Send + 'static>(
         &self,
-        look_at: impl FnOnce(&P) -> T + Send + 'static,
+        read: impl FnOnce(&P) -> T + Send + 'static,
     ) -> Result<T, Refusal> {
-        inspect_with_timeout(&self.handle, look_at).await
+        inspect_with_timeout(&self.handle, read).await
     }
 }
 
 /// Runs a closure on the machine's state. Times out so that status requests do not hang when the machine stalls.
 pub(super) async fn inspect_with_timeout<P: Protocol, T: Send + 'static>(
     handle: &Handle<P>,
-    look: impl FnOnce(&P) -> T + Send + 'static,
+    read: impl FnOnce(&P) -> T + Send + 'static,
 ) -> Result<T, Refusal> {
-    let looked = tokio::time::timeout(REQUEST_TIMEOUT, handle.inspect(look)).await;
-    Ok(looked.map_err(|_| Refusal::from(Stopped))??)
+    let result = tokio::time::timeout(REQUEST_TIMEOUT, handle.inspect(read)).await;
+    Ok(result.map_err(|_| Refusal::from(Stopped))??)
 }

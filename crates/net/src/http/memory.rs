@@ -75,15 +75,15 @@ impl Memory {
 
     /// Reserves memory for a large response until its last byte is sent. Returns `None` if the budget is exhausted.
     pub(super) fn try_reserve(&self, reply: Reply) -> Option<Reply> {
-        let room = self.reservation_for(&reply)?;
-        Some(attach_reservation(reply, room))
+        let reservation = self.reservation_for(&reply)?;
+        Some(attach_reservation(reply, reservation))
     }
 
     /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The response
     /// is at most a few bytes larger than the request, because the server's JSON encoding is the most compact one.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
-        let room = self.reservation_for(&reply).unwrap_or(request);
-        attach_reservation(reply, room)
+        let reservation = self.reservation_for(&reply).unwrap_or(request);
+        attach_reservation(reply, reservation)
     }
 
     /// Reserves memory for `reply` if it is large. Returns `None` if the budget is exhausted.
@@ -156,28 +156,28 @@ impl Upload<'_> {
             return Ok(());
         }
         let memory = Arc::clone(&self.bodies.memory);
-        let room = match Arc::clone(&memory).try_acquire_many_owned(more as u32) {
-            Ok(room) => room,
+        let permit = match Arc::clone(&memory).try_acquire_many_owned(more as u32) {
+            Ok(permit) => permit,
             Err(_) if self.bodies.uploads().evict_for(self.size(), more) => {
                 self.awaited_bytes = more;
-                let room = tokio::select! {
+                let permit = tokio::select! {
                     biased;
                     () = wait_for_eviction(self.eviction.as_ref()) => return Err(evicted()),
-                    room = memory.acquire_many_owned(more as u32) => room.expect("it is never closed"),
+                    permit = memory.acquire_many_owned(more as u32) => permit.expect("it is never closed"),
                 };
                 self.bodies.uploads().awaited_bytes -= std::mem::take(&mut self.awaited_bytes);
-                room
+                permit
             }
             Err(_) => return Err(Refusal::overloaded()),
         };
-        self.add_reservation(room);
+        self.add_reservation(permit);
         Ok(())
     }
 
     fn add_reservation(&mut self, more: OwnedSemaphorePermit) {
         let mut arriving = self.bodies.uploads();
         let before = (self.size(), self.id);
-        let Some(room) = &mut self.reservation else {
+        let Some(reservation) = &mut self.reservation else {
             arriving
                 .by_size
                 .insert((more.num_permits(), self.id), self.eviction.insert(CancellationToken::new()).clone());
@@ -188,7 +188,7 @@ impl Upload<'_> {
             Some(token) => drop(arriving.by_size.insert((before.0 + more.num_permits(), self.id), token)),
             None => arriving.evicted_bytes += more.num_permits(), // this upload was evicted but has not noticed yet
         }
-        room.merge(more);
+        reservation.merge(more);
     }
 
     /// Removes this upload from the accounting, so it cannot be evicted.
@@ -296,12 +296,12 @@ impl AsRef<[u8]> for Accounted {
 }
 
 /// Attaches a memory reservation to `reply`. The memory is released when the last byte has been sent.
-fn attach_reservation(reply: Reply, room: Reservation) -> Reply {
-    let Some(room) = room else { return reply };
+fn attach_reservation(reply: Reply, reservation: Reservation) -> Reply {
+    let Some(reservation) = reservation else { return reply };
     reply.map(|body| {
         let Body::Whole(full) = body else { return body };
         let bytes = full.into_inner().unwrap_or_default();
-        Body::from(Bytes::from_owner(Accounted { bytes, _room: room }))
+        Body::from(Bytes::from_owner(Accounted { bytes, _room: reservation }))
     })
 }
 
@@ -315,13 +315,13 @@ mod tests {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
         let (bodies, end) = (Arc::new(Bodies::default()), CancellationToken::new());
-        let (tell, mut told_of) = tokio::sync::mpsc::unbounded_channel();
+        let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
         let begin = |id, size: usize| {
-            let (bodies, end, tell) = (Arc::clone(&bodies), end.clone(), tell.clone());
+            let (bodies, end, sender) = (Arc::clone(&bodies), end.clone(), sender.clone());
             async move {
                 let mut body = bodies.begin(id);
                 let grown = body.grow(size + SMALL_BODY).await.is_ok();
-                tell.send(grown).unwrap();
+                sender.send(grown).unwrap();
                 tokio::select! {
                     biased;
                     () = wait_for_eviction(body.eviction.as_ref()) => true,
@@ -334,7 +334,7 @@ mod tests {
             let number = ids.clone().count();
             ids.for_each(|id| drop(all.spawn(begin(id, size))));
             for _ in 0..number {
-                assert_eq!(told_of.recv().await, Some(true));
+                assert_eq!(results.recv().await, Some(true));
             }
         }
         end.cancel();

@@ -43,10 +43,10 @@ pub(super) fn gauge(count: u64) -> i64 {
 
 /// Registers the age of the fsync in progress and the fsync durations. `what` is the help texts' noun for the data of one fsync.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
-    let in_hand = Gauge::<f64, AtomicU64>::default();
-    in_hand.set(disk.pending_write_time().as_secs_f64());
+    let fsync_age = Gauge::<f64, AtomicU64>::default();
+    fsync_age.set(disk.pending_write_time().as_secs_f64());
     let help = format!("For how long the disk has had the {what} that is on its way");
-    registry.register("fsync_in_hand_seconds", help, in_hand);
+    registry.register("fsync_in_hand_seconds", help, fsync_age);
     registry.register("fsync_seconds", format!("Time to make a {what} durable"), disk.fsync_seconds.clone());
 }
 

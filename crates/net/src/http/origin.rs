@@ -148,12 +148,12 @@ fn is_origin_of(origin: &[u8], host: Authority<'_>) -> bool {
         return false; // the origin `null` matches no host
     };
     // The node serves only http, but a reverse proxy may serve https.
-    let usual = match scheme {
+    let default_port = match scheme {
         "http" => 80,
         "https" => 443,
         _ => return false,
     };
-    let port = |of: Authority<'_>| of.port.unwrap_or(usual);
+    let port = |of: Authority<'_>| of.port.unwrap_or(default_port);
     Authority::parse(authority)
         .is_some_and(|page| page.host.eq_ignore_ascii_case(host.host) && port(page) == port(host))
 }

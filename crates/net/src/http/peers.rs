@@ -58,14 +58,14 @@ pub(super) enum Verdict {
 pub(super) async fn dial(
     addr: &str,
     protocol: PeerProtocol,
-    (from, place): (NodeId, &ServerAddress),
+    (from, own_addr): (NodeId, &ServerAddress),
     to: NodeId,
     mut call: impl Call,
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
     let dialled = async {
         loop {
             let (response, own) =
-                upgrade::send_request(addr, protocol, (from, place), Some(to), |headers| call.introduce(headers))
+                upgrade::send_request(addr, protocol, (from, own_addr), Some(to), |headers| call.introduce(headers))
                     .await?;
             let status = response.status();
             if let Some(own) = own
@@ -235,18 +235,18 @@ mod tests {
         listener: TcpListener,
         others: &BTreeMap<NodeId, String>,
     ) -> (Handle<Parrot>, mpsc::UnboundedReceiver<(NodeId, Word)>) {
-        let (place, links) = (ServerAddress::Listening(listener.local_addr().unwrap()), Links::default());
+        let (own_addr, links) = (ServerAddress::Listening(listener.local_addr().unwrap()), Links::default());
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
-            let place = place.clone();
-            async move { link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &place), to, Plain)).await }
+            let own_addr = own_addr.clone();
+            async move { link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr), to, Plain)).await }
         });
-        let (hears, heard) = mpsc::unbounded_channel();
-        let on_event = move |event| hears.send(event).unwrap_or_default();
+        let (sender, receiver) = mpsc::unbounded_channel();
+        let on_event = move |event| sender.send(event).unwrap_or_default();
         let (mut driver, handle) = Driver::new(Parrot, 1, Duration::ZERO, NoJournal, links, on_event);
         tokio::spawn(async move { driver.run(CancellationToken::new()).await });
         let node = TestNode(Arc::new(AcceptAll(id)), Arc::default(), handle.clone());
         tokio::spawn(server::serve(listener, node, CancellationToken::new()));
-        (handle, heard)
+        (handle, receiver)
     }
 
     #[tokio::test]
@@ -256,20 +256,20 @@ mod tests {
             [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];
         let addrs: Vec<SocketAddr> = listeners.iter().map(|listener| listener.local_addr().unwrap()).collect();
         let [first, second] = listeners;
-        let (one, mut heard_by_one) = start(n1, first, &BTreeMap::from([(n2, addrs[1].to_string())]));
-        let (two, mut heard_by_two) = start(n2, second, &BTreeMap::from([(n1, addrs[0].to_string())]));
-        for (says, to, from, heard) in [(&one, n2, n1, &mut heard_by_two), (&two, n1, n2, &mut heard_by_one)] {
+        let (one, mut inbox_one) = start(n1, first, &BTreeMap::from([(n2, addrs[1].to_string())]));
+        let (two, mut inbox_two) = start(n2, second, &BTreeMap::from([(n1, addrs[0].to_string())]));
+        for (sender, to, from, inbox) in [(&one, n2, n1, &mut inbox_two), (&two, n1, n2, &mut inbox_one)] {
             // Messages are dropped until the link is up, so retry.
-            let said = loop {
-                says.request((to, Word(9))).await.unwrap();
-                if let Ok(said) = tokio::time::timeout(Duration::from_millis(20), heard.recv()).await {
-                    break said;
+            let received = loop {
+                sender.request((to, Word(9))).await.unwrap();
+                if let Ok(received) = tokio::time::timeout(Duration::from_millis(20), inbox.recv()).await {
+                    break received;
                 }
             };
-            assert_eq!(said, Some((from, Word(9))));
+            assert_eq!(received, Some((from, Word(9))));
         }
-        let place = ServerAddress::Said("n3.example:1".to_owned());
-        let n3 = (NodeId::numbered(3), &place);
+        let own_addr = ServerAddress::Said("n3.example:1".to_owned());
+        let n3 = (NodeId::numbered(3), &own_addr);
         let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, Plain).await.unwrap_err();
         assert!(matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }), "{other}");
         let newer = PeerProtocol { number: 8, ..TEST_PROTOCOL };

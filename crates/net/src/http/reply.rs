@@ -75,8 +75,8 @@ impl Refusal {
     }
 
     /// Returns a 405 error that lists the `allowed` methods. `usage` is a hint for the error message.
-    pub(super) fn method(allowed: &'static str, does: &str) -> Self {
-        let message = format!("method not allowed: {does}");
+    pub(super) fn method(allowed: &'static str, usage: &str) -> Self {
+        let message = format!("method not allowed: {usage}");
         let mut refusal = Self::new(StatusCode::METHOD_NOT_ALLOWED, &message);
         refusal.0.headers_mut().insert(ALLOW, HeaderValue::from_static(allowed));
         refusal

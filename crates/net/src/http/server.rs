@@ -98,11 +98,11 @@ const PRIORITY_PATHS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz"
 /// Serves an overflow connection if it requests a priority path, and rejects it otherwise.
 async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
     let mut head = [0; 32];
-    let came = tokio::select! {
+    let peeked = tokio::select! {
         () = stop.cancelled() => return,
-        came = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => came,
+        peeked = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => peeked,
     };
-    let len = came.ok().and_then(Result::ok).unwrap_or_default();
+    let len = peeked.ok().and_then(Result::ok).unwrap_or_default();
     if is_priority_request(&head[..len]) {
         serve_connection(stream, handle, ConnectionLimits::OVERFLOW, stop).await;
     } else {
@@ -139,16 +139,16 @@ pub trait AsyncHandler: Clone + Send + 'static {
 async fn serve_connection<H: AsyncHandler>(
     stream: TcpStream,
     handle: H,
-    terms: ConnectionLimits,
+    limits: ConnectionLimits,
     stop: CancellationToken,
 ) {
     prepare(&stream, CLIENT_STALL);
     let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let events = EventStream::default();
     let stream = HangupAware::new(stream, events.clone());
-    let begun = events.clone();
+    let service_events = events.clone();
     let service = service_fn(move |request| {
-        let (handle, events) = (handle.clone(), begun.clone());
+        let (handle, events) = (handle.clone(), service_events.clone());
         async move {
             let mut reply = handle.answer(request, on_loopback).await;
             if let Some(slot) = reply.extensions_mut().remove::<Arc<StreamSlot>>() {
@@ -159,21 +159,21 @@ async fn serve_connection<H: AsyncHandler>(
     });
     let connection = http1::Builder::new()
         .timer(TokioTimer::new())
-        .header_read_timeout(terms.header_timeout)
-        .keep_alive(terms.keep_alive)
+        .header_read_timeout(limits.header_timeout)
+        .keep_alive(limits.keep_alive)
         .max_buf_size(MAX_HEADER_BYTES)
         .half_close(true)
         .serve_connection(TokioIo::new(stream), service)
         .with_upgrades();
     tokio::pin!(connection);
-    let ended = tokio::select! {
-        ended = events.run(connection.as_mut()) => ended,
+    let result = tokio::select! {
+        result = events.run(connection.as_mut()) => result,
         () = stop.cancelled() => {
             connection.as_mut().graceful_shutdown();
             events.run(connection.as_mut()).await
         }
     };
-    match ended {
+    match result {
         Some(Ok(())) => {}
         Some(Err(error)) => tracing::debug!("a connection ended: {error}"),
         None => tracing::debug!("broke off a connection on which nothing was taken"),

@@ -127,7 +127,7 @@ pub(super) trait Admission {
 
     /// Called when the stream from `from` has failed or contained invalid data. `_was_established` is true if the link had been up for a
     /// while.
-    fn on_receive_error(&self, from: NodeId, why: &str, _was_there: bool) {
+    fn on_receive_error(&self, from: NodeId, why: &str, _was_established: bool) {
         tracing::info!("disconnected {from}: {why}");
     }
 }
@@ -190,7 +190,7 @@ pub(super) async fn query_name(
     protocol: PeerProtocol,
     from: (NodeId, &ServerAddress),
 ) -> Result<(NodeId, HeaderMap), DialError> {
-    let asked = async {
+    let query = async {
         let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
         let name = response.headers().get(IS).and_then(|name| name.to_str().ok()?.parse().ok());
         match name {
@@ -198,8 +198,8 @@ pub(super) async fn query_name(
             Some(_) | None => Err(read_rejection(addr, response).await),
         }
     };
-    let asked = tokio::time::timeout(CONNECT_TIMEOUT, asked).await;
-    asked.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
+    let query = tokio::time::timeout(CONNECT_TIMEOUT, query).await;
+    query.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
 /// Sends an upgrade request for peer `to` to `addr`, or a name query if `to` is `None`. `introduce` adds protocol-specific headers. Returns
@@ -211,12 +211,13 @@ pub(super) async fn send_request(
     to: Option<NodeId>,
     introduce: impl FnOnce(&mut HeaderMap),
 ) -> Result<(Response<Incoming>, Option<String>), DialError> {
-    let (from, place) = from;
+    let (from, own_addr) = from;
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let stream = tcp::dial(addr).await.map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
     prepare(&stream, PEER_STALL);
     // If the connection is already closed, the request below reports the error.
-    let own = stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| place.toward(local, remote));
+    let own =
+        stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;
     tokio::spawn(async move {
         if let Err(error) = connection.with_upgrades().await {
@@ -274,7 +275,7 @@ fn offered<B>(request: &Request<B>) -> &str {
 pub(super) fn accept<A: Admission, T>(
     request: Request<Incoming>,
     admission: &A,
-    then: impl FnOnce(NodeId, TokioIo<Upgraded>) -> T + Send + 'static,
+    on_upgrade: impl FnOnce(NodeId, TokioIo<Upgraded>) -> T + Send + 'static,
 ) -> Reply
 where
     T: Future<Output = ()> + Send,
@@ -302,9 +303,11 @@ where
     }
     let name = |header| request.headers().get(header).and_then(|value: &HeaderValue| value.to_str().ok()?.parse().ok());
     let (from, to): (Option<NodeId>, Option<NodeId>) = (name(FROM), name(TO));
-    if let (Some(_), false, Some(said)) = (from, request.headers().contains_key(TO), admission.name_query_headers()) {
+    if let (Some(_), false, Some(own_headers)) =
+        (from, request.headers().contains_key(TO), admission.name_query_headers())
+    {
         let mut answer = json(StatusCode::OK, &serde_json::json!({ "nodeId": id.as_str() }));
-        answer.headers_mut().extend(said);
+        answer.headers_mut().extend(own_headers);
         answer.headers_mut().insert(IS, HeaderValue::from_str(id.as_str()).expect("a node id is printable ASCII"));
         return answer;
     }
@@ -328,7 +331,7 @@ where
     };
     tokio::spawn(async move {
         match hyper::upgrade::on(request).await {
-            Ok(stream) => then(from, TokioIo::new(stream)).await,
+            Ok(stream) => on_upgrade(from, TokioIo::new(stream)).await,
             Err(error) => tracing::debug!("{from} dialled and did not upgrade: {error}"),
         }
     });

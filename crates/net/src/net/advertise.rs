@@ -109,8 +109,8 @@ mod tests {
         assert_eq!(toward("192.0.2.4:7001", "192.0.2.9:1", "192.0.2.1:7001"), Ok("192.0.2.4:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "127.0.0.1:1", "127.0.0.1:7002"), Ok("127.0.0.1:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "192.0.2.4:1", "192.0.2.4:7002"), Ok("127.0.0.1:7001".to_owned()));
-        let said = ServerAddress::Said("n1.example:1".to_owned());
-        assert_eq!(said.toward(addr("192.0.2.4:1"), addr("192.0.2.1:1")), Ok("n1.example:1".to_owned()));
+        let explicit = ServerAddress::Said("n1.example:1".to_owned());
+        assert_eq!(explicit.toward(addr("192.0.2.4:1"), addr("192.0.2.1:1")), Ok("n1.example:1".to_owned()));
     }
 
     #[test]

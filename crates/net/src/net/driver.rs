@@ -57,22 +57,25 @@ impl<P: Protocol> Handle<P> {
 
     /// Calls `callback` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never
     /// for decisions.
-    pub async fn inspect<T: Send + 'static>(&self, look: impl FnOnce(&P) -> T + Send + 'static) -> Result<T, Stopped> {
+    pub async fn inspect<T: Send + 'static>(
+        &self,
+        callback: impl FnOnce(&P) -> T + Send + 'static,
+    ) -> Result<T, Stopped> {
         let (answer, answered) = tokio::sync::oneshot::channel();
-        let look = Box::new(move |machine: &P| drop(answer.send(look(machine))));
-        self.enqueue(QueueItem::Inspect(look)).await?;
+        let callback = Box::new(move |machine: &P| drop(answer.send(callback(machine))));
+        self.enqueue(QueueItem::Inspect(callback)).await?;
         answered.await.map_err(|_| Stopped)
     }
 
     /// Calls `callback` after each batch of inputs until it returns `Some`. As with [`Handle::inspect`], the state may not be durable yet.
     pub async fn until<T: Send + 'static>(
         &self,
-        mut look: impl FnMut(&P) -> Option<T> + Send + 'static,
+        mut callback: impl FnMut(&P) -> Option<T> + Send + 'static,
     ) -> Result<T, Stopped> {
         let (found, is_found) = tokio::sync::oneshot::channel();
         let mut found = Some(found);
         let watch = Box::new(move |machine: &P| {
-            if let Some(what) = look(machine) {
+            if let Some(what) = callback(machine) {
                 found.take().map(|found| found.send(what));
             }
             found.as_ref().is_some_and(|found| !found.is_closed())
@@ -81,8 +84,8 @@ impl<P: Protocol> Handle<P> {
         is_found.await.map_err(|_| Stopped)
     }
 
-    async fn enqueue(&self, post: QueueItem<P>) -> Result<(), Stopped> {
-        self.queue.send(post).await.map_err(|_| Stopped)
+    async fn enqueue(&self, item: QueueItem<P>) -> Result<(), Stopped> {
+        self.queue.send(item).await.map_err(|_| Stopped)
     }
 }
 
@@ -134,7 +137,7 @@ where
     /// # Errors
     /// If a write fails, or the disk stalls during shutdown. Effects that waited for that write are never released.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
-        let mut posts = Vec::with_capacity(DRIVER_BATCH);
+        let mut batch = Vec::with_capacity(DRIVER_BATCH);
         let mut alarm = Alarm::default();
         let mut watches: Vec<Watch<P>> = Vec::new();
         loop {
@@ -145,23 +148,23 @@ where
                 biased;
                 () = stop.cancelled() => break,
                 done = self.journal.done() => self.on_write_done(done)?,
-                count = self.queue.recv_many(&mut posts, DRIVER_BATCH) => {
+                count = self.queue.recv_many(&mut batch, DRIVER_BATCH) => {
                     if count == 0 {
                         break; // all handles were dropped
                     }
                 }
                 () = alarm.wait() => {}
             }
-            if posts.len() > 1 {
-                self.extend_batch(&mut posts).await;
+            if batch.len() > 1 {
+                self.extend_batch(&mut batch).await;
             }
             let now = self.now();
             self.is_polling = self.last_busy.elapsed() < self.busy_poll;
             self.last_busy = Instant::now();
-            for post in posts.drain(..) {
-                match post {
+            for item in batch.drain(..) {
+                match item {
                     QueueItem::Input(input) => self.host.step(now, input),
-                    QueueItem::Inspect(look) => look(self.host.machine()),
+                    QueueItem::Inspect(callback) => callback(self.host.machine()),
                     QueueItem::Watch(watch) => watches.push(watch),
                 }
             }
@@ -181,8 +184,8 @@ where
         loop {
             tokio::select! {
                 () = stop.cancelled() => return,
-                post = self.queue.recv() => match post {
-                    Some(QueueItem::Inspect(look)) => look(self.host.machine()),
+                item = self.queue.recv() => match item {
+                    Some(QueueItem::Inspect(callback)) => callback(self.host.machine()),
                     Some(QueueItem::Input(_) | QueueItem::Watch(_)) => {}
                     None => return,
                 },
@@ -311,13 +314,13 @@ mod tests {
         let count = |least| node.until(move |counter| (counter.0 >= least).then_some(counter.0));
         let test = async {
             assert_eq!(count(1).await.ok(), Some(1), "it is there");
-            let come = async {
+            let send_requests = async {
                 for _ in 0..2 {
                     node.request(()).await.unwrap();
                     node.inspect(|_| ()).await.unwrap();
                 }
             };
-            assert_eq!(tokio::join!(count(3), come).0.ok(), Some(3));
+            assert_eq!(tokio::join!(count(3), send_requests).0.ok(), Some(3));
             let never = async {
                 node.inspect(|_| ()).await.unwrap();
                 stop.cancel();

@@ -108,28 +108,28 @@ mod tests {
 
     #[tokio::test]
     async fn messages_are_delayed_in_order_and_some_are_dropped() {
-        let (seen, begun) = (RecordingTransport::default(), Instant::now());
+        let (seen, start) = (RecordingTransport::default(), Instant::now());
         let delay = Duration::from_millis(50);
-        let mut trouble = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), delay, 0.3, 7);
+        let mut transport = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), delay, 0.3, 7);
         for number in 0..1000 {
-            Transport::<NoopProtocol>::put(&mut trouble, 1, &number);
+            Transport::<NoopProtocol>::put(&mut transport, 1, &number);
         }
         let first = 1000;
         while !seen.0.lock().unwrap().iter().any(|(_, number)| *number >= first) {
-            Transport::<NoopProtocol>::put(&mut trouble, 1, &first); // repeated until one is not dropped
+            Transport::<NoopProtocol>::put(&mut transport, 1, &first); // repeated until one is not dropped
             tokio::task::yield_now().await;
         }
         let seen = seen.0.lock().unwrap();
-        let came = seen.iter().filter(|(_, number)| *number < first).count();
-        assert!((600..800).contains(&came), "{came}");
-        assert!(seen.is_sorted_by_key(|(_, number)| *number) && seen.iter().all(|(at, _)| *at - begun >= delay));
+        let delivered = seen.iter().filter(|(_, number)| *number < first).count();
+        assert!((600..800).contains(&delivered), "{delivered}");
+        assert!(seen.is_sorted_by_key(|(_, number)| *number) && seen.iter().all(|(at, _)| *at - start >= delay));
     }
 
     #[tokio::test]
     async fn all_messages_pass_at_once_without_delay_or_loss() {
         let seen = RecordingTransport::default();
-        let mut trouble = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), Duration::ZERO, 0.0, 7);
-        (0..1000).for_each(|number| Transport::<NoopProtocol>::put(&mut trouble, 1, &number));
+        let mut transport = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), Duration::ZERO, 0.0, 7);
+        (0..1000).for_each(|number| Transport::<NoopProtocol>::put(&mut transport, 1, &number));
         assert_eq!(seen.0.lock().unwrap().len(), 1000);
     }
 }

@@ -15,7 +15,7 @@ const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,
-    shorten: impl AsyncFn() -> Result<bool, Stopped>,
+    compact_log: impl AsyncFn() -> Result<bool, Stopped>,
 ) {
     loop {
         tokio::select! {
@@ -24,7 +24,7 @@ pub async fn compact(
                     "the disk is full: used the reserve, and will write a snapshot to shorten the log. Free some space"
                 );
                 loop {
-                    match shorten().await {
+                    match compact_log().await {
                         Ok(true) => break,
                         Ok(false) => tokio::time::sleep(COMPACT_RETRY_INTERVAL).await,
                         Err(Stopped) => return,

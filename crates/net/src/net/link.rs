@@ -136,9 +136,9 @@ where
             Ok(Some((stream, session))) => {
                 let stream = Arc::new(stream);
                 outbox.connect(Some(Arc::clone(&stream)), session);
-                let ended = run_connection(name, outbox, &stream, &mut last_warning).await;
+                let disconnect = run_connection(name, outbox, &stream, &mut last_warning).await;
                 outbox.connect(None, Session::default());
-                match ended {
+                match disconnect {
                     Disconnect::Late(error) => {
                         wait = *RECONNECT.start();
                         tracing::info!("lost the connection to {name}: {error}");
@@ -168,15 +168,15 @@ enum Disconnect {
 /// stable.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
-    let was_well = last_warning.is_empty();
-    if was_well {
+    let was_healthy = last_warning.is_empty();
+    if was_healthy {
         tracing::info!("connected to {name}");
     }
     match tokio::time::timeout(LINK_STABLE_AFTER, &mut drained).await {
         Ok(Err(error)) => Disconnect::Early(error),
         Ok(Ok(())) => Disconnect::Early(io::ErrorKind::ConnectionReset.into()),
         Err(_) => {
-            if !was_well {
+            if !was_healthy {
                 tracing::info!("connected to {name}");
                 last_warning.clear();
             }

@@ -22,7 +22,7 @@ pub async fn run<P, T, J, F>(
     mut driver: Driver<P, T, J, F>,
     server: JoinHandle<()>,
     stop: CancellationToken,
-    farewell: impl Future<Output = ()> + Send + 'static,
+    on_stop: impl Future<Output = ()> + Send + 'static,
     halt: impl FnOnce(&disk::Error),
 ) -> Result<(), disk::Error>
 where
@@ -35,7 +35,7 @@ where
     let drain = drained.clone();
     tokio::spawn(async move {
         stop.cancelled().await;
-        farewell.await;
+        on_stop.await;
         if tokio::time::timeout(DRAIN, server).await.is_err() {
             tracing::warn!("some requests did not finish within {DRAIN:?}");
         }
@@ -47,6 +47,6 @@ where
             driver.only_inspect(drained).await;
             Ok(())
         }
-        ended => ended,
+        result => result,
     }
 }

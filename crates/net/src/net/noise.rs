@@ -79,9 +79,9 @@ pub async fn shake_hands<T>(
     admit: impl FnOnce(&VerifyingKey, &[u8]) -> Result<T, String>,
 ) -> Result<CompletedHandshake<T>, HandshakeError> {
     stream.write_all(own.protocol.as_bytes()).await?;
-    let mut said = vec![0; own.protocol.len()];
+    let mut peer_protocol = vec![0; own.protocol.len()];
     if end == End::Listens {
-        check_protocol(stream, own.protocol, &mut said).await?;
+        check_protocol(stream, own.protocol, &mut peer_protocol).await?;
     }
     let secret = own.key.to_scalar_bytes();
     let builder = Builder::new(PATTERN.parse().expect("there is such a pattern"));
@@ -96,7 +96,7 @@ pub async fn shake_hands<T>(
 
     if end == End::Dials {
         write(stream, &mut state, &[]).await?;
-        check_protocol(stream, own.protocol, &mut said).await?;
+        check_protocol(stream, own.protocol, &mut peer_protocol).await?;
         let theirs = read(stream, &mut state).await?;
         // Check the peer first, so that a rejected peer never learns this device's id.
         let admitted = verify_introduction(&state, &theirs)
@@ -130,18 +130,21 @@ fn binding(state: &HandshakeState) -> [u8; 32] {
 async fn check_protocol(
     stream: &mut (impl AsyncRead + Unpin),
     expected: &str,
-    said: &mut [u8],
+    received: &mut [u8],
 ) -> Result<(), HandshakeError> {
-    stream.read_exact(said).await?;
-    if said == expected.as_bytes() {
+    stream.read_exact(received).await?;
+    if received == expected.as_bytes() {
         return Ok(());
     }
-    Err(HandshakeError::Stranger { expected: expected.to_owned(), said: said.escape_ascii().to_string() })
+    Err(HandshakeError::Stranger { expected: expected.to_owned(), said: received.escape_ascii().to_string() })
 }
 
 /// Splits the peer's payload into its key and hello, and verifies that the handshake used this key.
-fn verify_introduction<'a>(state: &HandshakeState, said: &'a [u8]) -> Result<(VerifyingKey, &'a [u8]), HandshakeError> {
-    let (key, hello) = said.split_first_chunk::<32>().ok_or(HandshakeError::Forged)?;
+fn verify_introduction<'a>(
+    state: &HandshakeState,
+    payload: &'a [u8],
+) -> Result<(VerifyingKey, &'a [u8]), HandshakeError> {
+    let (key, hello) = payload.split_first_chunk::<32>().ok_or(HandshakeError::Forged)?;
     let key = VerifyingKey::from_bytes(key).map_err(|_| HandshakeError::Forged)?;
     let is_its = state.get_remote_static() == Some(key.to_montgomery().as_bytes()) && !key.is_weak();
     if is_its { Ok((key, hello)) } else { Err(HandshakeError::Forged) }

@@ -63,17 +63,17 @@ impl Pairing {
     ///
     /// # Errors
     /// If the message is unexpected, or a nonce does not match its commitment.
-    pub fn receive(&mut self, saying: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> {
-        match (self.end, saying, self.peer_commitment) {
+    pub fn receive(&mut self, message: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> {
+        match (self.end, message, self.peer_commitment) {
             (End::Dials, PairingMessage::Nonce(theirs), None) => {
                 self.peer_commitment = Some([0; 32]); // placeholder, so that a second nonce is rejected
                 Ok((Some(PairingMessage::Nonce(self.own)), Some(code(&self.binding, &self.own, &theirs))))
             }
-            (End::Listens, PairingMessage::Commitment(promised), None) => {
-                self.peer_commitment = Some(promised);
+            (End::Listens, PairingMessage::Commitment(hash), None) => {
+                self.peer_commitment = Some(hash);
                 Ok((Some(PairingMessage::Nonce(self.own)), None))
             }
-            (End::Listens, PairingMessage::Nonce(theirs), Some(promised)) if commitment(&theirs) == promised => {
+            (End::Listens, PairingMessage::Nonce(theirs), Some(hash)) if commitment(&theirs) == hash => {
                 Ok((None, Some(code(&self.binding, &theirs, &self.own))))
             }
             _ => Err(Cheated),
@@ -112,7 +112,7 @@ impl Wire for PairingMessage {
     }
 
     fn decode(mut from: Bytes) -> Result<Self, WireError> {
-        let saying = match from.try_get_u8()? {
+        let message = match from.try_get_u8()? {
             0 => {
                 let mut hash = [0; 32];
                 from.try_copy_to_slice(&mut hash)?;
@@ -126,7 +126,7 @@ impl Wire for PairingMessage {
             2 => Self::Verdict(from.try_get_u8()? == 1),
             value => return Err(WireError::Unknown { what: "saying", value }),
         };
-        if from.is_empty() { Ok(saying) } else { Err(WireError::TooLong(from.len())) }
+        if from.is_empty() { Ok(message) } else { Err(WireError::TooLong(from.len())) }
     }
 }
 

@@ -15,12 +15,12 @@ pub struct PeerAddrs<P> {
     /// a peer that the protocol does not know yet.
     reported: BTreeMap<P, String>,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
-    cut: BTreeSet<P>,
+    partitioned: BTreeSet<P>,
 }
 
 impl<P: Copy + Ord> PeerAddrs<P> {
     pub const fn given(given: BTreeMap<P, String>) -> Self {
-        Self { given, reported: BTreeMap::new(), cut: BTreeSet::new() }
+        Self { given, reported: BTreeMap::new(), partitioned: BTreeSet::new() }
     }
 
     /// Records the address that an accepted `peer` reported. Returns true if the address is valid and new.
@@ -29,19 +29,19 @@ impl<P: Copy + Ord> PeerAddrs<P> {
     }
 
     /// Removes the operator's addresses of peers that have left, and the reported addresses of peers that have moved.
-    pub fn forget(&mut self, is_gone: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
-        self.given.retain(|peer, _| !is_gone(*peer));
+    pub fn forget(&mut self, has_left: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
+        self.given.retain(|peer, _| !has_left(*peer));
         self.reported.retain(|peer, _| !has_moved(*peer));
     }
 
     /// Partitions this node from `peers`. Replaces any earlier partition.
     pub fn cut(&mut self, peers: BTreeSet<P>) {
-        self.cut = peers;
+        self.partitioned = peers;
     }
 
     /// Returns true if this node is partitioned from `peer`.
     pub fn is_cut(&self, peer: P) -> bool {
-        self.cut.contains(&peer)
+        self.partitioned.contains(&peer)
     }
 
     /// Returns the address to dial for each peer. `known` holds the addresses known to the protocol.

@@ -114,9 +114,9 @@ impl Udp {
             take.await?;
             while let Some(&(at, ..)) = arrived.first() {
                 let count = arrived.iter().take_while(|(other, ..)| *other == at).count();
-                if let Some(mut asked) = self.requesters() {
-                    asked.destination = at;
-                    asked.peers.extend(arrived[..count].iter().map(|(_, from, _)| *from));
+                if let Some(mut requesters) = self.requesters() {
+                    requesters.destination = at;
+                    requesters.peers.extend(arrived[..count].iter().map(|(_, from, _)| *from));
                 }
                 for (_, from, message) in arrived.drain(..count) {
                     if handle.received(from.into(), message).await.is_err() {
@@ -127,13 +127,13 @@ impl Udp {
                 if self.requesters.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }
-                self.requesters().into_iter().for_each(|mut asked| asked.peers.clear());
+                self.requesters().into_iter().for_each(|mut requesters| requesters.peers.clear());
             }
         }
     }
 
     fn requesters(&self) -> Option<MutexGuard<'_, Requesters>> {
-        self.requesters.as_ref().map(|asked| asked.lock().unwrap_or_else(PoisonError::into_inner))
+        self.requesters.as_ref().map(|requesters| requesters.lock().unwrap_or_else(PoisonError::into_inner))
     }
 
     fn send_queued(&mut self) {
@@ -165,7 +165,10 @@ impl Udp {
 impl<P: Protocol<Peer: Into<SocketAddr>, Message: Wire>> Transport<P> for Udp {
     fn put(&mut self, to: P::Peer, message: &P::Message) {
         let to = to.into();
-        let from = self.requesters().filter(|asked| asked.peers.contains(&to)).and_then(|asked| asked.destination);
+        let from = self
+            .requesters()
+            .filter(|requesters| requesters.peers.contains(&to))
+            .and_then(|requesters| requesters.destination);
         if from != self.outbox.from {
             self.send_queued();
             self.outbox.from = from;

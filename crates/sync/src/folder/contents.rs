@@ -61,9 +61,10 @@ impl<'a, F: FileSystem> Contents<'a, F> {
             return Ok(true);
         }
         if size <= WHOLE {
-            let there = self.files.get(&content).map(|path| self.read(path, 0, size as usize)).transpose()?.flatten();
-            let is_it = |bytes: &Vec<u8>| content_of(ChunkId(blake3::hash(bytes).into())) == content;
-            let bytes = match there.filter(is_it) {
+            let from_file =
+                self.files.get(&content).map(|path| self.read(path, 0, size as usize)).transpose()?.flatten();
+            let has_expected_hash = |bytes: &Vec<u8>| content_of(ChunkId(blake3::hash(bytes).into())) == content;
+            let bytes = match from_file.filter(has_expected_hash) {
                 Some(bytes) => Some(bytes),
                 None => self.store.read_content(self.disk, content)?,
             };
@@ -90,9 +91,9 @@ impl<'a, F: FileSystem> Contents<'a, F> {
     }
 
     fn chunk(&self, chunk: ChunkId, len: usize) -> io::Result<Option<Vec<u8>>> {
-        let there =
+        let from_file =
             self.chunk_locations()?.get(&chunk).map(|(path, at)| self.read(path, *at, len)).transpose()?.flatten();
-        match there.filter(|bytes| blake3::hash(bytes) == chunk.0) {
+        match from_file.filter(|bytes| blake3::hash(bytes) == chunk.0) {
             Some(bytes) => Ok(Some(bytes)),
             None => self.store.read_chunk(self.disk, chunk),
         }

@@ -75,10 +75,10 @@ impl Inventory {
         let mut bytes = self.bytes();
         self.items.sort_unstable_by(|a, b| (a.bytes <= max_bytes, a).cmp(&(b.bytes <= max_bytes, b)));
         self.items.retain(|item| {
-            let stays = parts.contains(&item.content) || item.kind == MANIFESTS && is_in_tree(item.content);
-            let goes = !stays && (item.since < since || bytes > max_bytes);
-            bytes -= if goes { item.bytes } else { 0 };
-            goes
+            let is_needed = parts.contains(&item.content) || item.kind == MANIFESTS && is_in_tree(item.content);
+            let is_garbage = !is_needed && (item.since < since || bytes > max_bytes);
+            bytes -= if is_garbage { item.bytes } else { 0 };
+            is_garbage
         });
         Ok(self.items)
     }

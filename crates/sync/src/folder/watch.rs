@@ -201,8 +201,8 @@ impl Watcher {
                 Err(_) => continue, // the directory was removed, or the scan will report the error
             };
             // Watch through the descriptor, because the path may already refer to another directory.
-            let itself = format!("/proc/self/fd/{}", directory.as_raw_fd());
-            match inotify::add_watch(&self.inotify, itself, events) {
+            let fd_path = format!("/proc/self/fd/{}", directory.as_raw_fd());
+            match inotify::add_watch(&self.inotify, fd_path, events) {
                 Ok(watch) => {
                     // The directory may still be registered under its old path, if the event for its move is still pending.
                     if let Some(before) = self.directories.insert(watch, path.clone()) {
@@ -347,8 +347,8 @@ mod tests {
                 watcher.changes(&disk, |_| false).unwrap();
             }
             disk.make_symlink(&path("b/moved/new"), b"x").unwrap();
-            let told = watcher.changes(&disk, |_| false).unwrap();
-            assert_eq!(told, BTreeSet::from([Change::Path(path("b/moved/new"))]), "{earlier_events}");
+            let reported = watcher.changes(&disk, |_| false).unwrap();
+            assert_eq!(reported, BTreeSet::from([Change::Path(path("b/moved/new"))]), "{earlier_events}");
             disk.remove_file(&path("b/moved/new")).unwrap();
             disk.rename_new(&path("b/moved"), &path("a/moved")).unwrap();
             disk.remove_directory(&path("b")).unwrap();
@@ -386,13 +386,13 @@ mod tests {
             disk.rename_new(&two, &one).unwrap();
         }
         disk.make_directory(&path("new"), 0o755).unwrap();
-        let mut told = BTreeSet::new();
+        let mut reported = BTreeSet::new();
         while let changes = watcher.changes(&disk, |_| false).unwrap()
             && !changes.is_empty()
         {
-            told.extend(changes);
+            reported.extend(changes);
         }
-        assert!(told.contains(&Change::Tree(RelPath::root())));
+        assert!(reported.contains(&Change::Tree(RelPath::root())));
         drop(disk.create(&path("new/file")).unwrap());
         assert!(watcher.changes(&disk, |_| false).unwrap().contains(&Change::Closed(path("new/file"))));
     }

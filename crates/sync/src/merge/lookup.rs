@@ -62,10 +62,10 @@ impl History {
 
     /// Returns the latest event that has this entry at `path`. Ignores permissions and modification times.
     pub fn find(&self, path: &RelPath, entry: &Entry) -> Option<EventId> {
-        let says_so = |record: &&Record| {
+        let has_entry = |record: &&Record| {
             record.path == *path && record.node.as_ref().is_some_and(|node| node.entry.is_alike(entry))
         };
-        self.tree().records.latest_first().find(says_so).map(|record| record.id)
+        self.tree().records.latest_first().find(has_entry).map(|record| record.id)
     }
 
     /// Returns true if the event is known and no user has changed or deleted its version. The version can be a conflict copy.

@@ -85,7 +85,8 @@ impl Tree {
         };
         let is_here =
             |copy: &u32| matches!(place.occupant, Occupant::Event(shown) if self.records.are_alike(shown, *copy));
-        let incoming = self.conflict_states.get(path).into_iter().flat_map(|crowd| &crowd.incoming_copies).copied();
+        let incoming =
+            self.conflict_states.get(path).into_iter().flat_map(|conflict| &conflict.incoming_copies).copied();
         let heads = place.live_events.iter().copied().filter(is_own).chain(incoming.filter(is_here));
         let mut heads: Vec<_> = heads.map(|number| self.records[number].id).collect();
         heads.sort_unstable();

@@ -320,8 +320,8 @@ impl FileSystem for SimDisk {
             node.bytes.resize(len.max(start + fits.len()), 0);
             node.bytes[start..start + fits.len()].copy_from_slice(fits);
             (node.mtime, node.ctime) = (now, now);
-            let taken = (node.allocated_bytes + fits.len() as u64).min(node.bytes.len() as u64);
-            let more = taken - std::mem::replace(&mut node.allocated_bytes, taken);
+            let allocated = (node.allocated_bytes + fits.len() as u64).min(node.bytes.len() as u64);
+            let more = allocated - std::mem::replace(&mut node.allocated_bytes, allocated);
             state.space = space.saturating_sub(more);
         }
         if fits.len() < bytes.len() { Err(Errno::NOSPC.into()) } else { Ok(()) }

@@ -299,11 +299,14 @@ mod tests {
             disk.sync(&file).unwrap();
             disk.sync_directory(&path("new")).unwrap();
         };
-        let look = |disk: &SimDisk| {
+        let inspect = |disk: &SimDisk| {
             let stat = disk.stat(&path("new/file")).unwrap();
             (stat.mode, stat.mtime, content(disk, &path("new/file")))
         };
-        assert_eq!(power_cut_outcomes(work, look), BTreeSet::from([(0o640, WallTime(5), Some(b"content".to_vec()))]));
+        assert_eq!(
+            power_cut_outcomes(work, inspect),
+            BTreeSet::from([(0o640, WallTime(5), Some(b"content".to_vec()))])
+        );
     }
 
     #[test]
@@ -317,13 +320,14 @@ mod tests {
             disk.exchange(&path("a"), &path("d/c")).unwrap();
             disk.rename_new(&path("b"), &path("d/b")).unwrap();
         };
-        let look = |disk: &SimDisk| ["a", "d/c", "b", "d/b"].map(|name| content(disk, &path(name)).unwrap_or_default());
+        let inspect =
+            |disk: &SimDisk| ["a", "d/c", "b", "d/b"].map(|name| content(disk, &path(name)).unwrap_or_default());
         let [a, b, c, none] = ["a", "b", "d/c", ""].map(|name| name.as_bytes().to_vec());
         let exchanged = [[a.clone(), c.clone()], [c, a]];
         let renamed = [[b.clone(), none.clone()], [none, b]];
         let all =
             exchanged.iter().flat_map(|a| renamed.iter().map(|b| [a.clone(), b.clone()].concat().try_into().unwrap()));
-        assert_eq!(power_cut_outcomes(work, look), all.collect());
+        assert_eq!(power_cut_outcomes(work, inspect), all.collect());
     }
 
     #[test]
@@ -337,8 +341,8 @@ mod tests {
             disk.rename_over(&path("new"), &path("file")).unwrap();
         };
         let left = power_cut_outcomes(work, |disk| content(disk, &path("file")).unwrap());
-        for way in ["old!", "new", "", "\0\0\0", "ne"] {
-            assert!(left.contains(way.as_bytes()), "{way:?} is not among {left:?}");
+        for expected in ["old!", "new", "", "\0\0\0", "ne"] {
+            assert!(left.contains(expected.as_bytes()), "{expected:?} is not among {left:?}");
         }
     }
 

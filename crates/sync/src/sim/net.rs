@@ -103,11 +103,11 @@ impl Net {
             let private = RelPath::private("x").parent().expect("it is in a directory");
             disk.make_directory(&private, 0o700).expect("the disk is empty");
             disk.sync_all().expect("it has no faults");
-            let (told, number) = (Vec::new(), net.peers.len() as u64);
+            let (notices, number) = (Vec::new(), net.peers.len() as u64);
             net.peers.push(Peer {
                 disk,
                 engine: None,
-                told,
+                told: notices,
                 lost_power: false,
                 sent: 0,
                 is_ahead: 1001 * number as i64, // no two clocks show the same time
@@ -333,9 +333,9 @@ impl Net {
             while let Some((flight, message)) = self.links.get_mut(&(from, to)).and_then(VecDeque::pop_front) {
                 has_delivered = true;
                 self.record(|| What::Delivered(flight_of(flight, from, to, &message)));
-                let taken = self.with_engine(to, |engine| engine.receive(id(from), message));
-                if let Some(Err(what)) = taken {
-                    panic!("peer {} rejects a message of peer {}: {what}", to + 1, from + 1);
+                let result = self.with_engine(to, |engine| engine.receive(id(from), message));
+                if let Some(Err(violation)) = result {
+                    panic!("peer {} rejects a message of peer {}: {violation}", to + 1, from + 1);
                 }
             }
         }
@@ -423,7 +423,7 @@ impl Net {
         let troubles = |(number, engine): (usize, &Engine<SimDisk>)| {
             engine
                 .troubles()
-                .map(|(path, trouble)| (format!("{path} at peer {number}: {}", trouble), path.to_string()))
+                .map(|(path, error)| (format!("{path} at peer {number}: {}", error), path.to_string()))
                 .collect::<Vec<_>>()
         };
         engines.flat_map(troubles).collect()

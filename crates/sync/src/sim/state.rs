@@ -117,14 +117,14 @@ impl State {
     /// Performs the save, and returns the overwritten content. Returns `None` if the path is not a file or cannot be written.
     fn save_over(&mut self, save: &ScheduledSave) -> Option<Vec<u8>> {
         let ScheduledSave { path, bytes, is_in_place, .. } = save;
-        let there = self.find(path).ok().filter(|there| self.node(*there).kind == Kind::File)?;
-        let was = self.node(there).bytes.clone();
+        let inode = self.find(path).ok().filter(|inode| self.node(*inode).kind == Kind::File)?;
+        let was = self.node(inode).bytes.clone();
         if *is_in_place {
             let now = self.now;
-            let node = self.inodes.get_mut(there)?;
+            let node = self.inodes.get_mut(inode)?;
             (node.bytes, node.mtime, node.ctime) = (bytes.clone(), now, now);
             node.allocated_bytes = node.allocated_bytes.min(bytes.len() as u64);
-            self.inodes.sync(there);
+            self.inodes.sync(inode);
             self.inodes.sync_names(self.directory_of(path).ok()?);
         } else {
             let beside = path.parent()?.join(b".saved").ok()?;
@@ -156,8 +156,8 @@ impl State {
     }
 
     pub(super) fn make(&mut self, path: &RelPath, kind: Kind, mode: u32, bytes: &[u8]) -> Result<u64, Errno> {
-        let (directory, there) = self.parent_and_inode(path)?;
-        if there.is_some() {
+        let (directory, existing) = self.parent_and_inode(path)?;
+        if existing.is_some() {
             return Err(Errno::EXIST);
         }
         self.check_writable(directory)?;
@@ -173,8 +173,8 @@ impl State {
     }
 
     pub(super) fn remove(&mut self, path: &RelPath, is_directory: bool) -> Result<(), Errno> {
-        let (directory, there) = self.parent_and_inode(path)?;
-        let inode = there.ok_or(Errno::NOENT)?;
+        let (directory, existing) = self.parent_and_inode(path)?;
+        let inode = existing.ok_or(Errno::NOENT)?;
         self.check_writable(directory)?;
         match self.node(inode) {
             node if is_directory && node.kind != Kind::Directory => return Err(Errno::NOTDIR),

@@ -434,30 +434,30 @@ impl Storm {
         let (at, new) = (path(self.one_of(names)), path(self.one_of(names)));
         let disk = self.net.peers[peer].disk.editor();
         let (at, other) = (disk.spelled(&at), disk.spelled(&new));
-        let (there, seen) = (self.net.kind(peer, &at), self.texts(peer, &at));
+        let (existing_kind, seen) = (self.net.kind(peer, &at), self.texts(peer, &at));
         match self.random_below(16) {
-            0 | 1 if there.is_some() => {
+            0 | 1 if existing_kind.is_some() => {
                 let _ = self.net.remove_all(peer, &at);
                 self.allow_loss(seen);
             }
-            2 | 3 if there.is_some() && at != other => {
+            2 | 3 if existing_kind.is_some() && at != other => {
                 let replaced = self.texts(peer, &other);
                 if self.net.rename_over(peer, &at, &other).is_ok() {
                     self.allow_loss(replaced);
                 }
             }
             // Where the file system ignores case, a user needs two steps to change the case of a name.
-            2 | 3 if there.is_some() && new != other => {
+            2 | 3 if existing_kind.is_some() && new != other => {
                 let _ = self.net.respell(peer, &at, &new);
             }
-            4 if there.is_none() => {
+            4 if existing_kind.is_none() => {
                 let target = self.new_text();
                 if self.net.link(peer, &at, &target).is_ok() {
                     self.record_save(peer, &at, format!("-> {target}"));
                 }
             }
-            5 if there.is_some() => {
-                let is_directory = there == Some(FileKind::Directory);
+            5 if existing_kind.is_some() => {
+                let is_directory = existing_kind == Some(FileKind::Directory);
                 let mode = if is_directory {
                     self.one_of(&[0o755, 0o700, 0o555])
                 } else {
@@ -465,7 +465,7 @@ impl Storm {
                 };
                 let _ = self.net.set_mode(peer, &at, mode);
             }
-            6 | 7 if there == Some(FileKind::File) => {
+            6 | 7 if existing_kind == Some(FileKind::File) => {
                 let text = self.new_text();
                 let half = self.net.peers[peer].disk.contents(&at).len() as u64 / 2;
                 let offset = self.one_of(&[0, half]);
@@ -476,13 +476,13 @@ impl Storm {
                     self.record_save(peer, &at, text);
                 }
             }
-            8 | 9 if there == Some(FileKind::File) && self.scheduled_saves[peer].is_none() => {
+            8 | 9 if existing_kind == Some(FileKind::File) && self.scheduled_saves[peer].is_none() => {
                 let (text, after, is_in_place) =
                     (self.new_text(), self.random_below(60) as u64, self.random_below(2) == 0);
                 self.net.peers[peer].disk.save_after(after, at.clone(), text.as_bytes().to_vec(), is_in_place);
                 self.scheduled_saves[peer] = Some((at, text));
             }
-            kind if there != Some(FileKind::Directory) => {
+            kind if existing_kind != Some(FileKind::Directory) => {
                 let text = self.new_text();
                 let mut bytes = text.into_bytes();
                 if kind == 10 {
@@ -560,8 +560,9 @@ impl Storm {
         let trees: Vec<_> = self.net.peers.iter().map(|peer| peer.tree(&RelPath::root())).collect();
         // A peer may legitimately wait forever for a content. This happens if a user deleted the only copy and a power failure lost the
         // delete event.
-        let waits = |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
-        let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waits).collect();
+        let waiting_paths =
+            |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
+        let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
         // A peer installs no remote changes on its mounted file system. Such changes exist only after a restore.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
@@ -579,12 +580,12 @@ impl Storm {
         for (number, path) in
             (1..).zip(&waiting).flat_map(|(number, paths)| paths.iter().map(move |path| (number, path)))
         {
-            let has_it =
+            let is_installed =
                 |(tree, waiting): (&BTreeMap<_, _>, &BTreeSet<_>)| tree.contains_key(path) && !waiting.contains(path);
             if is_mounted(path) || is_taken(number, path) {
                 continue;
             }
-            if !may_wait || trees.iter().zip(&waiting).any(has_it) {
+            if !may_wait || trees.iter().zip(&waiting).any(is_installed) {
                 return Err(format!(
                     "liveness: {RECOVERY:?} after the last fault, peer {number} still waits for {path}"
                 ));
@@ -593,8 +594,8 @@ impl Storm {
         let waiting: BTreeSet<_> = waiting.into_iter().flatten().collect();
         let is_taken_somewhere = |path: &str| (1..=self.net.peers.len()).any(|number| is_taken(number, path));
         let is_real = |path: &str| !waiting.contains(path) && !is_taken_somewhere(path);
-        if let Some((trouble, _)) = self.net.troubles().iter().find(|(_, path)| is_real(path)) {
-            return Err(format!("liveness: {RECOVERY:?} after the last fault, {trouble}"));
+        if let Some((error, _)) = self.net.troubles().iter().find(|(_, path)| is_real(path)) {
+            return Err(format!("liveness: {RECOVERY:?} after the last fault, {error}"));
         }
         for (number, tree) in (1..).zip(&trees) {
             let can_differ = |path: &String| waiting.contains(path) || is_taken(number, path) || is_taken(1, path);

@@ -51,19 +51,19 @@ impl Deletes {
     /// `was_held` is true, the deletion was held before and stays held, even if many files were added since.
     ///
     /// Files that were created and deleted within the window do not count, because editors do that all the time.
-    pub(super) fn judge(&mut self, now: Time, gone: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
+    pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
         self.file_counts.retain(|(at, _)| now < *at + WINDOW);
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
-        let fewer = most + gone.len() - files;
-        let is_mass = !gone.is_empty() && fewer >= MIN_MASS_DELETION && 2 * fewer > most || was_held;
-        let unconfirmed = gone.difference(&self.confirmed).count();
+        let fewer = most + deleted.len() - files;
+        let is_mass = !deleted.is_empty() && fewer >= MIN_MASS_DELETION && 2 * fewer > most || was_held;
+        let unconfirmed = deleted.difference(&self.confirmed).count();
         if !is_mass || unconfirmed == 0 || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
         }
         // Local deletions and deletions by peers are evaluated separately, but share one allowance.
         if let Some(left) = self.allowance.checked_sub(unconfirmed) {
             self.allowance = left;
-            self.confirmed.extend(gone.iter().cloned());
+            self.confirmed.extend(deleted.iter().cloned());
             return Verdict::Delete;
         }
         Verdict::Hold

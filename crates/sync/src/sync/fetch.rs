@@ -199,7 +199,7 @@ impl<F: FileSystem> Fetches<F> {
     /// Reports a failed download to the waiting paths. The next attempt reuses the chunks that are already on the disk.
     fn fail_download(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
         let waiting = self.waiting.remove(&content).unwrap_or_default();
-        waiting.into_iter().for_each(|path| shared.trouble(path, why));
+        waiting.into_iter().for_each(|path| shared.record_error(path, why));
     }
 
     /// Handles a manifest received from a peer. The inner error is a protocol violation by that peer.
@@ -294,11 +294,11 @@ impl<F: FileSystem> Fetches<F> {
 
     /// Moves the open requests for `content` from `peer` to other peers. `None` moves all requests, for example after a disconnect.
     pub(super) fn reassign_requests(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
-        let is_meant = |other: &ContentId| content.is_none_or(|content| content == *other);
+        let is_selected = |other: &ContentId| content.is_none_or(|content| content == *other);
         let all =
             content.map_or((Bound::Unbounded, Bound::Unbounded), |one| (Bound::Included(one), Bound::Included(one)));
         let small: Vec<_> = self.in_flight.extract_if(all, |_, of| *of == peer).map(|(content, _)| content).collect();
-        for (_, assembly) in self.large.iter_mut().filter(|(content, _)| is_meant(content)) {
+        for (_, assembly) in self.large.iter_mut().filter(|(content, _)| is_selected(content)) {
             assembly.manifest_from = assembly.manifest_from.filter(|of| *of != peer);
             assembly.unrequested.extend(assembly.in_flight.extract_if(.., |_, of| *of == peer).map(|(chunk, _)| chunk));
         }
@@ -418,11 +418,11 @@ impl<F: FileSystem> Fetches<F> {
 
     /// Copies the next chunks from local data where possible, and queues the other chunks for download.
     fn copy_local_chunks(&mut self, shared: &mut Shared<F>, assembly: &mut Assembly<F>) -> io::Result<()> {
-        let has_it = |(path, old): &(RelPath, ContentId)| {
+        let is_unchanged = |(path, old): &(RelPath, ContentId)| {
             let known = shared.index.get(path);
             known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { content, .. } if content == *old))
         };
-        if !assembly.basis.as_ref().is_some_and(has_it) {
+        if !assembly.basis.as_ref().is_some_and(is_unchanged) {
             assembly.basis = None; // the basis file changed since the last step
             assembly.basis_ranges.clear();
         }

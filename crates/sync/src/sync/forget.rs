@@ -17,11 +17,11 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// The outer error is fatal. The inner error means that the log is full and nothing was changed.
     pub fn forget(&mut self, path: &RelPath) -> io::Result<io::Result<Vec<RelPath>>> {
-        let is_meant = |other: &RelPath| other == path || other.is_below(path);
+        let is_selected = |other: &RelPath| other == path || other.is_below(path);
         let tree = self.shared.history.tree();
-        let copies = tree.conflicts().filter(|(_, of)| is_meant(of)).map(|(copy, _)| copy.clone());
+        let copies = tree.conflicts().filter(|(_, of)| is_selected(of)).map(|(copy, _)| copy.clone());
         let mut paths = self.shared.history.paths();
-        paths.retain(is_meant);
+        paths.retain(is_selected);
         paths.extend(copies);
         if paths.is_empty() {
             return Ok(Ok(Vec::new()));
@@ -51,18 +51,18 @@ impl<F: FileSystem> Engine<F> {
     pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());
-        let mut there = BTreeSet::new();
+        let mut stored = BTreeSet::new();
         for content in contents {
             self.fetches.drop_fetched(&mut self.shared, content)?;
             if self.shared.store.has_content(&self.shared.disk, content)?
                 || self.shared.store.manifest(&self.shared.disk, content)?.is_some()
             {
-                there.insert(content);
+                stored.insert(content);
             }
         }
-        if !there.is_empty() {
-            self.shared.store.forget(&self.shared.disk, &there)?;
-            self.shared.notices.push_back(Notice::Forgotten { contents: there.len() });
+        if !stored.is_empty() {
+            self.shared.store.forget(&self.shared.disk, &stored)?;
+            self.shared.notices.push_back(Notice::Forgotten { contents: stored.len() });
         }
         Ok(())
     }

@@ -337,11 +337,11 @@ impl Installer {
         before: IndexEntry,
     ) -> io::Result<StepOutcome> {
         let names = shared.disk.list(path)?;
-        let is_news = |(name, stat): &(Box<[u8]>, Stat)| {
+        let is_synchronised = |(name, stat): &(Box<[u8]>, Stat)| {
             let is_directory = stat.kind == crate::folder::Kind::Directory;
             path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory))
         };
-        if names.iter().any(is_news) {
+        if names.iter().any(is_synchronised) {
             shared.todo.listings.insert(path.clone()); // the directory itself is checked shortly afterwards
             return Ok(StepOutcome::Deferred);
         }
@@ -426,7 +426,7 @@ impl Installer {
     /// Returns the time since the change of this path was received, and drops its entry from `received_at`.
     fn take_latency<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> Duration {
         let now = shared.clock.now;
-        self.received_at.remove(path).map_or(Duration::ZERO, |heard| now.since(heard))
+        self.received_at.remove(path).map_or(Duration::ZERO, |received| now.since(received))
     }
 
     /// Moves a replaced or deleted file to the store, where it stays available as an old version. A failed move is retried later.
@@ -452,7 +452,7 @@ impl Installer {
     ) {
         let Entry::File { content, .. } = was.on_disk.entry else {
             if let Err(error) = self.remove_unneeded(shared, &aside, &was.on_disk.entry) {
-                shared.trouble(RelPath::private("tmp"), &error); // the next run removes the leftover
+                shared.record_error(RelPath::private("tmp"), &error); // the next run removes the leftover
             }
             return;
         };
@@ -466,7 +466,7 @@ impl Installer {
                 self.available.push(Available::Stored(content));
             }
             Err(error) => {
-                shared.trouble(RelPath::private("tmp"), &error);
+                shared.record_error(RelPath::private("tmp"), &error);
                 self.unstored.push((aside, path.clone(), was, successor));
             }
         }

@@ -35,7 +35,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             }
             Err(error) => {
                 shared.index.add_replaced(&BTreeSet::from([content])); // the next call retries
-                shared.trouble(RelPath::private(COPIES), &error);
+                shared.record_error(RelPath::private(COPIES), &error);
             }
         }
     }

@@ -178,7 +178,7 @@ impl<F: FileSystem> Engine<F> {
             store,
             rules,
             buffer: vec![0; 256 * 1024],
-            troubles: BTreeMap::new(),
+            path_errors: BTreeMap::new(),
             notices: VecDeque::new(),
             todo: Todo { wanted, listings: BTreeSet::from([RelPath::root()]), ..Todo::default() },
             deletes: Deletes::default(),
@@ -350,7 +350,7 @@ impl<F: FileSystem> Engine<F> {
     /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
     fn do_idle_work(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if self.shared.todo.checks.values().all(|look| look.tries > 0) {
+        if self.shared.todo.checks.values().all(|check| check.tries > 0) {
             if std::mem::take(&mut self.shared.is_recovering) {
                 if self.shared.lost_power {
                     self.unindex_unreadable_paths();
@@ -395,7 +395,7 @@ impl<F: FileSystem> Engine<F> {
                     self.shared.late.suspects.extend(written);
                     self.replaced_check_at = if has_more { now } else { self.replaced_check_at };
                 }
-                Err(error) => self.shared.trouble(RelPath::private("chunks"), &error),
+                Err(error) => self.shared.record_error(RelPath::private("chunks"), &error),
             }
         }
         self.retire_copies();
@@ -411,7 +411,7 @@ impl<F: FileSystem> Engine<F> {
             self.shared.deletes.allow(0);
             serve::send_settled(&mut self.shared);
             if let Err(error) = self.shared.log.pack(&self.shared.disk) {
-                self.shared.trouble(RelPath::private("events.next"), &error);
+                self.shared.record_error(RelPath::private("events.next"), &error);
             }
             let state = (self.shared.index.version(), self.shared.log.batches());
             if self.last_idle_versions.replace(state) != Some(state) {
@@ -436,7 +436,7 @@ impl<F: FileSystem> Engine<F> {
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
-            .troubles
+            .path_errors
             .keys()
             .chain(&self.scanner.unlisted)
             .filter(|path| !path.is_private())
@@ -468,9 +468,9 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if the disk matches the tree, except at paths that cannot be synchronised at present.
     pub fn is_settled(&self) -> bool {
         // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
-        let lacks = |at: RelPath| self.shared.troubles.contains_key(&at) && self.shared.index.get(&at).is_none();
+        let lacks = |at: RelPath| self.shared.path_errors.contains_key(&at) && self.shared.index.get(&at).is_none();
         let cannot = |path: &RelPath| {
-            self.shared.troubles.contains_key(path)
+            self.shared.path_errors.contains_key(path)
                 || path.ancestors().any(lacks)
                 || self.shared.deletes.held.contains(path)
                 || self.scanner.is_below_unlisted(path)
@@ -484,18 +484,18 @@ impl<F: FileSystem> Engine<F> {
     }
 
     fn next_deadline(&self) -> Option<Time> {
-        let looks = self.shared.todo.checks.values().map(|look| look.due);
-        let troubles = self.shared.troubles.values().map(|trouble| trouble.retry_at);
-        let settles = self
+        let checks = self.shared.todo.checks.values().map(|check| check.due);
+        let retries = self.shared.path_errors.values().map(|error| error.retry_at);
+        let flush = self
             .installer
             .last_unflushed_change
             .filter(|_| !self.shared.is_recovering)
             .map(|since| since + FLUSH_DELAY);
-        let twins = self.shared.store.has_twins().then_some(self.replaced_check_at);
+        let duplicate_check = self.shared.store.has_twins().then_some(self.replaced_check_at);
         let saves = self.shared.index.is_dirty().then_some(self.shared.save_at);
         let installs = (self.shared.todo.install_at > self.shared.clock.now).then_some(self.shared.todo.install_at);
-        let asks = self.fetches.is_waiting().then_some(self.refetch_at);
-        looks.chain(asks).chain(installs).chain(troubles).chain(settles).chain(saves).chain(twins).min()
+        let refetch = self.fetches.is_waiting().then_some(self.refetch_at);
+        checks.chain(refetch).chain(installs).chain(retries).chain(flush).chain(saves).chain(duplicate_check).min()
     }
 
     /// Shuts the engine down cleanly.
@@ -515,12 +515,12 @@ impl<F: FileSystem> Engine<F> {
 
     /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
-        let Shared { todo, troubles, .. } = &self.shared;
+        let Shared { todo, path_errors, .. } = &self.shared;
         let Todo { checks, listings, unpublished, wanted, .. } = todo;
         let unpublished: Vec<_> = unpublished.keys().collect();
         format!(
             "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
-             troubles {troubles:?}, fetches {}",
+             troubles {path_errors:?}, fetches {}",
             self.scanner.missing,
             self.shared.deletes,
             self.fetches.state()
@@ -533,9 +533,9 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the paths that cannot be synchronised at present, each with the reason.
     pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.contains_key(*path));
-        let troubles = self.shared.troubles.iter().map(|(path, trouble)| (path, &*trouble.why));
-        troubles.chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
+        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.path_errors.contains_key(*path));
+        let errors = self.shared.path_errors.iter().map(|(path, error)| (path, &*error.why));
+        errors.chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
     }
 
     /// Returns the paths whose install is blocked, usually because no connected peer has the content.

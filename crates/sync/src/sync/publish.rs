@@ -20,13 +20,13 @@ const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
 /// Orders the changes so that the new path of a rename and the tombstone of its old path are adjacent and end up in the same batch.
 fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &LocalChange)> {
-    let is_gone = |path: &RelPath| found.get_key_value(path).filter(|(_, found)| found.entry.is_none());
-    let source = |found: &LocalChange| found.from.as_ref().and_then(is_gone);
+    let tombstone_at = |path: &RelPath| found.get_key_value(path).filter(|(_, found)| found.entry.is_none());
+    let source = |found: &LocalChange| found.from.as_ref().and_then(tombstone_at);
     let sources: BTreeSet<_> = found.values().filter_map(source).map(|(path, _)| path).collect();
     let rest = found.iter().filter(|(path, _)| !sources.contains(path));
     // Several hard links can have the same old path, so emit each tombstone only once.
-    let mut told = BTreeSet::new();
-    let mut first = |found| source(found).filter(|(path, _)| told.insert(*path));
+    let mut emitted = BTreeSet::new();
+    let mut first = |found| source(found).filter(|(path, _)| emitted.insert(*path));
     rest.flat_map(|(path, found)| [Some((path, found)), first(found)]).flatten().collect()
 }
 
@@ -38,8 +38,8 @@ fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &Local
 fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, LocalChange>) -> io::Result<()> {
     let is_new = |found: &LocalChange| matches!(found.entry, Some(Entry::File { .. })) && found.from.is_none();
     let files: Vec<_> = found.iter().filter(|(_, found)| is_new(found)).map(|(path, _)| path).collect();
-    let gone = found.iter().filter(|(_, found)| found.entry.is_none());
-    let directories: BTreeSet<_> = gone.filter_map(|(path, _)| path.parent()).collect();
+    let deleted = found.iter().filter(|(_, found)| found.entry.is_none());
+    let directories: BTreeSet<_> = deleted.filter_map(|(path, _)| path.parent()).collect();
     if files.len() + directories.len() > MAX_SINGLE_FLUSHES {
         return shared.disk.sync_all();
     }
@@ -109,7 +109,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     let batches = match shared.write_events(changes)? {
         Ok(batches) => batches,
         Err(error) => {
-            found.into_keys().for_each(|path| shared.trouble(path, &error));
+            found.into_keys().for_each(|path| shared.record_error(path, &error));
             shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // an install would rescan the paths at once
             return Ok(true);
         }

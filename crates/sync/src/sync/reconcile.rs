@@ -109,7 +109,7 @@ impl<F: FileSystem> Engine<F> {
             return true;
         };
         for path in changing {
-            self.shared.trouble(path.clone(), &error);
+            self.shared.record_error(path.clone(), &error);
             self.shared.todo.wanted.wait(&path);
         }
         self.plan = Plan::default();
@@ -121,7 +121,7 @@ impl<F: FileSystem> Engine<F> {
     fn record_outcome(&mut self, path: &RelPath, done: io::Result<StepOutcome>) -> bool {
         match done {
             Ok(StepOutcome::Applied) => {
-                self.shared.troubles.remove(path);
+                self.shared.path_errors.remove(path);
                 self.shared.todo.wanted.wake(path); // the step is done, so the path must not stay blocked on its content
             }
             Ok(StepOutcome::NeedsContent) => {
@@ -136,7 +136,7 @@ impl<F: FileSystem> Engine<F> {
             }
             Ok(StepOutcome::NeedsScan(path)) => {
                 let is_hopeless = self.shared.deletes.held.contains(&path)
-                    || self.shared.troubles.get(&path).is_some_and(|trouble| !trouble.is_retrying);
+                    || self.shared.path_errors.get(&path).is_some_and(|failure| !failure.is_retrying);
                 if self.shared.todo.checks.contains_key(&path) || is_hopeless {
                     self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // wait for the scheduled check
                 } else {
@@ -149,11 +149,12 @@ impl<F: FileSystem> Engine<F> {
                 if is_absent(&error) {
                     // A parent directory is missing, so check the ancestors. Keep checks that are already scheduled, or each attempt would
                     // postpone them.
-                    let gone = path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
-                    gone.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
-                    self.shared.troubles.remove(path); // reset the backoff, because the error is temporary
+                    let ancestors =
+                        path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
+                    ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
+                    self.shared.path_errors.remove(path); // reset the backoff, because the error is temporary
                 }
-                self.shared.trouble(path.clone(), &error);
+                self.shared.record_error(path.clone(), &error);
                 self.shared.todo.wanted.wait(path);
                 self.plan.incomplete.insert(path.clone());
                 let content = self.installer.staged.get(path).map(|staged| staged.content);
@@ -184,7 +185,7 @@ impl<F: FileSystem> Engine<F> {
                 && !self.shared.deletes.held.contains(path)
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
                 && !self.scanner.is_below_unlisted(path)
-                && (self.shared.troubles.get(path).is_none_or(|trouble| trouble.is_retrying) || gets_permissions(path))
+                && (self.shared.path_errors.get(path).is_none_or(|error| error.is_retrying) || gets_permissions(path))
         };
         // A missing parent directory can only be created after its path has been scanned.
         let has_directory = |path: &RelPath| {
@@ -260,7 +261,7 @@ impl<F: FileSystem> Engine<F> {
         }
         // The content may have become available during this pass, in another installed file or in the store.
         let is_here = self.shared.index.with_content(*content).next().is_some()
-            || !self.fetches.waits_for(*content) && !self.shared.troubles.contains_key(path);
+            || !self.fetches.waits_for(*content) && !self.shared.path_errors.contains_key(path);
         Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
@@ -302,7 +303,7 @@ impl<F: FileSystem> Engine<F> {
                     self.installer.staged.insert(path.clone(), staged);
                 }
                 Ok(None) => {}
-                Err(error) => self.shared.trouble(path.clone(), &error),
+                Err(error) => self.shared.record_error(path.clone(), &error),
             }
         }
         let fresh: Vec<_> = self.installer.staged.values_mut().filter(|staged| !staged.is_durable).collect();

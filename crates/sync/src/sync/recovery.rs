@@ -47,12 +47,12 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
         };
         if !text.parse().is_ok_and(is_needed) {
             let path = RelPath::private(&format!("tmp/{text}"));
-            let gone = match stat.kind {
+            let removal = match stat.kind {
                 Kind::Directory => shared.disk.remove_directory(&path),
                 Kind::File if text.starts_with('x') => rescue(shared, &path),
                 Kind::File | Kind::Symlink | Kind::Other(_) => shared.disk.remove_file(&path),
             };
-            gone.or_else(|error| if is_absent(&error) { Ok(()) } else { Err(error) })?;
+            removal.or_else(|error| if is_absent(&error) { Ok(()) } else { Err(error) })?;
         }
     }
     Ok(())
@@ -64,11 +64,12 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
         shared.recovery.old_paths = shared.history.paths().into_iter().map(|path| (path, Vec::new())).collect();
     }
     replay_own_events(shared);
-    let (begun, mut placed) = (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
+    let (unfinished, mut placed) =
+        (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
     if shared.lost_power {
         placed.clear(); // the index file may be ahead of the disk
     }
-    for path in &begun {
+    for path in &unfinished {
         let new = placed.get(path);
         let known = shared.index.get(path).cloned();
         let base = known.as_ref().map(|known| known.on_disk.base.clone()).unwrap_or_default();
@@ -76,7 +77,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             let is_there = matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
             let is_taken = !is_there
                 && (is_in_store(shared, path, &known).unwrap_or(true)
-                    || is_moved(shared, path, &known, &begun, &placed));
+                    || is_moved(shared, path, &known, &unfinished, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
                 // Either the engine did not replace this file, or the user changed it just before the install. In the second case, the user
                 // has seen both versions.
@@ -106,11 +107,15 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
 
 /// Applies this device's latest events to the index, because they describe the state of the disk when they were published.
 fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
-    let noted = shared.index.indexed_events.map_or(usize::MAX, |noted| usize::try_from(noted).unwrap_or(usize::MAX));
-    let own: Vec<_> = shared.history.events_from(noted).filter(|event| event.author == shared.author).collect();
+    let indexed_events = shared
+        .index
+        .indexed_events
+        .map_or(usize::MAX, |indexed_events| usize::try_from(indexed_events).unwrap_or(usize::MAX));
+    let own: Vec<_> =
+        shared.history.events_from(indexed_events).filter(|event| event.author == shared.author).collect();
     for Event { id, change: Change { path, entry, .. }, .. } in own {
         if !entry.as_ref().is_some_and(Entry::is_directory) {
-            shared.with_all_below(&path).iter().for_each(|gone| drop(shared.index.remove(gone)));
+            shared.with_all_below(&path).iter().for_each(|below| drop(shared.index.remove(below)));
         }
         shared.todo.wanted.insert(path.clone());
         shared.index.unfinished.remove(&path);
@@ -132,17 +137,17 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
         return Ok(is_whole);
     }
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else { return Ok(true) };
-    let (mut living, seen) = (BTreeSet::new(), shared.history.seen_with(&known.on_disk.base));
+    let (mut newer_chunks, seen) = (BTreeSet::new(), shared.history.seen_with(&known.on_disk.base));
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
             // A content without a local manifest was never installed, so it replaced nothing.
             let newer = shared.store.manifest(&shared.disk, newer)?;
-            living.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
+            newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }
     }
-    let mut gone = manifest.chunks.iter().filter(|(chunk, _)| !living.contains(chunk));
-    gone.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
+    let mut unshared_chunks = manifest.chunks.iter().filter(|(chunk, _)| !newer_chunks.contains(chunk));
+    unshared_chunks.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
 }
 
 /// Returns true if the engine moved the indexed file to another path in `unfinished`.
@@ -150,20 +155,20 @@ fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,
     known: &IndexEntry,
-    begun: &BTreeSet<RelPath>,
+    unfinished: &BTreeSet<RelPath>,
     placed: &BTreeMap<RelPath, IndexEntry>,
 ) -> bool {
     let (Entry::File { content, size, .. }, Some(stamp)) = (&known.on_disk.entry, known.stamp) else { return true };
     if placed.values().any(|new| new.stamp.is_some_and(|new| new.inode == stamp.inode)) {
         return true;
     }
-    if matches!(shared.disk.find(path), Ok(Some(there)) if there.inode == stamp.inode) {
+    if matches!(shared.disk.find(path), Ok(Some(found)) if found.inode == stamp.inode) {
         return false;
     }
-    begun.iter().filter(|other| *other != path).any(|other| {
-        let Ok(Some(there)) = shared.disk.find(other) else { return false };
-        there.inode == stamp.inode
-            || (there.kind, there.size) == (Kind::File, *size)
+    unfinished.iter().filter(|other| *other != path).any(|other| {
+        let Ok(Some(found)) = shared.disk.find(other) else { return false };
+        found.inode == stamp.inode
+            || (found.kind, found.size) == (Kind::File, *size)
                 && shared.has_content(other, *size, *content).unwrap_or(true)
     })
 }

@@ -126,7 +126,7 @@ impl<F: FileSystem> Engine<F> {
             let mut written = Vec::new();
             if let Err(error) = self.shared.store.rename_written(&self.shared.disk, old, &mut written) {
                 self.shared.late.suspects.insert(old); // retry when space may be available
-                self.shared.trouble(RelPath::private("chunks"), &error);
+                self.shared.record_error(RelPath::private("chunks"), &error);
             }
             let changes = written.into_iter().filter_map(|(manifest, stat)| self.late_change(old, &manifest, &stat));
             let changes: Vec<_> = changes.collect();
@@ -134,11 +134,11 @@ impl<F: FileSystem> Engine<F> {
         }
         let changes = std::mem::take(&mut self.shared.late.changes);
         if changes.is_empty() {
-            return Ok(has_more && !self.shared.troubles.contains_key(&RelPath::private("chunks")));
+            return Ok(has_more && !self.shared.path_errors.contains_key(&RelPath::private("chunks")));
         }
         if let Err(error) = self.shared.publish_before_install(changes.clone())? {
             self.shared.late.changes = changes;
-            self.shared.trouble(RelPath::private("events.jsonl"), &error);
+            self.shared.record_error(RelPath::private("events.jsonl"), &error);
             return Ok(false);
         }
         Ok(true)
@@ -165,7 +165,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Advances the pending restores. Returns true if it tried to publish events.
     pub(super) fn restore_some(&mut self) -> io::Result<bool> {
-        let (mut found, mut brought, mut ended) = (Vec::new(), Vec::new(), Vec::new());
+        let (mut found, mut store_only, mut ended) = (Vec::new(), Vec::new(), Vec::new());
         for (path, restore) in &self.restorer.restores {
             match restore {
                 Restore::Fetching(Entry::File { content, .. }) | Restore::StoreOnly(Entry::File { content, .. })
@@ -183,21 +183,21 @@ impl<F: FileSystem> Engine<F> {
                 | Restore::StoreOnly(Entry::File { content, size, .. })
                     if !self.fetches.has(*content) && !self.shared.is_local(*content, *size)? =>
                 {
-                    let trouble = self.shared.troubles.get(path).map(|trouble| trouble.why.clone());
+                    let reason = self.shared.path_errors.get(path).map(|failure| failure.why.clone());
                     let why = || "the old version was removed before it could be restored".to_owned();
-                    ended.push((path.clone(), Some(trouble.unwrap_or_else(why))));
+                    ended.push((path.clone(), Some(reason.unwrap_or_else(why))));
                 }
                 Restore::Fetching(entry) => found.push((path.clone(), entry.clone())),
-                Restore::StoreOnly(entry) => brought.push((path.clone(), entry.clone())),
+                Restore::StoreOnly(entry) => store_only.push((path.clone(), entry.clone())),
                 Restore::Installing => {
-                    let trouble = self.shared.troubles.get(path).map(|trouble| trouble.why.clone());
-                    if trouble.is_some() || !self.shared.todo.wanted.contains(path) {
-                        ended.push((path.clone(), trouble));
+                    let reason = self.shared.path_errors.get(path).map(|failure| failure.why.clone());
+                    if reason.is_some() || !self.shared.todo.wanted.contains(path) {
+                        ended.push((path.clone(), reason));
                     }
                 }
             }
         }
-        for (path, entry) in &brought {
+        for (path, entry) in &store_only {
             let Entry::File { content, size, .. } = *entry else { continue };
             if !self.shared.is_local(content, size)?
                 && let Some(temp) =
@@ -220,10 +220,10 @@ impl<F: FileSystem> Engine<F> {
             });
         }
         // If the tree already has the requested version, install it without a new event.
-        let has_it = |(path, entry): &mut (RelPath, Entry)| {
+        let is_in_tree = |(path, entry): &mut (RelPath, Entry)| {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };
-        for (path, _) in found.extract_if(.., has_it).collect::<Vec<_>>() {
+        for (path, _) in found.extract_if(.., is_in_tree).collect::<Vec<_>>() {
             self.shared.todo.wanted.insert(path.clone());
             self.restorer.restores.insert(path, Restore::Installing);
         }

@@ -97,8 +97,8 @@ impl<F: FileSystem> Scanner<F> {
     fn record_rename(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: RelPath) {
         if shared.index.get(&from).is_some() {
             self.missing.remove(&from);
-            let gone = LocalChange { entry: None, stamp: None, is_racy: false, from: None };
-            shared.todo.unpublished.insert(from.clone(), gone);
+            let tombstone = LocalChange { entry: None, stamp: None, is_racy: false, from: None };
+            shared.todo.unpublished.insert(from.clone(), tombstone);
         }
         self.classify(shared, path, entry, stamp, Some(from));
     }
@@ -125,11 +125,11 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     /// Clears the error of a readable path. If an install is pending at the path, retries the install immediately instead.
-    fn clear_trouble(&mut self, shared: &mut Shared<F>, path: &RelPath) {
+    fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
-            shared.troubles.remove(path);
-        } else if let Some(trouble) = shared.troubles.get_mut(path) {
-            trouble.is_retrying = true;
+            shared.path_errors.remove(path);
+        } else if let Some(path_error) = shared.path_errors.get_mut(path) {
+            path_error.is_retrying = true;
             shared.todo.wanted.wake(path);
         }
     }
@@ -147,7 +147,7 @@ impl<F: FileSystem> Scanner<F> {
             // The contents of the directory are unknown, so none of its files count as deleted.
             Err(error) => {
                 self.unlisted.insert(directory.clone());
-                shared.trouble(directory.clone(), &error);
+                shared.record_error(directory.clone(), &error);
                 return Ok(());
             }
         };
@@ -165,14 +165,14 @@ impl<F: FileSystem> Scanner<F> {
         }
         if shared.is_unmounted(directory) {
             self.unlisted.insert(directory.clone());
-            shared.trouble_because(directory.clone(), NO_DISK);
+            shared.record_error_message(directory.clone(), NO_DISK);
             return Ok(());
         }
         if self.unlisted.remove(directory) {
-            self.clear_trouble(shared, directory);
+            self.clear_path_error(shared, directory);
             shared.recheck(directory.clone());
         }
-        let (mut there, mut bad) = (BTreeSet::new(), None);
+        let (mut listed, mut bad) = (BTreeSet::new(), None);
         for (name, stat) in names.iter().filter(|(name, _)| !directory.is_root() || **name != *PRIVATE) {
             match directory.join(name) {
                 Ok(path) => {
@@ -183,7 +183,7 @@ impl<F: FileSystem> Scanner<F> {
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
-                    there.insert(path);
+                    listed.insert(path);
                 }
                 Err(why) => bad = Some(why),
             }
@@ -191,13 +191,13 @@ impl<F: FileSystem> Scanner<F> {
         match bad {
             Some(why) => {
                 let why = format!("a path in it cannot be synchronised: {why}");
-                shared.trouble_because(directory.clone(), why);
+                shared.record_error_message(directory.clone(), why);
             }
-            None => self.clear_trouble(shared, directory),
+            None => self.clear_path_error(shared, directory),
         }
         let known = shared.index.range(directory).map(|(path, _)| path);
-        let gone = known.filter(|path| path.parent().as_ref() == Some(directory) && !there.contains(*path));
-        for path in gone.cloned().collect::<Vec<_>>() {
+        let missing = known.filter(|path| path.parent().as_ref() == Some(directory) && !listed.contains(*path));
+        for path in missing.cloned().collect::<Vec<_>>() {
             shared.todo.checks.entry(path).or_insert(check);
         }
         Ok(())
@@ -232,25 +232,25 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.listings.insert(path.clone());
             return Ok(());
         }
-        if is_directory && shared.troubles.contains_key(path) {
+        if is_directory && shared.path_errors.contains_key(path) {
             shared.todo.listings.insert(path.clone()); // a successful listing clears the error
         }
         let stamp = Stamp::of(stat);
         let known = shared.index.get(path);
         if path.is_root() || known.is_some_and(|known| known.stamp == Some(stamp) && !known.is_racy) {
             if !is_directory {
-                self.clear_trouble(shared, path);
+                self.clear_path_error(shared, path);
             }
             return Ok(());
         }
         match stat.kind {
             Kind::Other(what) => {
-                shared.trouble_because(path.clone(), format!("it is {what}, which is not synchronised"));
+                shared.record_error_message(path.clone(), format!("it is {what}, which is not synchronised"));
             }
             Kind::Symlink => match shared.disk.read_link(path) {
                 Ok(target) => self.classify(shared, path, Entry::Symlink { target }, stamp, None),
                 Err(error) if is_absent(&error) => shared.todo.checks.extend([(path.clone(), check)]),
-                Err(error) => shared.trouble(path.clone(), &error),
+                Err(error) => shared.record_error(path.clone(), &error),
             },
             Kind::Directory if shared.is_unmounted(path) => drop(shared.todo.listings.insert(path.clone())), // the listing reports the error
             Kind::Directory => {
@@ -280,9 +280,9 @@ impl<F: FileSystem> Scanner<F> {
         let is_written =
             |before: &IndexEntry| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
         let rest = check.writer.quiet_period(&stamp, shared.index.get(path).is_some());
-        let patience = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
-        if since < rest && now < patience && shared.index.get(path).is_none_or(is_written) {
-            self.check_later(shared, path.clone(), rest - since, Check { deadline: Some(patience), ..check });
+        let deadline = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
+        if since < rest && now < deadline && shared.index.get(path).is_none_or(is_written) {
+            self.check_later(shared, path.clone(), rest - since, Check { deadline: Some(deadline), ..check });
             return Ok(());
         }
         if let Some(next) = shared.todo.throttles.get(path).map(|pace| pace.next).filter(|next| *next > now) {
@@ -301,7 +301,7 @@ impl<F: FileSystem> Scanner<F> {
                 return Ok(());
             }
             Err(error) => {
-                shared.trouble(path.clone(), &error);
+                shared.record_error(path.clone(), &error);
                 return Ok(());
             }
         };
@@ -322,7 +322,7 @@ impl<F: FileSystem> Scanner<F> {
                 Ok(true) => {}
                 Ok(false) => break,
                 Err(error) => {
-                    shared.trouble(path.clone(), &error);
+                    shared.record_error(path.clone(), &error);
                     return Ok(());
                 }
             }
@@ -334,7 +334,7 @@ impl<F: FileSystem> Scanner<F> {
     /// published.
     fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
-            self.clear_trouble(shared, path);
+            self.clear_path_error(shared, path);
         }
         let is_racy = shared.clock.wall.0.saturating_sub(stamp.ctime.0) < TIMESTAMP_GRANULARITY.as_nanos() as i64;
         let tree = shared.history.tree();
@@ -431,10 +431,11 @@ impl<F: FileSystem> Scanner<F> {
         let tree = shared.history.tree();
         let Some(known) = shared.index.get(path) else {
             // The path was created and removed before it was published, so drop the unpublished changes at and below it.
-            let there = shared.todo.unpublished.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
-            let there: Vec<_> = there.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
-            there.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
-            return self.clear_trouble(shared, path);
+            let created = shared.todo.unpublished.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
+            let created: Vec<_> =
+                created.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
+            created.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
+            return self.clear_path_error(shared, path);
         };
         if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
@@ -475,7 +476,7 @@ impl<F: FileSystem> Scanner<F> {
         let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
         // Peers cannot fetch the file without its manifest.
         if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
-            shared.trouble(path, &error);
+            shared.record_error(path, &error);
             return Ok(());
         }
         match self.detect_rename(shared, &path, &stamp) {
@@ -496,7 +497,7 @@ impl<F: FileSystem> Scanner<F> {
                     return Ok(true);
                 }
                 Err(error) => {
-                    shared.trouble(hashing.path, &error);
+                    shared.record_error(hashing.path, &error);
                     return Ok(true);
                 }
             }
@@ -512,9 +513,9 @@ impl<F: FileSystem> Scanner<F> {
         }
         // Wait while more files are disappearing, so that the whole deletion is evaluated at once.
         let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
-        let patience = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
-        if now < since + patience
-            && shared.todo.checks.values().any(|look| look.is_second && look.due <= now + DEBOUNCE)
+        let window = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
+        if now < since + window
+            && shared.todo.checks.values().any(|check| check.is_second && check.due <= now + DEBOUNCE)
         {
             return Ok(());
         }
@@ -523,14 +524,14 @@ impl<F: FileSystem> Scanner<F> {
         }
         self.missing_since = None;
         let mut lists = BTreeMap::new();
-        let mut gone = BTreeSet::new();
+        let mut deleted = BTreeSet::new();
         for path in std::mem::take(&mut self.missing) {
             let is_missing = |at: &RelPath| !at.is_root() && matches!(shared.disk.find(at), Ok(None));
             // Find the topmost missing ancestor, because parent directories may be missing too.
             let top = path.ancestors().take_while(is_missing).last().unwrap_or_else(|| path.clone());
             let parent = top.parent().unwrap_or_default();
-            if gone.contains(&top) || gone.contains(&parent) {
-                gone.insert(path);
+            if deleted.contains(&top) || deleted.contains(&parent) {
+                deleted.insert(path);
                 continue;
             }
             let names = lists.entry(parent.clone()).or_insert_with(|| {
@@ -542,12 +543,12 @@ impl<F: FileSystem> Scanner<F> {
             });
             match names {
                 Ok(_) if shared.is_unmounted(&parent) => drop(shared.todo.listings.insert(parent)),
-                Ok(names) if !names.contains(top.name()) => gone.extend(shared.with_all_below(&path)),
+                Ok(names) if !names.contains(top.name()) => deleted.extend(shared.with_all_below(&path)),
                 Ok(_) => shared.recheck(path),
                 Err((true, _)) => shared.recheck(parent),
                 Err((false, why)) => {
                     let why = why.clone();
-                    shared.trouble_because(parent, why);
+                    shared.record_error_message(parent, why);
                 }
             }
         }
@@ -557,11 +558,11 @@ impl<F: FileSystem> Scanner<F> {
                 && shared.index.get(path).is_some_and(|known| known.is_unflushed)
                 && !shared.todo.unpublished.contains_key(path)
         };
-        for path in gone.extract_if(.., is_lost).collect::<Vec<_>>() {
+        for path in deleted.extract_if(.., is_lost).collect::<Vec<_>>() {
             shared.index.remove(&path);
             shared.todo.wanted.insert(path);
         }
-        shared.delete(gone);
+        shared.delete(deleted);
         Ok(())
     }
 
@@ -571,7 +572,7 @@ impl<F: FileSystem> Scanner<F> {
 
     /// Returns true if all local changes have been scanned and published, except in files that change constantly.
     pub(super) fn is_complete(&self, shared: &Shared<F>) -> bool {
-        let is_busy = |look: &Check| look.tries > 0;
+        let is_busy = |check: &Check| check.tries > 0;
         shared.todo.listings.is_empty()
             && self.hashing.is_empty()
             && shared.todo.unpublished.is_empty()
@@ -612,13 +613,13 @@ impl<F: FileSystem> Engine<F> {
     /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
     pub fn hurry(&mut self) {
         self.shared.todo.throttles.clear();
-        let is_paced = |look: &&mut Check| look.tries == 0 && !look.is_second && look.deadline.is_none();
+        let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
         self.shared
             .todo
             .checks
             .values_mut()
-            .filter(is_paced)
-            .for_each(|look| look.due = look.due.min(self.shared.clock.now));
+            .filter(is_throttled)
+            .for_each(|check| check.due = check.due.min(self.shared.clock.now));
     }
 
     /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
@@ -630,13 +631,13 @@ impl<F: FileSystem> Engine<F> {
         let now = self.shared.clock.now;
         // Drop the errors of internal files whose retry did not fail.
         self.shared
-            .troubles
-            .retain(|path, trouble| !path.is_private() || trouble.retry_at > now || !trouble.is_retrying);
+            .path_errors
+            .retain(|path, path_error| !path.is_private() || path_error.retry_at > now || !path_error.is_retrying);
         let mut is_own_due = false;
-        for (path, trouble) in &mut self.shared.troubles {
-            if trouble.retry_at <= now {
-                trouble.retry_at = now + trouble.backoff;
-                trouble.is_retrying = true;
+        for (path, path_error) in &mut self.shared.path_errors {
+            if path_error.retry_at <= now {
+                path_error.retry_at = now + path_error.backoff;
+                path_error.is_retrying = true;
                 if path.is_private() {
                     is_own_due = true;
                     continue;
@@ -661,7 +662,7 @@ impl<F: FileSystem> Engine<F> {
             match self.shared.disk.find(path) {
                 Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
                 Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
-                Err(error) => self.shared.trouble(path.clone(), &error),
+                Err(error) => self.shared.record_error(path.clone(), &error),
             }
         }
         self.scanner.commit_deletions(&mut self.shared)?;

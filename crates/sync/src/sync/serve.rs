@@ -119,7 +119,7 @@ impl Rights {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
                 // Request the missing batches. If the log was full, wait until its retry is due.
-                if shared.troubles.get(&log).is_none_or(|trouble| trouble.is_retrying) {
+                if shared.path_errors.get(&log).is_none_or(|path_error| path_error.is_retrying) {
                     let known = Message::Known(shared.history.known());
                     shared.peers.get_mut(&from).expect("it is there").send(known);
                 }
@@ -130,7 +130,7 @@ impl Rights {
         let (number, ids) = (shared.log.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
         if let Err(error) = shared.log.append(&shared.disk, text) {
             // The batch is requested again when space is available.
-            shared.trouble(log, &error);
+            shared.record_error(log, &error);
             return Ok(Ok(()));
         }
         let added = shared.history.add(batch).expect("it has been checked");
@@ -144,8 +144,8 @@ impl Rights {
         // These events may have been rejected earlier, so remove them from the lists of rejected events.
         self.rejected.retain(|id, _| !ids.contains(id));
         shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
-        if shared.troubles.get(&log).is_some_and(|trouble| trouble.is_retrying) {
-            shared.troubles.remove(&log); // the log is writable again
+        if shared.path_errors.get(&log).is_some_and(|path_error| path_error.is_retrying) {
+            shared.path_errors.remove(&log); // the log is writable again
         }
         shared.announce(number, Some(from), &[]);
         Ok(Ok(()))
@@ -228,9 +228,9 @@ impl<F: FileSystem> Engine<F> {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
                 // Clearing the queue cancels the pushed contents. Keep the `Followed` marker, or the peer would keep waiting for them.
-                let has_promised = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
+                let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
-                peer.push_queue.extend(has_promised.then_some(Push::Followed));
+                peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
                 let missing = self.shared.history.missing(&theirs);
                 peer.push_queue.extend(missing.into_iter().map(|number| Push::Batch {
                     number,
@@ -263,8 +263,8 @@ impl<F: FileSystem> Engine<F> {
             Message::Content(bytes) => self.fetches.on_content(&mut self.shared, from, bytes),
             Message::Manifest { content, like, difference } => {
                 peer.on_response(content);
-                let taken = self.fetches.on_manifest(&mut self.shared, content, like, &difference)?;
-                return Ok(taken.map_err(str::to_owned));
+                let result = self.fetches.on_manifest(&mut self.shared, content, like, &difference)?;
+                return Ok(result.map_err(str::to_owned));
             }
             Message::GetChunk { content, offset, chunk, len } => {
                 if peer.chunk_requests.len() >= MAX_CHUNK_REQUESTS {
@@ -328,8 +328,8 @@ fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Resu
         if let Some(message) = peer.priority_queue.pop_front() {
             return Ok(Some(message));
         }
-        if let Some(question) = peer.requests.pop_front() {
-            return respond(shared, question).map(Some);
+        if let Some(request) = peer.requests.pop_front() {
+            return respond(shared, request).map(Some);
         }
         match peer.push_queue.pop_front() {
             Some(Push::Batch { number, contents, is_old }) => {
@@ -433,7 +433,7 @@ fn manifest_for<F: FileSystem>(
         // A power failure may have destroyed the manifest of an existing file. Rehash the file before the peer retries.
         let path = shared.index.with_content(content).next().cloned();
         if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
-            && !shared.troubles.contains_key(&path)
+            && !shared.path_errors.contains_key(&path)
         {
             shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
             shared.touch(path); // a program may be writing the file
@@ -460,11 +460,11 @@ pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {
         let theirs = shared.history.digest_with(&peer.rejected_chains);
-        let told =
+        let state =
             (if has_all && peer.rejected_chains.is_empty() { theirs } else { incomplete_digest(theirs) }, version);
-        if peer.last_sent_digest != Some(told) {
-            peer.last_sent_digest = Some(told);
-            peer.send(Message::Settled(told.0));
+        if peer.last_sent_digest != Some(state) {
+            peer.last_sent_digest = Some(state);
+            peer.send(Message::Settled(state.0));
         }
     }
 }

@@ -74,7 +74,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) rules: IgnoreRules,
     pub(super) buffer: Vec<u8>,
     /// Paths that cannot be synchronised at present, with their errors.
-    pub(super) troubles: BTreeMap<RelPath, Trouble>,
+    pub(super) path_errors: BTreeMap<RelPath, Trouble>,
     pub(super) notices: VecDeque<Notice>,
     pub(super) todo: Todo,
     pub(super) deletes: Deletes,
@@ -108,23 +108,23 @@ pub(super) struct Shared<F: FileSystem> {
 
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
-    pub(super) fn trouble(&mut self, path: RelPath, why: &io::Error) {
+    pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
         // Free space only if the OS reported a full disk, or if copies use space. If the engine itself found a file too large for the disk,
         // removing old versions would not help.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
             io::ErrorKind::CrossesDevices => {
-                self.trouble_because(path, "sync-peer writes no changes into a file system that is mounted here");
+                self.record_error_message(path, "sync-peer writes no changes into a file system that is mounted here");
             }
-            _ => self.trouble_because(path, why.to_string()),
+            _ => self.record_error_message(path, why.to_string()),
         }
     }
 
     /// Like `record_error`, but takes a message instead of an I/O error.
-    pub(super) fn trouble_because(&mut self, path: RelPath, why: impl Into<String>) {
+    pub(super) fn record_error_message(&mut self, path: RelPath, why: impl Into<String>) {
         let (now, why) = (self.clock.now, why.into());
-        let before = self.troubles.get(&path);
+        let before = self.path_errors.get(&path);
         if before.is_none_or(|before| before.why != why) {
             self.notices.push_back(Notice::Skipped { path: path.clone(), why: why.clone() });
         }
@@ -137,7 +137,7 @@ impl<F: FileSystem> Shared<F> {
                 (backoff, now + backoff)
             }
         };
-        self.troubles.insert(path, Trouble { why, backoff, retry_at, is_retrying: false });
+        self.path_errors.insert(path, Trouble { why, backoff, retry_at, is_retrying: false });
     }
 
     /// Returns an unused temporary path for staging a file or directory.
@@ -185,9 +185,9 @@ impl<F: FileSystem> Shared<F> {
 
     /// Returns true if the tree has this content at the path, and the disk does not.
     pub(super) fn lacks_content(&self, path: &RelPath, content: ContentId) -> bool {
-        let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
-        self.history.tree().at(path).is_some_and(|node| has_it(&node.entry))
-            && !self.index.get(path).is_some_and(|known| has_it(&known.on_disk.entry))
+        let has_content = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
+        self.history.tree().at(path).is_some_and(|node| has_content(&node.entry))
+            && !self.index.get(path).is_some_and(|known| has_content(&known.on_disk.entry))
     }
 
     /// Returns true if the directory is on a different device than before and its files are missing. This means that a disk was unmounted,
@@ -311,7 +311,7 @@ impl<F: FileSystem> Shared<F> {
         self.save_at = self.clock.now + SAVE_INTERVAL;
         if let Err(error) = self.index.save(&self.disk, self.indexed_events(), false) {
             self.save_at = self.clock.now + SAVE_RETRY_DELAY;
-            self.trouble(RelPath::private("index"), &error);
+            self.record_error(RelPath::private("index"), &error);
         }
     }
 
@@ -340,8 +340,8 @@ impl<F: FileSystem> Shared<F> {
     }
 
     /// Queues tombstones for the missing paths. Returns false if the deletion is held for the user's confirmation.
-    pub(super) fn delete(&mut self, gone: BTreeSet<RelPath>) -> bool {
-        if gone.is_empty() {
+    pub(super) fn delete(&mut self, missing: BTreeSet<RelPath>) -> bool {
+        if missing.is_empty() {
             return true;
         }
         let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
@@ -354,15 +354,16 @@ impl<F: FileSystem> Shared<F> {
             let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
             head.is_some_and(|head| matches!(self.disk.find(&head), Ok(Some(_))))
         };
-        let told = self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
-        let told = told.filter(|(path, _)| git_dir_of_object(path).is_none()).count();
-        let files = gone.iter().filter(|path| is_file(path) && !is_packed(path)).cloned().collect();
-        if self.judge_deletion(&files, self.index.user_files() - told) == Verdict::Hold {
-            self.deletes.held.extend(gone);
+        let queued_deletions =
+            self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
+        let queued_deletions = queued_deletions.filter(|(path, _)| git_dir_of_object(path).is_none()).count();
+        let files = missing.iter().filter(|path| is_file(path) && !is_packed(path)).cloned().collect();
+        if self.judge_deletion(&files, self.index.user_files() - queued_deletions) == Verdict::Hold {
+            self.deletes.held.extend(missing);
             return false;
         }
         self.deletes.record(self.clock.now, self.index.user_files());
-        for path in gone {
+        for path in missing {
             self.deletes.held.remove(&path); // the deletion may have been held
             self.todo.unpublished.insert(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
         }
@@ -371,16 +372,16 @@ impl<F: FileSystem> Shared<F> {
 
     /// Decides whether deleting the files in `deleted` needs confirmation. If so, marks the files as held in the index and notifies the
     /// user.
-    pub(super) fn judge_deletion(&mut self, gone: &BTreeSet<RelPath>, files: usize) -> Verdict {
-        let was_held = gone.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
-        let verdict = self.deletes.judge(self.clock.now, gone, files, was_held);
+    pub(super) fn judge_deletion(&mut self, deleted: &BTreeSet<RelPath>, files: usize) -> Verdict {
+        let was_held = deleted.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
+        let verdict = self.deletes.judge(self.clock.now, deleted, files, was_held);
         if verdict == Verdict::Hold {
-            for path in gone {
+            for path in deleted {
                 if let Some(known) = self.index.get(path).cloned() {
                     self.index.put(path.clone(), IndexEntry { is_held: true, ..known });
                 }
             }
-            self.notices.push_back(Notice::Doubtful { files: gone.len(), of: files });
+            self.notices.push_back(Notice::Doubtful { files: deleted.len(), of: files });
         }
         verdict
     }

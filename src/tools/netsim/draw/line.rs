@@ -63,12 +63,12 @@ impl Line {
 
     /// Formats the protocol-specific fields as text, without those in `except`.
     pub(super) fn facts(&self, except: &[&str]) -> String {
-        let say = |(name, value): (&String, &Value)| match value {
+        let format_fact = |(name, value): (&String, &Value)| match value {
             Value::String(text) => format!("{name} {text}"),
             other => format!("{name} {other}"),
         };
         let facts = self.facts.iter().filter(|(name, _)| !except.contains(&name.as_str()));
-        facts.map(say).collect::<Vec<_>>().join(", ")
+        facts.map(format_fact).collect::<Vec<_>>().join(", ")
     }
 }
 

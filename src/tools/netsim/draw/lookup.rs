@@ -72,11 +72,11 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
          <style>{}</style><rect width=\"{WIDTH}\" height=\"{height}\" class=\"f-paper\"/>",
         colour::style(theme)
     ));
-    let (asked, silent) = (hops.len(), hops.len() - hops.iter().filter(answered).count());
+    let (queried, unanswered) = (hops.len(), hops.len() - hops.iter().filter(answered).count());
     let title = escape(title.unwrap_or("A lookup: each answer names nodes that are closer to the target"));
     put(format_args!("<text x=\"{LEFT}\" y=\"32\" font-size=\"20\" font-weight=\"bold\">{title}</text>"));
     put(format_args!(
-        "<text x=\"{LEFT}\" y=\"56\" class=\"f-soft\">{asked} nodes were asked, {silent} did not answer; {:.0} ms</text>",
+        "<text x=\"{LEFT}\" y=\"56\" class=\"f-soft\">{queried} nodes were asked, {unanswered} did not answer; {:.0} ms</text>",
         end / 1000.0
     ));
 
@@ -108,8 +108,8 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     for hop in hops {
         let (from, y) = (x(hop.sent_at), y(hop));
         let colour = DEPTH_COLOURS[(hop.depth - 1).min(DEPTH_COLOURS.len() - 1)];
-        let says = format!("{} at {}, 2^{} from the target, question {}", hop.id, hop.addr, hop.distance, hop.depth);
-        let says = escape(&says);
+        let tooltip = format!("{} at {}, 2^{} from the target, question {}", hop.id, hop.addr, hop.distance, hop.depth);
+        let tooltip = escape(&tooltip);
         match hop.rtt {
             Some(took) => {
                 let to = x(hop.sent_at + took);
@@ -119,7 +119,7 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
                     ""
                 };
                 put(format_args!(
-                    "<g><title>{says}: answers after {:.0} ms with {} nodes</title>\
+                    "<g><title>{tooltip}: answers after {:.0} ms with {} nodes</title>\
                      <path d=\"M{from:.1} {y:.1}H{to:.1}\" stroke-width=\"2\" class=\"s-{colour}\"/>\
                      <circle cx=\"{from:.1}\" cy=\"{y:.1}\" r=\"4\" stroke-width=\"2\" class=\"f-paper s-{colour}\"/>\
                      <g transform=\"translate({to:.1} {y:.1})\"><circle r=\"5\" class=\"f-{colour}\"/>{ring}</g></g>",
@@ -128,7 +128,7 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
                 ));
             }
             None => put(format_args!(
-                "<g><title>{says}: does not answer</title>\
+                "<g><title>{tooltip}: does not answer</title>\
                  <path d=\"M{:.1} {:.1}l9 9m0 -9l-9 9\" stroke-width=\"2.5\" class=\"s-bad\"/></g>",
                 from - 4.5,
                 y - 4.5
@@ -142,26 +142,26 @@ pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
 fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
     let deepest = hops.iter().map(|hop| hop.depth).max().unwrap_or(1).min(DEPTH_COLOURS.len());
     let mut at = LEFT;
-    let mut sign = |sign: String, says: &str| {
+    let mut sign = |sign: String, label: &str| {
         put(format_args!(
-            "<g transform=\"translate({at} {y})\">{sign}</g><text x=\"{}\" y=\"{}\">{says}</text>",
+            "<g transform=\"translate({at} {y})\">{sign}</g><text x=\"{}\" y=\"{}\">{label}</text>",
             at + 34.0,
             y + 5.0
         ));
-        at += 34.0 + 7.2 * says.len() as f64 + 22.0;
+        at += 34.0 + 7.2 * label.len() as f64 + 22.0;
     };
     for (depth, colour) in DEPTH_COLOURS.iter().enumerate().take(deepest) {
-        let says = match depth {
+        let label = match depth {
             0 => "known before",
             1 => "named by those",
             2 => "named by these",
             _ => "and so on",
         };
-        let question = format!(
+        let query_symbol = format!(
             "<path d=\"M4 0H24\" stroke-width=\"2\" class=\"s-{colour}\"/><circle cx=\"4\" r=\"4\" stroke-width=\"2\" \
              class=\"f-paper s-{colour}\"/><circle cx=\"24\" r=\"5\" class=\"f-{colour}\"/>"
         );
-        sign(question, says);
+        sign(query_symbol, label);
     }
     sign("<path d=\"M9 -4.5l9 9m0 -9l-9 9\" stroke-width=\"2.5\" class=\"s-bad\"/>".to_owned(), "does not answer");
     if hops.iter().any(|hop| hop.has_value) {

@@ -104,7 +104,7 @@ fn state(window: &Timeline, picture: &Picture<'_>, node: usize, at: f64) -> Valu
     let band = window.bands.iter().rfind(|band| band.node == node && band.from <= at && at <= band.to);
     let role = band.map(|band| picture.describe(band));
     let log = window.logs.iter().rfind(|log| log.node == node && log.at <= at).map(|log| {
-        let entry = |says: &String| if says.is_empty() { "–".to_owned() } else { says.clone() };
+        let entry = |text: &String| if text.is_empty() { "–".to_owned() } else { text.clone() };
         log.entries.iter().map(|e| json!({ "index": e.index, "term": e.term, "says": entry(&e.text) })).collect()
     });
     let committed = window.committed(node, at);

@@ -167,8 +167,8 @@ impl Reader {
     fn start(&mut self, node: usize, at: f64) {
         let before = self.open.get(&node);
         let restart = before.is_some_and(|band| band.role == Role::Down);
-        let (term, says) = before.map_or((None, String::new()), |band| (band.term, band.text.clone()));
-        self.enter(node, at, Role::Started, term, says);
+        let (term, text) = before.map_or((None, String::new()), |band| (band.term, band.text.clone()));
+        self.enter(node, at, Role::Started, term, text);
         if let Some((first, log)) = self.logs.get(&node) {
             self.timeline.logs.push(LogAt { node, at, first: *first, entries: log.clone() });
         }
@@ -245,7 +245,7 @@ impl Reader {
     fn role(&mut self, line: &Line, node: usize, at: f64) {
         let (term, voters) = (line.number("term"), line.index("voters"));
         self.is_raft |= voters.is_some();
-        let says = match term.zip(voters) {
+        let text = match term.zip(voters) {
             Some((term, _)) => format!("term {term}"),
             None => line.facts(&["id", "state"]),
         };
@@ -255,10 +255,10 @@ impl Reader {
             Some("candidate") => Role::Candidate,
             Some("follower") => Role::Follower,
             Some(other) => Role::Other(intern(&mut self.timeline.words.states, other)),
-            None => Role::Plain(intern(&mut self.plain, &says)),
+            None => Role::Plain(intern(&mut self.plain, &text)),
         };
         self.voters.insert(node, voters.unwrap_or(self.timeline.nodes));
-        self.enter(node, at, role, term, says);
+        self.enter(node, at, role, term, text);
     }
 
     fn log(&mut self, node: usize, at: f64, first: u64, keep: u64, entries: Vec<EntryLine>) {
@@ -363,13 +363,13 @@ impl Reader {
     /// nodes. A link that works in only one direction counts as connected.
     fn update_partitions(&mut self, at: f64) {
         let nodes: Vec<usize> = self.open.keys().copied().collect();
-        let mut off = BTreeSet::new();
+        let mut current = BTreeSet::new();
         for (first, last) in self.groups(&nodes) {
-            off.insert((first, last));
+            current.insert((first, last));
             self.isolated.entry((first, last)).or_insert(at);
         }
-        let over: Vec<_> = self.isolated.extract_if(.., |group, _| !off.contains(group)).collect();
-        for ((first, last), from) in over {
+        let ended: Vec<_> = self.isolated.extract_if(.., |group, _| !current.contains(group)).collect();
+        for ((first, last), from) in ended {
             if from < at {
                 self.timeline.isolations.push(Partition { first, last, from, to: at });
             }

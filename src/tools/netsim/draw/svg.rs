@@ -148,14 +148,15 @@ impl Picture<'_> {
                 band.node
             ));
         }
-        for off in &self.window.isolations {
-            let (x, y, width) = (self.x(off.from), self.y(off.first) - 5.0, self.x(off.to) - self.x(off.from));
-            let who: Vec<_> = (off.first..=off.last).map(|node| format!("n{node}")).collect();
+        for partition in &self.window.isolations {
+            let (x, y, width) =
+                (self.x(partition.from), self.y(partition.first) - 5.0, self.x(partition.to) - self.x(partition.from));
+            let names: Vec<_> = (partition.first..=partition.last).map(|node| format!("n{node}")).collect();
             self.put(format_args!(
                 "<rect x=\"{x:.1}\" y=\"{y}\" width=\"{width:.1}\" height=\"{}\" rx=\"5\" fill=\"none\" class=\"s-bad\" \
                  stroke-width=\"2\" stroke-dasharray=\"7 4\"><title>cut off: {}</title></rect>",
-                self.y(off.last) + self.lane() + 5.0 - y,
-                who.join(", ")
+                self.y(partition.last) + self.lane() + 5.0 - y,
+                names.join(", ")
             ));
         }
     }
@@ -262,12 +263,12 @@ impl Picture<'_> {
             let width = box_width(entry);
             let dashed = if *index > commit { " stroke-dasharray=\"3 3\"" } else { "" };
             let colour = colour::of_term(*term);
-            let (said, short) = (escape(text), escape(&box_text(text)));
+            let (tooltip, short) = (escape(text), escape(&box_text(text)));
             self.put(format_args!(
                 "<g><rect x=\"{x:.1}\" y=\"{y}\" width=\"{:.1}\" height=\"36\" rx=\"3\" stroke-width=\"1.4\" class=\"f-{colour} s-soft\"\
                  {dashed}/><text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\" font-size=\"14\">{short}</text>\
                  <text x=\"{:.1}\" y=\"{}\" text-anchor=\"middle\" font-size=\"12\" class=\"f-soft\">t{term}</text>\
-                 <title>n{node}: entry {index} of term {term} {said}</title></g>",
+                 <title>n{node}: entry {index} of term {term} {tooltip}</title></g>",
                 width - 3.0,
                 x + width / 2.0 - 1.5,
                 y + 16.0,
@@ -316,10 +317,10 @@ impl Picture<'_> {
         } else {
             String::new()
         };
-        let says = escape(&arrow.text);
+        let tooltip = escape(&arrow.text);
         self.put(format_args!(
             "<path clip-path=\"url(#within)\" d=\"M{x1:.1} {y1:.1}L{x2:.1} {y2:.1}\" fill=\"none\" class=\"s-{colour}\" \
-             stroke-width=\"{width}\" opacity=\"{faint}\"{dash}{head}><title>{says}</title></path>"
+             stroke-width=\"{width}\" opacity=\"{faint}\"{dash}{head}><title>{tooltip}</title></path>"
         ));
         if lost.is_some() && (LEFT..=self.right()).contains(&x2) {
             self.cross(x2, y2, 4.5, 2.0);
@@ -442,15 +443,15 @@ impl Picture<'_> {
     }
 
     /// Draws a short arrow above the lane: downwards for a client's request, upwards for the response.
-    fn client(&mut self, x: f64, node: usize, says: &str, answered: bool) {
+    fn client(&mut self, x: f64, node: usize, text: &str, answered: bool) {
         let (low, high) = (self.y(node) - 3.0, self.y(node) - 25.0);
         let (from, to, head) = if answered { (low, high, 6) } else { (high, low, -6) };
-        let label = if answered { "ok".to_owned() } else { escape(&box_text(says)) };
+        let label = if answered { "ok".to_owned() } else { escape(&box_text(text)) };
         let whole = if answered { "is written" } else { "is to be written" };
-        let says = escape(says);
+        let text = escape(text);
         self.put(format_args!(
             "<path d=\"M{x:.1} {from:.1}V{to:.1}m-4 {head}l4 {}l4 {head}\" fill=\"none\" class=\"s-ink\" stroke-width=\"1.8\">\
-             <title>client of n{node}: {says} {whole}</title></path>\
+             <title>client of n{node}: {text} {whole}</title></path>\
              <text x=\"{:.1}\" y=\"{:.1}\" font-size=\"13\" font-weight=\"bold\" class=\"s-paper halo\">{label}</text>",
             -head,
             x + 6.0,
@@ -488,11 +489,11 @@ impl Picture<'_> {
 }
 
 /// Returns the text for the box of a log entry: at most 8 characters, or a dash for a no-op.
-fn box_text(says: &str) -> String {
-    let short: String = says.chars().take(8).collect();
-    if says.is_empty() {
+fn box_text(text: &str) -> String {
+    let short: String = text.chars().take(8).collect();
+    if text.is_empty() {
         "–".to_owned()
-    } else if short.len() < says.len() {
+    } else if short.len() < text.len() {
         format!("{short}…")
     } else {
         short

@@ -61,7 +61,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
                 // If the queue is full, the queued events serve as heartbeats.
                 let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat));
                 missed += 1;
-                if agent.max_missed_heartbeats.is_some_and(|patience| missed > patience) {
+                if agent.max_missed_heartbeats.is_some_and(|max_missed| missed > max_missed) {
                     break Err(Failure::new(Kind::Deadline, "the pool has sent no heartbeat"));
                 }
             }
@@ -167,9 +167,9 @@ impl Runner {
                 self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
             }
         };
-        let (AttemptResult { mut status, exit, signal, output, left_behind, error: trouble }, ()) =
+        let (AttemptResult { mut status, exit, signal, output, left_behind, error: job_error }, ()) =
             tokio::join!(run, forward);
-        let mut error = trouble.map(|trouble| trouble.to_string());
+        let mut error = job_error.map(|job_error| job_error.to_string());
         for (is_stderr, capture) in output.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
             if let Err(unreadable) = self.send_capture(job, is_stderr, capture).await {
                 (status, error) = (Status::Failed, Some(format!("cannot read its output: {unreadable}")));

@@ -157,14 +157,14 @@ impl HostOptions {
 
     async fn connect(self, login: Login, binary: Option<Arc<Binary>>) -> Result<Connection, Failure> {
         let mut connector = Connector::new(&login.name, binary).await?;
-        let patience = connector.max_missed_heartbeats;
+        let max_missed = connector.max_missed_heartbeats;
         let setup = |processors| Setup {
             jobs: self.slots(&login, processors),
             timeout: self.limits.timeout,
             grace: self.limits.grace,
             workdir_base64: self.workdir.as_ref().map(|dir| Base64(dir.as_os_str().as_bytes().to_vec())),
             is_live: self.is_live,
-            patience,
+            patience: max_missed,
         };
         let began = Instant::now();
         let (ssh, setup) = match connector.connect(setup).await {

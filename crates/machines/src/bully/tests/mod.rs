@@ -13,10 +13,11 @@ use network::Network;
 fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCaseError> {
     let configure = |config: &mut Config| (config.quorum, config.sticky, config.rule) = (true, sticky, rule);
     let mut network = Network::started(nodes, seed, configure);
-    (network.loss, network.delay, network.disk) = (network.draw(10), 1 + network.draw(300), 1 + network.draw(100));
+    (network.loss, network.delay, network.disk) =
+        (network.random_below(10), 1 + network.random_below(300), 1 + network.random_below(100));
     for _ in 0..40 {
-        let (a, b) = (1 + network.draw(nodes), 1 + network.draw(nodes));
-        match network.draw(8) {
+        let (a, b) = (1 + network.random_below(nodes), 1 + network.random_below(nodes));
+        match network.random_below(8) {
             0 if network.machine(a).is_some() => network.crash(a),
             0 | 1 if network.machine(a).is_none() => network.start(a),
             2 if a == b => (1..=nodes).for_each(|other| network.disconnect(a, other)),
@@ -24,13 +25,13 @@ fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCase
             3 => drop(network.blocked_links.insert((Id(a), Id(b)))),
             4 => network.blocked_links.clear(),
             5 => {
-                let until = network.tick + network.draw(5000);
+                let until = network.tick + network.random_below(5000);
                 network.nodes.get_mut(&Id(a)).unwrap().paused_until = until;
             }
-            6 if network.machine(a).is_some() => network.ask(a, super::Command::Resign),
+            6 if network.machine(a).is_some() => network.request(a, super::Command::Resign),
             _ => {}
         }
-        let pause = network.draw(1500);
+        let pause = network.random_below(1500);
         network.run(pause);
         prop_assert_eq!(&network.violation, &None);
     }

@@ -99,7 +99,7 @@ impl Network {
         network
     }
 
-    pub(crate) fn draw(&mut self, below: u64) -> u64 {
+    pub(crate) fn random_below(&mut self, below: u64) -> u64 {
         self.rng.next_u64() % below
     }
 
@@ -140,7 +140,7 @@ impl Network {
         self.end_command(id);
     }
 
-    pub(crate) fn ask(&mut self, id: u64, command: Command) {
+    pub(crate) fn request(&mut self, id: u64, command: Command) {
         self.step(Id(id), Input::Requested(command));
     }
 
@@ -180,7 +180,7 @@ impl Network {
                 host.step(now, Input::Received { from, message });
             }
             host.fire_due(now);
-            self.carry_out(id);
+            self.run_effects(id);
         }
         let running: Vec<_> = self.nodes.iter().filter(|(_, node)| node.command.is_some()).map(|(id, _)| id).collect();
         if running.len() > 1 {
@@ -192,17 +192,17 @@ impl Network {
         let now = self.now(id);
         if let Some(host) = &mut self.nodes.get_mut(&id).unwrap().host {
             host.step(now, input);
-            self.carry_out(id);
+            self.run_effects(id);
         }
     }
 
-    fn carry_out(&mut self, id: Id) {
+    fn run_effects(&mut self, id: Id) {
         let now = self.now(id);
         while let Some(output) = self.nodes.get_mut(&id).unwrap().host.as_mut().unwrap().next_output() {
             match output {
                 Output::Send { to, message } => {
-                    if !self.blocked_links.contains(&(id, to)) && self.draw(100) >= self.loss {
-                        let due = self.tick + 1 + self.draw(self.delay);
+                    if !self.blocked_links.contains(&(id, to)) && self.random_below(100) >= self.loss {
+                        let due = self.tick + 1 + self.random_below(self.delay);
                         self.in_flight.push((due, id, to, message));
                     }
                 }
@@ -224,7 +224,7 @@ impl Network {
                 }
             }
         }
-        let due = self.tick + 1 + self.draw(self.disk);
+        let due = self.tick + 1 + self.random_below(self.disk);
         let node = self.nodes.get_mut(&id).unwrap();
         let host = node.host.as_mut().unwrap();
         if let Some(records) = host.take_batch(now) {

@@ -14,8 +14,8 @@ const fn at(ms: u64) -> Time {
 }
 
 /// Returns node `id` of a cluster with `size` nodes, started at time 0.
-fn node(id: u64, of: u64, configure: impl Fn(&mut Config)) -> Bully {
-    let mut config = Config::new(Id(id), (1..=of).filter(|peer| *peer != id).map(Id));
+fn node(id: u64, size: u64, configure: impl Fn(&mut Config)) -> Bully {
+    let mut config = Config::new(Id(id), (1..=size).filter(|peer| *peer != id).map(Id));
     configure(&mut config);
     let mut node = Bully::recover(config, []).unwrap();
     step(&mut node, 0, Input::Started);
@@ -198,10 +198,10 @@ fn vote_is_persisted_before_it_is_sent() {
     let effects = receive(&mut node, 600, 3, 1, Body::Claim { sent: at(42) });
     let promise = Promise { term: Term(1), to: Id(3) };
     let persisted = effects.iter().position(|effect| matches!(effect, Effect::Persist(p) if *p == promise));
-    let answered = effects.iter().position(
+    let vote_sent = effects.iter().position(
         |effect| matches!(effect, Effect::Send { message, .. } if message.body == Body::Promise { sent: at(42) }),
     );
-    assert!(persisted.is_some() && persisted < answered, "{effects:?}");
+    assert!(persisted.is_some() && persisted < vote_sent, "{effects:?}");
 }
 
 #[test]
@@ -309,7 +309,7 @@ fn node_with_lost_disk_votes_only_after_contact_with_all_peers() {
 fn leader_yields_less_often_to_higher_node_that_never_wins() {
     let mut node = node(2, 3, quorum);
     let (mut now, mut term) = (3000, 0);
-    let mut waits = Vec::new();
+    let mut seconds_as_leader = Vec::new();
     for _ in 0..4 {
         fire_timeout(&mut node, now);
         receive(&mut node, now, 1, term, Body::Willing);
@@ -322,11 +322,11 @@ fn leader_yields_less_often_to_higher_node_that_never_wins() {
             receive(&mut node, now, 1, term, Body::Following { sent: at(now) });
             receive(&mut node, now, 3, term, Body::Election);
         }
-        waits.push((now - led) / 1000);
+        seconds_as_leader.push((now - led) / 1000);
         step(&mut node, now + 100, Input::Requested(Command::Ended));
         now += 4000;
     }
-    assert_eq!(waits, [0, 0, 1, 7], "a pause of 3 s, of 6 s and of 12 s, from one time to the next");
+    assert_eq!(seconds_as_leader, [0, 0, 1, 7], "a pause of 3 s, of 6 s and of 12 s, from one time to the next");
 }
 
 #[test]
@@ -381,7 +381,7 @@ fn resigned_leader_is_replaced_and_returns_unless_sticky() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let network = &mut Network::started(3, 3, |config| (config.quorum, config.sticky) = (is_quorum, sticky));
         network.run(6000);
-        network.ask(3, Command::Resign);
+        network.request(3, Command::Resign);
         network.run(1500);
         assert_eq!(network.followed(), [Some(2)].into(), "quorum {is_quorum}, sticky {sticky}");
         network.run(6000);
@@ -395,12 +395,12 @@ fn partitioned_node_rejoins_without_changing_term_or_leader() {
     let network = &mut Network::started(3, 4, |config| (config.quorum, config.sticky) = (true, true));
     network.run(6000);
     let leader = network.leaders()[0];
-    let lonely = 1 + leader % 3;
+    let isolated = 1 + leader % 3;
     let before = network.machine(leader).unwrap().term();
-    (1..=3).filter(|id| *id != lonely).for_each(|id| network.disconnect(lonely, id));
+    (1..=3).filter(|id| *id != isolated).for_each(|id| network.disconnect(isolated, id));
     network.run(20_000);
     let elections =
-        network.events.iter().filter(|(id, event)| id.0 == lonely && matches!(event, Event::Election { .. }));
+        network.events.iter().filter(|(id, event)| id.0 == isolated && matches!(event, Event::Election { .. }));
     assert!(elections.count() <= 2, "an election that comes to nothing is told once");
     network.blocked_links.clear();
     network.run(2000);
@@ -424,7 +424,7 @@ fn single_node_needs_no_lease_and_is_reelected_after_resigning() {
     let network = &mut Network::started(1, 0, quorum);
     network.run(1000);
     assert_eq!((network.leaders(), network.machine(1).unwrap().leads_until()), (vec![1], None));
-    network.ask(1, Command::Resign);
+    network.request(1, Command::Resign);
     network.run(1000);
     assert_eq!(network.leaders(), [0; 0]);
     network.run(5000);
@@ -452,11 +452,11 @@ fn peer_is_reported_down_after_crash_and_up_after_restart() {
 fn invalid_messages_are_dropped_and_counted() {
     let mut node = leader();
     let before = node.clone();
-    let absurd = 2 + (1 << 32);
+    let huge_term = 2 + (1 << 32);
     let bad = [
         (9, 1, Body::Alive),                       // unknown sender
         (3, 1, Body::Alive),                       // the sender is the receiver itself
-        (1, absurd, coordinator(0)),               // implausibly high term
+        (1, huge_term, coordinator(0)),            // implausibly high term
         (1, 0, coordinator(0)),                    // leader of term 0
         (1, 1, coordinator(0)),                    // second leader of the receiver's term
         (1, 1, Body::Answer),                      // `Answer` from a lower id
@@ -494,17 +494,17 @@ fn duplicate_messages_have_no_effect() {
 fn unsafe_or_invalid_config_is_rejected() {
     let config = Config::new(Id(1), [Id(2)]);
     assert_eq!(config.validate(), Ok(()));
-    let refused = |change: fn(&mut Config)| {
+    let error_for = |change: fn(&mut Config)| {
         let mut config = config.clone();
         change(&mut config);
         config.validate().unwrap_err()
     };
-    assert!(matches!(refused(|c| c.grace = Duration::from_secs(1)), ConfigError::TimeoutTooShort { .. }));
-    assert!(matches!(refused(|c| c.grace = Duration::MAX), ConfigError::TimeoutTooShort { .. }));
-    assert_eq!(refused(|c| c.heartbeat = Duration::ZERO), ConfigError::NoHeartbeat);
-    assert_eq!(refused(|c| c.peers = [Id(1)].into()), ConfigError::OwnPeer(Id(1)));
-    let says = refused(|c| c.grace = Duration::from_secs(1)).to_string();
-    assert!(says.contains("--timeout") && says.contains("1.5s"), "{says}");
+    assert!(matches!(error_for(|c| c.grace = Duration::from_secs(1)), ConfigError::TimeoutTooShort { .. }));
+    assert!(matches!(error_for(|c| c.grace = Duration::MAX), ConfigError::TimeoutTooShort { .. }));
+    assert_eq!(error_for(|c| c.heartbeat = Duration::ZERO), ConfigError::NoHeartbeat);
+    assert_eq!(error_for(|c| c.peers = [Id(1)].into()), ConfigError::OwnPeer(Id(1)));
+    let message = error_for(|c| c.grace = Duration::from_secs(1)).to_string();
+    assert!(message.contains("--timeout") && message.contains("1.5s"), "{message}");
 }
 
 #[test]

@@ -27,9 +27,9 @@ fn join(net: &mut Net, number: u8, config: Config) {
 }
 
 /// Starts a read-only node, as dht-put does.
-fn client(net: &mut Net, entrance: Endpoint) -> Endpoint {
+fn client(net: &mut Net, bootstrap_addr: Endpoint) -> Endpoint {
     net.start(at(250), Config { read_only: true, ..config(250) });
-    net.command(at(250), Command::Bootstrap(vec![entrance]));
+    net.command(at(250), Command::Bootstrap(vec![bootstrap_addr]));
     at(250)
 }
 
@@ -153,12 +153,12 @@ fn update_reaches_all_holders_if_value_fills_datagram() {
 fn full_store_rejects_new_items_and_keeps_the_others() {
     let mut net = Net::with_nodes(0);
     net.start(at(1), Config { limits: Limits { items: 10, ..Limits::default() }, ..config(1) });
-    let asker = client(&mut net, at(1));
-    net.put(asker, &version(1, b"a"));
-    let refused: Vec<_> = (1..30).map(|number| net.put(asker, &item(number)).refused.contains_key(&202)).collect();
-    assert_eq!(refused, [[false; 9].as_slice(), &[true; 20]].concat());
+    let writer = client(&mut net, at(1));
+    net.put(writer, &version(1, b"a"));
+    let rejected: Vec<_> = (1..30).map(|number| net.put(writer, &item(number)).refused.contains_key(&202)).collect();
+    assert_eq!(rejected, [[false; 9].as_slice(), &[true; 20]].concat());
     assert!((1..10).all(|number| has(&net, at(1), &item(number))));
-    assert_eq!(net.put(asker, &version(2, b"b")).copies, 1, "an update needs no further room");
+    assert_eq!(net.put(writer, &version(2, b"b")).copies, 1, "an update needs no further room");
     assert_eq!(net.events.iter().filter(|(_, event)| matches!(event, Event::Full { .. })).count(), 20);
 }
 

@@ -16,9 +16,9 @@ fn node(distance: u8, host: u8, port: u16) -> Contact {
 /// timeout. Every response lists `nodes`.
 fn run(lookup: &mut Lookup, responder: impl Fn(LookupQuery) -> Option<Contact>, nodes: &[Contact]) -> Vec<Contact> {
     while !lookup.is_done() {
-        let asked: Vec<_> = std::iter::from_fn(|| lookup.next()).collect();
-        assert!(!asked.is_empty(), "it goes on: {lookup:?}");
-        for next in asked {
+        let queries: Vec<_> = std::iter::from_fn(|| lookup.next()).collect();
+        assert!(!queries.is_empty(), "it goes on: {lookup:?}");
+        for next in queries {
             match responder(next) {
                 Some(from) => lookup.on_response(
                     next,
@@ -47,17 +47,17 @@ fn many_nodes_at_one_address_displace_only_one_honest_node() {
 
 #[test]
 fn node_listed_at_wrong_address_is_still_found() {
-    let (honest, named) = (node(5, 1, 1), node(5, 2, 2));
-    let mut lookup = Lookup::new(TARGET, vec![named, node(50, 3, 3)], &[], false);
-    let lives = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != named.at);
-    assert_eq!(run(&mut lookup, lives, &[honest]), [honest, node(50, 3, 3)]);
+    let (honest, wrong_listing) = (node(5, 1, 1), node(5, 2, 2));
+    let mut lookup = Lookup::new(TARGET, vec![wrong_listing, node(50, 3, 3)], &[], false);
+    let responder = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != wrong_listing.at);
+    assert_eq!(run(&mut lookup, responder, &[honest]), [honest, node(50, 3, 3)]);
 }
 
 #[test]
 fn response_with_stolen_id_does_not_displace_real_node() {
     let (honest, liar) = (node(5, 1, 1), node(60, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![honest, liar], &[], false);
-    let lives = |next: LookupQuery| Some(Contact { id: honest.id, at: next.at });
-    let found = run(&mut lookup, lives, &[]);
+    let responder = |next: LookupQuery| Some(Contact { id: honest.id, at: next.at });
+    let found = run(&mut lookup, responder, &[]);
     assert!(found.contains(&honest), "{found:?}");
 }

@@ -139,14 +139,14 @@ impl Net {
     ) -> T {
         self.requests += 1;
         self.command(at, command(RequestId(self.requests)));
-        let late = self.now + Duration::from_secs(60);
+        let deadline = self.now + Duration::from_secs(60);
         loop {
-            let answer = self.events.iter().find_map(|(who, event)| if *who == at { end(event) } else { None });
-            if let Some(answer) = answer {
-                self.events.retain(|(who, event)| *who != at || end(event).is_none());
-                return answer;
+            let result = self.events.iter().find_map(|(node, event)| if *node == at { end(event) } else { None });
+            if let Some(result) = result {
+                self.events.retain(|(node, event)| *node != at || end(event).is_none());
+                return result;
             }
-            assert!(self.advance(late), "it ends in time");
+            assert!(self.advance(deadline), "it ends in time");
         }
     }
 

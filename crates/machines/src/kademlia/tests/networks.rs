@@ -55,8 +55,8 @@ fn newer_version_is_found_and_older_version_is_rejected() {
     let version = |seq: i64, value: &'static str| Item::mutable(&key(), "".into(), seq, value.into());
     net.put(at(1), &version(5, "1:a"));
     assert_eq!(net.put(at(2), &version(5, "1:a")).copies, 8, "the same again renews it");
-    let refused = net.put(at(2), &version(5, "1:b"));
-    assert_eq!(refused.refused.into_iter().collect::<Vec<_>>(), [(302, 8)]);
+    let rejected = net.put(at(2), &version(5, "1:b"));
+    assert_eq!(rejected.refused.into_iter().collect::<Vec<_>>(), [(302, 8)]);
     assert_eq!(net.put(at(2), &version(4, "1:c")).copies, 0);
     assert_eq!(net.put(at(2), &version(6, "1:d")).copies, 8);
     assert_eq!(net.get(at(3), &version(0, "")).item, Some(version(6, "1:d")));

@@ -22,12 +22,12 @@ fn query(method: Method) -> Message {
 }
 
 fn send_query(node: &mut Bench<Kademlia>, from: Endpoint, method: Method) -> Option<Body> {
-    let did = node.step(Input::Received { from, message: query(method) });
-    response(&did, from)
+    let effects = node.step(Input::Received { from, message: query(method) });
+    response(&effects, from)
 }
 
-fn response(did: &StepEffects<Kademlia>, to: Endpoint) -> Option<Body> {
-    did.sent.iter().find(|(peer, _)| *peer == to).map(|(_, message)| message.body.clone())
+fn response(effects: &StepEffects<Kademlia>, to: Endpoint) -> Option<Body> {
+    effects.sent.iter().find(|(peer, _)| *peer == to).map(|(_, message)| message.body.clone())
 }
 
 fn code(body: Option<Body>) -> Option<i64> {
@@ -82,17 +82,17 @@ fn put_with_invalid_signature_is_rejected() {
 #[test]
 fn response_with_wrong_address_or_transaction_is_ignored() {
     let mut node = node();
-    let did = node.step(Input::Requested(crate::kademlia::Command::Bootstrap(vec![at(2)])));
-    let (_, asked) = did.sent.into_iter().find(|(to, _)| *to == at(2)).expect("it is asked");
+    let effects = node.step(Input::Requested(crate::kademlia::Command::Bootstrap(vec![at(2)])));
+    let (_, request) = effects.sent.into_iter().find(|(to, _)| *to == at(2)).expect("it is asked");
     let reply = |transaction: Bytes| {
         let body = Body::Reply(Reply { id: Id([5; 20]), ..Reply::default() });
         Message { transaction, client: None, you_are: None, size: 50, body }
     };
-    for (from, transaction) in [(at(3), asked.transaction.clone()), (at(2), "xxxx".into()), (at(2), "".into())] {
+    for (from, transaction) in [(at(3), request.transaction.clone()), (at(2), "xxxx".into()), (at(2), "".into())] {
         node.step(Input::Received { from, message: reply(transaction) });
         assert_eq!(node.machine.contacts().count(), 0);
     }
-    node.step(Input::Received { from: at(2), message: reply(asked.transaction) });
+    node.step(Input::Received { from: at(2), message: reply(request.transaction) });
     assert_eq!(node.machine.contacts().collect::<Vec<_>>(), [Contact { id: Id([5; 20]), at: at(2) }]);
 }
 
@@ -102,11 +102,11 @@ fn query_sender_is_pinged_before_entering_routing_table() {
     let mut message = query(Method::Ping);
     let Body::Query(query) = &mut message.body else { panic!("it is one") };
     query.read_only = false;
-    let did = node.step(Input::Received { from: at(2), message });
-    let asked = did.sent.iter().any(|(to, message)| {
+    let effects = node.step(Input::Received { from: at(2), message });
+    let is_pinged = effects.sent.iter().any(|(to, message)| {
         *to == at(2) && matches!(&message.body, Body::Query(query) if query.method == Method::Ping)
     });
-    assert!(asked && node.machine.contacts().count() == 0);
+    assert!(is_pinged && node.machine.contacts().count() == 0);
 }
 
 #[test]
@@ -146,9 +146,9 @@ fn error_is_never_longer_than_its_query() {
     for (query, expected) in queries {
         let message = Message::decode(query.clone().into()).unwrap();
         assert_eq!(query.contains("cas"), message.body == Body::Bad(Refusal::new(Refusal::PROTOCOL, "bad cas")));
-        let did = node.step(Input::Received { from: at(2), message });
-        assert_eq!(code(response(&did, at(2))), expected, "{query}");
-        assert!(did.sent.first().is_none_or(|(_, error)| error.encoded_len() <= query.len()), "{query}");
+        let effects = node.step(Input::Received { from: at(2), message });
+        assert_eq!(code(response(&effects, at(2))), expected, "{query}");
+        assert!(effects.sent.first().is_none_or(|(_, error)| error.encoded_len() <= query.len()), "{query}");
     }
 }
 

@@ -5,17 +5,17 @@ use super::*;
 #[test]
 fn long_log_is_applied_in_batches_while_reads_wait() {
     let mut node = TestNode::with_log(1, &[1; 10_000]);
-    let did = node.append(3, 1, (1, 10_000), &[], 10_000);
-    assert_eq!((did.committed().len(), node.machine.commit_index()), (4096, Index(10_000)));
-    assert!(did.timers.contains_key(&Timer::Apply));
+    let effects = node.append(3, 1, (1, 10_000), &[], 10_000);
+    assert_eq!((effects.committed().len(), node.machine.commit_index()), (4096, Index(10_000)));
+    assert!(effects.timers.contains_key(&Timer::Apply));
     node.step(Input::Requested(Command::Read { ticket: Ticket(1) }));
     node.fire(Timer::Flush);
     let early = node.receive(3, 1, Body::ReadIndexIs { question: 0, index: Index(10_000) });
     assert!(early.events.is_empty(), "4096 of 10000 are applied: {:?}", early.events);
     assert_eq!(node.fire(Timer::Apply).committed().len(), 4096);
-    let did = node.fire(Timer::Apply);
-    assert_eq!((did.committed().last(), did.timers.len()), (Some(&Index(10_000)), 0));
-    assert!(matches!(did.events.last(), Some(Event::ReadReady { .. })));
+    let effects = node.fire(Timer::Apply);
+    assert_eq!((effects.committed().last(), effects.timers.len()), (Some(&Index(10_000)), 0));
+    assert!(matches!(effects.events.last(), Some(Event::ReadReady { .. })));
 }
 
 /// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
@@ -24,25 +24,25 @@ fn restarted_node_applies_committed_entries_without_majority() {
     let mut node = TestNode::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     let mut records = vec![hard_state_record(1, None), Record::Append(entries(1, &[1]))];
-    let did = node.append(2, 1, (1, 1), &[1, 1], 2);
-    assert!(did.timers.contains_key(&Timer::Note));
-    assert!(matches!(did.persisted[..], [Record::Append(_)]), "it is not known before the append: {did:?}");
-    records.extend(did.persisted);
-    let did = node.append(2, 1, (1, 3), &[1], 3);
+    let effects = node.append(2, 1, (1, 1), &[1, 1], 2);
+    assert!(effects.timers.contains_key(&Timer::Note));
+    assert!(matches!(effects.persisted[..], [Record::Append(_)]), "it is not known before the append: {effects:?}");
+    records.extend(effects.persisted);
+    let effects = node.append(2, 1, (1, 3), &[1], 3);
     assert!(
-        matches!(did.persisted[..], [Record::Committed(Index(2)), Record::Append(_)]),
-        "the next append takes it along: {did:?}"
+        matches!(effects.persisted[..], [Record::Committed(Index(2)), Record::Append(_)]),
+        "the next append takes it along: {effects:?}"
     );
-    records.extend(did.persisted);
-    let did = node.fire(Timer::Note);
-    assert!(matches!(did.persisted[..], [Record::Committed(Index(3))]), "nothing else comes: {did:?}");
-    records.extend(did.persisted);
+    records.extend(effects.persisted);
+    let effects = node.fire(Timer::Note);
+    assert!(matches!(effects.persisted[..], [Record::Committed(Index(3))]), "nothing else comes: {effects:?}");
+    records.extend(effects.persisted);
     assert!(node.fire(Timer::Note).persisted.is_empty(), "once is enough");
 
     let config = node.machine.config.clone();
     let mut restarted = TestNode { machine: Raft::recover(config, records).unwrap(), now: Time::ZERO };
-    let told = restarted.step(Input::Started).events;
-    assert!(matches!(&told[..], [Event::Committed(entries)] if entries.len() == 3), "{told:?}");
+    let events = restarted.step(Input::Started).events;
+    assert!(matches!(&events[..], [Event::Committed(entries)] if entries.len() == 3), "{events:?}");
     assert_eq!((restarted.machine.commit_index(), restarted.machine.log().last().index), (Index(3), Index(4)));
 }
 
@@ -52,11 +52,11 @@ fn commit_index_is_persisted_again_after_snapshot() {
     node.machine.config.note_commit = Duration::from_millis(1);
     node.append(2, 1, (1, 1), &[1, 1], 3);
     node.fire(Timer::Note);
-    let begun = node.step(Input::Requested(Command::BeginSnapshot)).persisted;
-    let ended = node.step(Input::Requested(Command::EndSnapshot)).persisted;
+    let begin_records = node.step(Input::Requested(Command::BeginSnapshot)).persisted;
+    let end_records = node.step(Input::Requested(Command::EndSnapshot)).persisted;
     node.append(2, 1, (1, 3), &[1], 4);
-    let did = node.append(2, 1, (1, 4), &[1], 4).persisted;
-    assert!(matches!(did[..], [Record::Committed(Index(4)), Record::Append(_)]), "{did:?}");
-    let raft = Raft::recover(node.machine.config.clone(), begun.into_iter().chain(ended)).unwrap();
+    let effects = node.append(2, 1, (1, 4), &[1], 4).persisted;
+    assert!(matches!(effects[..], [Record::Committed(Index(4)), Record::Append(_)]), "{effects:?}");
+    let raft = Raft::recover(node.machine.config.clone(), begin_records.into_iter().chain(end_records)).unwrap();
     assert_eq!((raft.commit_index(), raft.last_applied()), (Index(3), Index(3)));
 }

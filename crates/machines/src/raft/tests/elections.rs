@@ -20,9 +20,9 @@ fn node_votes_for_only_one_candidate_per_term() {
 #[test]
 fn vote_is_persisted_before_it_is_sent() {
     let mut node = TestNode::with_log(1, &[1]);
-    let did = node.receive(2, 2, vote_request(Ballot::Vote, (1, 1)));
-    assert_eq!(did.persisted.last(), Some(&hard_state_record(2, Some(2))));
-    assert_eq!(did.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
+    let effects = node.receive(2, 2, vote_request(Ballot::Vote, (1, 1)));
+    assert_eq!(effects.persisted.last(), Some(&hard_state_record(2, Some(2))));
+    assert_eq!(effects.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
 }
 
 /// A node that forgot its vote could vote twice in the same term.
@@ -46,9 +46,9 @@ fn candidate_with_outdated_log_gets_no_vote() {
 #[test]
 fn stale_vote_request_is_rejected_with_current_term() {
     let mut node = TestNode::with_log(5, &[1]);
-    let did = node.receive(2, 4, vote_request(Ballot::Vote, (1, 1)));
-    assert_eq!(did.votes(), [(n(2), false)]);
-    assert_eq!(did.sent[0].1.term, Term(5));
+    let effects = node.receive(2, 4, vote_request(Ballot::Vote, (1, 1)));
+    assert_eq!(effects.votes(), [(n(2), false)]);
+    assert_eq!(effects.sent[0].1.term, Term(5));
 }
 
 /// If stepping down cleared the vote, the node could vote for a second leader in the same term.
@@ -93,9 +93,9 @@ fn node_with_active_leader_ignores_vote_requests() {
 #[test]
 fn granting_a_pre_vote_changes_nothing() {
     let mut node = TestNode::with_log(2, &[1]);
-    let did = node.receive(2, 3, vote_request(Ballot::PreVote, (1, 1)));
-    assert_eq!(did.votes(), [(n(2), true)]);
-    assert_eq!((did.persisted.len(), did.timers.len()), (0, 0));
+    let effects = node.receive(2, 3, vote_request(Ballot::PreVote, (1, 1)));
+    assert_eq!(effects.votes(), [(n(2), true)]);
+    assert_eq!((effects.persisted.len(), effects.timers.len()), (0, 0));
     assert_eq!(node.machine.hard_state(), HardState { current_term: Term(2), voted_for: None });
     assert_eq!(
         node.receive(3, 3, vote_request(Ballot::PreVote, (1, 1))).votes(),
@@ -148,19 +148,19 @@ fn leader_without_quorum_steps_down_within_election_timeout() {
 #[test]
 fn leader_steps_down_on_response_with_newer_term() {
     let mut node = TestNode::leader(2, &[1]);
-    let did = node.receive(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
+    let effects = node.receive(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
     assert_eq!((node.machine.role(), node.machine.term()), (RoleName::Follower, Term(3)));
-    assert_eq!(did.persisted, [hard_state_record(3, None)]);
-    assert!(did.timers.contains_key(&Timer::Election), "a deposed leader waits for another one");
+    assert_eq!(effects.persisted, [hard_state_record(3, None)]);
+    assert!(effects.timers.contains_key(&Timer::Election), "a deposed leader waits for another one");
 }
 
 #[test]
 fn sole_voter_elects_itself_and_commits_after_persisting() {
     let config = Config::new(n(1), 0, [n(1)]);
     let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
-    let did = node.step(Input::Started);
+    let effects = node.step(Input::Started);
     assert_eq!(node.machine.role(), RoleName::Leader);
-    assert_eq!(did.order[..3], ["persist", "persist", "emit"], "term, entry, and only then the commit");
+    assert_eq!(effects.order[..3], ["persist", "persist", "emit"], "term, entry, and only then the commit");
     node.propose("x");
     assert_eq!(node.fire(Timer::Flush).order[..2], ["persist", "emit"]);
 }

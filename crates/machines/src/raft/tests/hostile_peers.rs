@@ -84,6 +84,6 @@ proptest! {
 #[test]
 fn message_with_implausibly_high_term_is_dropped() {
     let mut node = TestNode::with_log(3, &[1]);
-    let did = node.receive(2, u64::MAX, Body::Vote { ballot: Ballot::Vote, granted: false });
-    assert_eq!((node.machine.term(), did.persisted.len(), node.machine.counters().bad_messages), (Term(3), 0, 1));
+    let effects = node.receive(2, u64::MAX, Body::Vote { ballot: Ballot::Vote, granted: false });
+    assert_eq!((node.machine.term(), effects.persisted.len(), node.machine.counters().bad_messages), (Term(3), 0, 1));
 }

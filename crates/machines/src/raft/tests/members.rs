@@ -52,15 +52,15 @@ fn new_leader_rejects_membership_change_until_first_commit() {
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
     let mut node = established_leader();
-    let did = node.add(4);
+    let effects = node.add(4);
     assert_eq!(members(&node.machine), [(n(1), true), (n(2), true), (n(3), true), (n(4), false)]);
-    assert!(did.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
-    assert!(did.appends().iter().any(|(to, _)| *to == n(4)), "it gets the log at once");
+    assert!(effects.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
+    assert!(effects.appends().iter().any(|(to, _)| *to == n(4)), "it gets the log at once");
     node.matched(2, 1, 2);
     assert_eq!(node.machine.commit_index(), Index(2), "two of three are a majority, as before");
-    let did = node.matched(4, 1, 2);
+    let effects = node.matched(4, 1, 2);
     assert_eq!(members(&node.machine)[3], (n(4), true), "caught up");
-    assert!(did.appends().iter().any(|(_, append)| matches!(append.entries[0].payload, Payload::Configuration(_))));
+    assert!(effects.appends().iter().any(|(_, append)| matches!(append.entries[0].payload, Payload::Configuration(_))));
     node.matched(2, 1, 3);
     assert_eq!(node.machine.commit_index(), Index(2), "now it takes three of four");
     node.matched(4, 1, 3);
@@ -104,9 +104,9 @@ fn membership_reverts_when_its_entry_is_overwritten() {
     let mut node = established_leader();
     node.add(4);
     assert_eq!(members(&node.machine).len(), 4);
-    let did = node.append(3, 2, (1, 1), &[2], 1);
+    let effects = node.append(3, 2, (1, 1), &[2], 1);
     assert_eq!(members(&node.machine).len(), 3);
-    assert!(did.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
+    assert!(effects.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
 }
 
 /// Thesis §4.2.2: the leader keeps replicating until its removal is committed, but does not count itself towards the majority.
@@ -122,9 +122,9 @@ fn removed_leader_hands_over_after_removal_is_committed() {
         (Index(1), RoleName::Leader),
         "one of the two others"
     );
-    let did = node.matched(3, 1, 2);
+    let effects = node.matched(3, 1, 2);
     assert_eq!((node.machine.commit_index(), node.machine.role()), (Index(2), RoleName::Follower));
-    assert!(did.sent.iter().any(|(_, message)| message.body == Body::TimeoutNow));
+    assert!(effects.sent.iter().any(|(_, message)| message.body == Body::TimeoutNow));
     assert!(node.fire(Timer::Election).sent.is_empty());
 }
 
@@ -142,9 +142,9 @@ fn removed_voter_campaigns_until_removal_is_committed() {
     assert_eq!(node.machine.role(), RoleName::Candidate, "its own vote does not count, the other's does");
     node.receive(2, 2, Body::Vote { ballot: Ballot::Vote, granted: true });
     assert_eq!(node.machine.role(), RoleName::Leader);
-    let did = node.matched(2, 2, 3);
+    let effects = node.matched(2, 2, 3);
     assert_eq!((node.machine.commit_index(), node.machine.role()), (Index(3), RoleName::Follower));
-    assert!(did.sent.iter().any(|(_, message)| message.body == Body::TimeoutNow));
+    assert!(effects.sent.iter().any(|(_, message)| message.body == Body::TimeoutNow));
     assert!(node.fire(Timer::Election).sent.is_empty(), "now it is none");
 }
 

@@ -6,12 +6,12 @@ fn read(node: &mut TestNode, ticket: u64) -> StepEffects {
     node.step(Input::Requested(Command::Read { ticket: Ticket(ticket) }))
 }
 
-fn ready_tickets(did: &StepEffects) -> Vec<u64> {
+fn ready_tickets(effects: &StepEffects) -> Vec<u64> {
     let tickets = |event: &Event| match event {
         Event::ReadReady { tickets } => tickets.iter().map(|ticket| ticket.0).collect(),
         _ => Vec::new(),
     };
-    did.events.iter().flat_map(tickets).collect()
+    effects.events.iter().flat_map(tickets).collect()
 }
 
 fn acknowledge_round(node: &mut TestNode, from: usize, term: u64, round: u64, index: u64) -> StepEffects {
@@ -26,9 +26,9 @@ fn leader_serves_reads_after_majority_acknowledges_round() {
     node.matched(2, 2, 2);
     read(&mut node, 1);
     read(&mut node, 2);
-    let did = node.fire(Timer::Flush);
-    assert_eq!(did.appends().len(), 2, "one append a follower for both reads");
-    assert!(ready_tickets(&did).is_empty(), "not before anybody has answered");
+    let effects = node.fire(Timer::Flush);
+    assert_eq!(effects.appends().len(), 2, "one append a follower for both reads");
+    assert!(ready_tickets(&effects).is_empty(), "not before anybody has answered");
     assert!(
         ready_tickets(&acknowledge_round(&mut node, 2, 2, 0, 2)).is_empty(),
         "an answer to an earlier round proves nothing"
@@ -42,8 +42,8 @@ fn new_leader_delays_reads_until_its_first_commit() {
     let mut node = TestNode::leader(2, &[1]);
     read(&mut node, 1);
     assert!(node.fire(Timer::Flush).appends().is_empty());
-    let did = node.matched(2, 2, 2);
-    assert!(did.timers.contains_key(&Timer::Flush), "now they go out");
+    let effects = node.matched(2, 2, 2);
+    assert!(effects.timers.contains_key(&Timer::Flush), "now they go out");
     node.fire(Timer::Flush);
     assert_eq!(ready_tickets(&acknowledge_round(&mut node, 3, 2, 1, 1)), [1]);
 }
@@ -54,8 +54,8 @@ fn follower_serves_read_after_reaching_read_index() {
     let mut node = TestNode::with_log(2, &[1, 2, 2]);
     node.append(3, 2, (2, 3), &[], 1);
     read(&mut node, 1);
-    let did = node.fire(Timer::Flush);
-    assert_eq!(did.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } })]);
+    let effects = node.fire(Timer::Flush);
+    assert_eq!(effects.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 0 } })]);
     assert!(ready_tickets(&node.receive(3, 2, Body::ReadIndexIs { question: 0, index: Index(3) })).is_empty());
     assert!(ready_tickets(&node.append(3, 2, (2, 3), &[], 2)).is_empty());
     assert_eq!(ready_tickets(&node.append(3, 2, (2, 3), &[], 3)), [1]);
@@ -98,6 +98,6 @@ fn lost_read_index_request_is_retried() {
     node.fire(Timer::Flush);
     node.advance_time(Duration::from_millis(200));
     assert!(node.append(3, 2, (1, 1), &[], 0).timers.contains_key(&Timer::Flush));
-    let did = node.fire(Timer::Flush);
-    assert_eq!(did.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 1 } })]);
+    let effects = node.fire(Timer::Flush);
+    assert_eq!(effects.sent, [(n(3), Message { term: Term(2), body: Body::ReadIndex { question: 1 } })]);
 }

@@ -6,8 +6,8 @@ use super::*;
 #[test]
 fn stale_append_is_rejected_with_current_term() {
     let mut node = TestNode::with_log(5, &[1]);
-    let did = node.append(2, 4, (1, 1), &[4], 1);
-    assert_eq!((did.sent[0].1.term, node.log_terms()), (Term(5), vec![1]));
+    let effects = node.append(2, 4, (1, 1), &[4], 1);
+    assert_eq!((effects.sent[0].1.term, node.log_terms()), (Term(5), vec![1]));
     assert_eq!(node.machine.leader(), None);
 }
 
@@ -26,10 +26,10 @@ fn mismatched_append_is_rejected_with_retry_hint() {
 #[test]
 fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);
-    let did = node.append(2, 3, (1, 1), &[3, 3], 0);
+    let effects = node.append(2, 3, (1, 1), &[3, 3], 0);
     assert_eq!(node.log_terms(), [1, 3, 3]);
-    assert_eq!(did.persisted, [Record::Append(entries(2, &[3, 3]))]);
-    assert_eq!(did.order[..2], ["persist", "send"]);
+    assert_eq!(effects.persisted, [Record::Append(entries(2, &[3, 3]))]);
+    assert_eq!(effects.order[..2], ["persist", "send"]);
 }
 
 /// Raft, Figure 2, AppendEntries RPC 3: truncate only "if an existing entry conflicts".
@@ -37,17 +37,17 @@ fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
 fn delayed_append_does_not_truncate_log() {
     let mut node = TestNode::with_log(3, &[1]);
     node.append(2, 3, (1, 1), &[3, 3, 3], 0);
-    let did = node.append(2, 3, (1, 1), &[3], 0);
-    assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(2))], "it vouches for what it carried, no more");
-    assert_eq!((node.log_terms(), did.persisted.len()), (vec![1, 3, 3, 3], 0));
+    let effects = node.append(2, 3, (1, 1), &[3], 0);
+    assert_eq!(effects.outcomes(), [AppendOutcome::Matched(Index(2))], "it vouches for what it carried, no more");
+    assert_eq!((node.log_terms(), effects.persisted.len()), (vec![1, 3, 3, 3], 0));
 }
 
 /// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
 #[test]
 fn follower_does_not_commit_beyond_end_of_append() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);
-    let did = node.append(2, 3, (1, 1), &[], 3);
-    assert_eq!(did.committed(), [Index(1)], "2 and 3 may differ from the leader's");
+    let effects = node.append(2, 3, (1, 1), &[], 3);
+    assert_eq!(effects.committed(), [Index(1)], "2 and 3 may differ from the leader's");
     assert_eq!(node.append(2, 3, (1, 1), &[3], 3).committed(), [Index(2)]);
 }
 
@@ -59,9 +59,9 @@ fn leader_sends_batch_before_persisting_it() {
     node.matched(3, 2, 2);
     node.propose("a");
     node.propose("b");
-    let did = node.fire(Timer::Flush);
-    assert_eq!(did.order, ["send", "send", "persist", "emit", "emit"], "one append each for both proposals");
-    assert_eq!(did.appends()[0].1.entries.len(), 2);
+    let effects = node.fire(Timer::Flush);
+    assert_eq!(effects.order, ["send", "send", "persist", "emit", "emit"], "one append each for both proposals");
+    assert_eq!(effects.appends()[0].1.entries.len(), 2);
 }
 
 /// Raft §5.4.2 and Figure 8: a majority of replicas is not enough to commit an entry of an old term.
@@ -82,19 +82,19 @@ fn leader_backs_off_by_whole_term() {
         outcome: AppendOutcome::Conflict { prev, first: Index(first), term: term.map(Term) },
     };
     // The follower's log has terms 1 1 4 4 4 4 4 4. It reports the conflicting term 4, which starts at index 3.
-    let did = node.receive(2, 8, refusal(at(6, 8), 3, Some(4)));
-    assert_eq!(did.appends()[0].1.prev, at(4, 4), "the leader's own last entry of term 4");
+    let effects = node.receive(2, 8, refusal(at(6, 8), 3, Some(4)));
+    assert_eq!(effects.appends()[0].1.prev, at(4, 4), "the leader's own last entry of term 4");
     // The follower's log has terms 1 1 2 2 2 2 3 3. The leader has no entry of term 3.
-    let did = node.receive(3, 8, refusal(at(6, 8), 7, Some(3)));
-    assert_eq!(did.appends()[0].1.prev, at(5, 6));
+    let effects = node.receive(3, 8, refusal(at(6, 8), 7, Some(3)));
+    assert_eq!(effects.appends()[0].1.prev, at(5, 6));
 }
 
 #[test]
 fn leader_finds_end_of_short_follower_log_in_one_round_trip() {
     let mut node = TestNode::leader(2, &[1; 100]);
     let outcome = AppendOutcome::Conflict { prev: at(1, 100), first: Index(3), term: None };
-    let did = node.receive(2, 2, Body::Appended { round: Round(0), outcome });
-    let (to, append) = &did.appends()[0];
+    let effects = node.receive(2, 2, Body::Appended { round: Round(0), outcome });
+    let (to, append) = &effects.appends()[0];
     assert_eq!((*to, append.prev, append.entries.len()), (n(2), at(1, 2), 99));
 }
 
@@ -109,28 +109,28 @@ fn appends_are_pipelined_up_to_window_limit() {
     let window = node.machine.config().window.appends;
     let next = node.machine.progress().unwrap()[&n(2)].next_index;
     assert_eq!(next, Index(3 + window as u64), "one entry each, and no more than the window");
-    let did = node.matched(2, 2, 2 + window as u64);
-    assert_eq!(did.appends()[0].1.entries.len(), 100 - window, "the rest goes out as one");
+    let effects = node.matched(2, 2, 2 + window as u64);
+    assert_eq!(effects.appends()[0].1.entries.len(), 100 - window, "the rest goes out as one");
 }
 
 #[test]
 fn lost_probe_is_repeated_at_next_heartbeat() {
     let mut node = TestNode::leader(2, &[1]);
-    let did = node.fire(Timer::Heartbeat);
+    let effects = node.fire(Timer::Heartbeat);
     assert_eq!(
-        did.appends().iter().map(|(to, append)| (*to, append.prev)).collect::<Vec<_>>(),
+        effects.appends().iter().map(|(to, append)| (*to, append.prev)).collect::<Vec<_>>(),
         [(n(2), at(1, 1)), (n(3), at(1, 1))]
     );
-    let did = node.matched(2, 2, 1);
-    assert_eq!(did.appends()[0].1.entries, entries(2, &[2]), "now that the place is known");
+    let effects = node.matched(2, 2, 1);
+    assert_eq!(effects.appends()[0].1.entries, entries(2, &[2]), "now that the place is known");
 }
 
 #[test]
 fn deposed_leader_reports_queued_proposals_as_dropped() {
     let mut node = TestNode::leader(2, &[1]);
     node.propose("x");
-    let did = node.append(3, 3, (1, 1), &[3], 0);
-    assert_eq!((did.dropped(), node.log_terms()), (1, vec![1, 3]));
+    let effects = node.append(3, 3, (1, 1), &[3], 0);
+    assert_eq!((effects.dropped(), node.log_terms()), (1, vec![1, 3]));
     assert_eq!(node.propose("y").dropped(), 1, "a follower takes none");
 }
 
@@ -139,12 +139,12 @@ fn invalid_messages_are_dropped_and_counted() {
     let mut node = TestNode::with_log(3, &[1, 1, 1]);
     node.append(2, 3, (1, 1), &[1, 1], 3);
     assert_eq!(node.machine.commit_index(), Index(3));
-    let take_back = node.append(2, 3, (1, 1), &[3], 3);
+    let overwrite = node.append(2, 3, (1, 1), &[3], 3);
     let future = node.append(2, 3, (1, 3), &[4], 3);
     let backwards = node.append(2, 3, (1, 3), &[3, 2], 3);
     let second_leader = node.append(3, 3, (1, 3), &[3], 3);
-    for did in [take_back, future, backwards, second_leader] {
-        assert!(did.sent.is_empty() && did.persisted.is_empty(), "{did:?}");
+    for effects in [overwrite, future, backwards, second_leader] {
+        assert!(effects.sent.is_empty() && effects.persisted.is_empty(), "{effects:?}");
     }
     assert_eq!(
         (node.machine.counters().bad_messages, node.log_terms(), node.machine.term()),

@@ -132,14 +132,14 @@ fn follower_persists_snapshot_chunks_before_acknowledging() {
     let mut node = TestNode::with(3, vec![]);
     assert_eq!(node.install(1, at(1, 9), 0, false).next_chunk_numbers(), [1]);
     assert_eq!(node.install(1, at(1, 9), 1, false).next_chunk_numbers(), [2]);
-    let did = node.install(1, at(1, 9), 2, true);
+    let effects = node.install(1, at(1, 9), 2, true);
     assert_eq!(
-        did.order[..5],
+        effects.order[..5],
         ["persist", "emit", "persist", "emit", "send"],
         "its end is durable before anybody is told"
     );
-    assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(9))]);
-    assert!(matches!(did.events[1], Event::Restored { last } if last == at(1, 9)));
+    assert_eq!(effects.outcomes(), [AppendOutcome::Matched(Index(9))]);
+    assert!(matches!(effects.events[1], Event::Restored { last } if last == at(1, 9)));
     assert_eq!((node.machine.log().base(), node.machine.last_applied()), (at(1, 9), Index(9)));
     node.append(2, 1, (1, 9), &[1], 10);
     assert_eq!(node.machine.commit_index(), Index(10), "the log goes on from there");
@@ -162,8 +162,8 @@ fn duplicate_or_reordered_chunks_are_harmless() {
 #[test]
 fn snapshot_of_already_committed_entries_is_not_installed() {
     let mut node = follower_with_applied(5);
-    let did = node.install(1, at(1, 4), 0, true);
-    assert_eq!((did.persisted.len(), did.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
+    let effects = node.install(1, at(1, 4), 0, true);
+    assert_eq!((effects.persisted.len(), effects.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
     assert_eq!(node.machine.log().last(), at(1, 5));
 }
 
@@ -171,8 +171,8 @@ fn snapshot_of_already_committed_entries_is_not_installed() {
 #[test]
 fn install_keeps_later_entries_only_if_log_matches() {
     let mut node = TestNode::with_log(1, &[1, 1, 1]);
-    let did = node.install(1, at(1, 2), 0, true);
-    assert_eq!(did.persisted[1], Record::SnapshotTail(entries(3, &[1])));
+    let effects = node.install(1, at(1, 2), 0, true);
+    assert_eq!(effects.persisted[1], Record::SnapshotTail(entries(3, &[1])));
     assert_eq!((node.machine.log().base(), node.machine.log().last()), (at(1, 2), at(1, 3)));
     let mut other = TestNode::with_log(2, &[1, 1, 1]);
     other.install(2, at(2, 2), 0, true);
@@ -185,35 +185,37 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
     node.matched(2, 2, 3);
     node.snapshot();
     assert_eq!(node.machine.log().first_index(), Index(4));
-    let refused = Body::Appended {
+    let rejection = Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
     };
-    let did = node.receive(3, 2, refused);
-    assert_eq!(did.chunks_wanted(), [0]);
+    let effects = node.receive(3, 2, rejection);
+    assert_eq!(effects.chunks_wanted(), [0]);
     let offer = |number, done| Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done };
-    let did = node.step(Input::Requested(offer(0, false)));
-    assert!(matches!(&did.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0));
+    let effects = node.step(Input::Requested(offer(0, false)));
+    assert!(
+        matches!(&effects.sent[0].1.body, Body::InstallSnapshot(part) if part.last == at(2, 3) && part.number == 0)
+    );
     // The leader resends a lost chunk, and restarts at chunk 0 if the follower has lost all chunks.
     for _ in 0..4 {
         node.advance_time(Duration::from_millis(50));
         node.matched(2, 2, 3);
         node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
-        let did = node.fire(Timer::Heartbeat);
-        let again = did.sent.iter().any(|(_, message)| matches!(message.body, Body::InstallSnapshot(_)));
+        let effects = node.fire(Timer::Heartbeat);
+        let again = effects.sent.iter().any(|(_, message)| matches!(message.body, Body::InstallSnapshot(_)));
         assert_eq!(again, node.now.since_epoch() == Duration::from_millis(150), "at {:?}", node.now);
     }
-    let wants = |next| Body::Installing { last: at(2, 3), next };
-    assert_eq!(node.receive(3, 2, wants(1)).chunks_wanted(), [1]);
+    let request_chunk = |next| Body::Installing { last: at(2, 3), next };
+    assert_eq!(node.receive(3, 2, request_chunk(1)).chunks_wanted(), [1]);
     node.step(Input::Requested(offer(1, false)));
-    assert!(node.receive(3, 2, wants(1)).chunks_wanted().is_empty(), "a late answer");
-    assert_eq!(node.receive(3, 2, wants(0)).chunks_wanted(), [0], "the follower has restarted");
+    assert!(node.receive(3, 2, request_chunk(1)).chunks_wanted().is_empty(), "a late answer");
+    assert_eq!(node.receive(3, 2, request_chunk(0)).chunks_wanted(), [0], "the follower has restarted");
     node.step(Input::Requested(offer(0, true)));
     node.propose("y");
     node.fire(Timer::Flush);
-    let did = node.matched(3, 2, 3);
-    assert!(did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
-    assert_eq!(did.appends()[0].1.prev, at(2, 3), "and then the entries that follow it");
+    let effects = node.matched(3, 2, 3);
+    assert!(effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
+    assert_eq!(effects.appends()[0].1.prev, at(2, 3), "and then the entries that follow it");
 }
 
 /// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
@@ -233,9 +235,10 @@ fn unacknowledged_install_times_out_and_restarts() {
         node.advance_time(Duration::from_millis(50));
         node.matched(2, 2, 3);
         node.receive(3, 2, lacking());
-        let did = node.fire(Timer::Heartbeat);
-        let given_up = did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3)));
-        assert_eq!(given_up, heartbeat == 200, "after {:?}", node.now);
+        let effects = node.fire(Timer::Heartbeat);
+        let is_aborted =
+            effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3)));
+        assert_eq!(is_aborted, heartbeat == 200, "after {:?}", node.now);
     }
     assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
 }
@@ -288,28 +291,28 @@ fn unreachable_follower_gets_no_snapshot() {
     let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
-    let refused = Body::Appended {
+    let rejection = Body::Appended {
         round: Round(0),
         outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
     };
-    assert_eq!(node.receive(3, 2, refused).chunks_wanted(), [0]);
+    assert_eq!(node.receive(3, 2, rejection).chunks_wanted(), [0]);
     node.advance_time(Duration::from_millis(150));
     node.matched(2, 2, 3);
-    let did = node.fire(Timer::Heartbeat);
-    assert!(did.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
+    let effects = node.fire(Timer::Heartbeat);
+    assert!(effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3))));
     node.propose("x");
     assert!(node.fire(Timer::Flush).chunks_wanted().is_empty());
     // The follower becomes reachable again and acknowledges a heartbeat.
-    let did = node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
-    assert_eq!(did.chunks_wanted(), [0]);
+    let effects = node.receive(3, 2, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(0)) });
+    assert_eq!(effects.chunks_wanted(), [0]);
 }
 
 #[test]
 fn append_overlapping_snapshot_is_accepted() {
     let mut node = without_retained_entries(follower_with_applied(3));
     node.snapshot();
-    let did = node.append(2, 1, (1, 1), &[1, 1, 1], 4);
-    assert_eq!(did.outcomes(), [AppendOutcome::Matched(Index(4))]);
-    assert_eq!(did.persisted, [Record::Append(entries(4, &[1]))]);
+    let effects = node.append(2, 1, (1, 1), &[1, 1, 1], 4);
+    assert_eq!(effects.outcomes(), [AppendOutcome::Matched(Index(4))]);
+    assert_eq!(effects.persisted, [Record::Append(entries(4, &[1]))]);
     assert_eq!(node.append(2, 1, (0, 0), &[1], 4).outcomes(), [AppendOutcome::Matched(Index(1))]);
 }

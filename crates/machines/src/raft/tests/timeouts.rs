@@ -13,8 +13,8 @@ impl TestNode {
         self
     }
 
-    fn election_timer(did: &StepEffects) -> RangeInclusive<Duration> {
-        did.timers[&Timer::Election].clone()
+    fn election_timer(effects: &StepEffects) -> RangeInclusive<Duration> {
+        effects.timers[&Timer::Election].clone()
     }
 }
 
@@ -31,23 +31,24 @@ fn heartbeat_reply(round: u64) -> Body {
 fn leader_sends_heartbeats_while_its_disk_is_busy() {
     let mut node = TestNode::leader(2, &[1]);
     node.propose("x");
-    let did = node.fire(Timer::Heartbeat);
-    let said: Vec<_> = did.meanwhile.iter().map(|(to, message)| (*to, message.term, message.body.clone())).collect();
-    assert_eq!(said, [(n(2), Term(2), heartbeat(0)), (n(3), Term(2), heartbeat(0))]);
-    assert_eq!(did.appends().len(), 2, "what it has to say of its log follows when the disk is done");
+    let effects = node.fire(Timer::Heartbeat);
+    let heartbeats: Vec<_> =
+        effects.meanwhile.iter().map(|(to, message)| (*to, message.term, message.body.clone())).collect();
+    assert_eq!(heartbeats, [(n(2), Term(2), heartbeat(0)), (n(3), Term(2), heartbeat(0))]);
+    assert_eq!(effects.appends().len(), 2, "what it has to say of its log follows when the disk is done");
 }
 
 #[test]
 fn follower_with_busy_disk_acknowledges_only_heartbeats() {
     let mut node = TestNode::with_log(2, &[1]);
-    let did = node.append(2, 2, (1, 1), &[2], 0);
-    assert!(did.meanwhile.is_empty(), "the answer to entries is that they are durable: {did:?}");
-    let did = node.append(2, 2, (2, 2), &[], 0);
-    assert_eq!(did.meanwhile, [(n(2), Message { term: Term(2), body: heartbeat_reply(0) })]);
-    let did = node.receive(2, 2, heartbeat(7));
-    assert_eq!(did.meanwhile, did.sent, "at once, however busy the disk is");
-    assert_eq!(did.sent, [(n(2), Message { term: Term(2), body: heartbeat_reply(7) })]);
-    assert!(did.timers.contains_key(&Timer::Election), "it goes on waiting for this leader");
+    let effects = node.append(2, 2, (1, 1), &[2], 0);
+    assert!(effects.meanwhile.is_empty(), "the answer to entries is that they are durable: {effects:?}");
+    let effects = node.append(2, 2, (2, 2), &[], 0);
+    assert_eq!(effects.meanwhile, [(n(2), Message { term: Term(2), body: heartbeat_reply(0) })]);
+    let effects = node.receive(2, 2, heartbeat(7));
+    assert_eq!(effects.meanwhile, effects.sent, "at once, however busy the disk is");
+    assert_eq!(effects.sent, [(n(2), Message { term: Term(2), body: heartbeat_reply(7) })]);
+    assert!(effects.timers.contains_key(&Timer::Election), "it goes on waiting for this leader");
 }
 
 #[test]
@@ -62,8 +63,8 @@ fn heartbeat_replies_maintain_quorum_and_confirm_reads() {
         node.fire(Timer::Heartbeat);
     }
     assert_eq!(node.machine.role(), RoleName::Leader);
-    let did = node.receive(2, 2, heartbeat_reply(1));
-    assert!(matches!(&did.events[..], [Event::ReadReady { .. }]), "{did:?}");
+    let effects = node.receive(2, 2, heartbeat_reply(1));
+    assert!(matches!(&effects.events[..], [Event::ReadReady { .. }]), "{effects:?}");
     assert_eq!(node.machine.progress().unwrap()[&n(2)].match_index, Index(2), "and nothing is known of its log");
     node.receive(3, 2, heartbeat_reply(9));
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");
@@ -106,8 +107,8 @@ fn leader_with_stalled_disk_steps_down_and_does_not_campaign() {
         assert!(beats < 100, "it leads for ever");
     }
     assert_eq!(beats * 50 * MS, crate::defaults::DISK_STALL_TIMEOUT);
-    let did = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
-    assert!(did.sent.is_empty() && did.timers.contains_key(&Timer::Election), "{did:?}");
+    let effects = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
+    assert!(effects.sent.is_empty() && effects.timers.contains_key(&Timer::Election), "{effects:?}");
     node.step_with_busy_disk(Input::Synced { took: Duration::from_secs(2), more: false });
     assert!(!node.step_with_busy_disk(Input::Elapsed(Timer::Election)).sent.is_empty());
 }
@@ -130,8 +131,12 @@ fn election_timeout_grows_only_after_repeated_slow_syncs() {
     let usual = crate::defaults::ELECTION_TIMEOUT;
     for (syncs, more) in [(0, 0), (1, 0), (37, 0), (50, 50), (250, 850)] {
         let mut node = TestNode::with_log(1, &[1]).with_syncs_of(syncs * MS);
-        let did = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
-        assert_eq!(TestNode::election_timer(&did), *usual.start() + more * MS..=*usual.end() + more * MS, "{syncs} ms");
+        let effects = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
+        assert_eq!(
+            TestNode::election_timer(&effects),
+            *usual.start() + more * MS..=*usual.end() + more * MS,
+            "{syncs} ms"
+        );
     }
     let mut node = TestNode::with_log(1, &[1]).with_syncs_of(MS);
     node.step_with_busy_disk(Input::Synced { took: Duration::from_secs(3), more: false });
@@ -141,7 +146,7 @@ fn election_timeout_grows_only_after_repeated_slow_syncs() {
 #[test]
 fn election_timeout_grows_per_failure_until_leader_is_found() {
     let mut node = TestNode::with_log(1, &[1]);
-    let start = |did: &StepEffects| *TestNode::election_timer(did).start();
+    let start = |effects: &StepEffects| *TestNode::election_timer(effects).start();
     let starts: Vec<_> = (0..7).map(|_| start(&node.fire(Timer::Election)).as_millis()).collect();
     assert_eq!(starts, [150, 300, 450, 600, 750, 750, 750]);
     node.append(2, 2, (1, 1), &[], 0);

@@ -39,8 +39,8 @@ fn successor_gets_timeout_now_once_it_has_every_entry() {
 #[test]
 fn new_leader_accepts_transfer_before_successor_has_responded() {
     let mut node = TestNode::leader(1, &[]);
-    let did = node.transfer(Some(2));
-    assert!(did.refused().is_empty() && did.timeout_now_recipients().is_empty());
+    let effects = node.transfer(Some(2));
+    assert!(effects.refused().is_empty() && effects.timeout_now_recipients().is_empty());
     assert_eq!(node.matched(2, 1, 1).timeout_now_recipients(), [n(2)]);
     let mut node = TestNode::leader(1, &[]);
     node.matched(2, 1, 1);
@@ -78,8 +78,8 @@ fn queued_proposals_are_dropped_when_successor_takes_over() {
     node.transfer(Some(2));
     node.propose("a");
     let vote = Body::RequestVote { ballot: Ballot::Vote, last: at(1, 1), transfer: true };
-    let did = node.receive(2, 2, vote);
-    assert_eq!((did.votes(), did.dropped()), (vec![(n(2), true)], 1));
+    let effects = node.receive(2, 2, vote);
+    assert_eq!((effects.votes(), effects.dropped()), (vec![(n(2), true)], 1));
 }
 
 /// Thesis §4.2.3: in a transfer, the other nodes vote even though they have an active leader.
@@ -87,13 +87,13 @@ fn queued_proposals_are_dropped_when_successor_takes_over() {
 fn transfer_election_bypasses_pre_vote_and_vote_stickiness() {
     let mut node = TestNode::with_log(1, &[1]);
     node.append(2, 1, (1, 1), &[], 1);
-    let did = node.receive(2, 1, Body::TimeoutNow);
+    let effects = node.receive(2, 1, Body::TimeoutNow);
     assert_eq!(node.machine.role(), RoleName::Candidate);
-    let asks = |(_, message): &(NodeId, Message)| {
+    let is_transfer_vote_request = |(_, message): &(NodeId, Message)| {
         matches!(message.body, Body::RequestVote { ballot: Ballot::Vote, transfer: true, .. })
             && message.term == Term(2)
     };
-    assert!(did.sent.iter().all(asks) && did.sent.len() == 2);
+    assert!(effects.sent.iter().all(is_transfer_vote_request) && effects.sent.len() == 2);
     let mut other = TestNode::with_log(1, &[1]);
     other.append(2, 1, (1, 1), &[], 1);
     assert!(other.receive(3, 2, vote_request(Ballot::Vote, (1, 1))).votes().is_empty());

@@ -66,8 +66,8 @@ impl Wire for Message {
     }
 }
 
-fn encode_administration(what: &Administration, out: &mut BytesMut) {
-    let (kind, node, addr) = match what {
+fn encode_administration(administration: &Administration, out: &mut BytesMut) {
+    let (kind, node, addr) = match administration {
         Administration::Change(Change::Add { node, addr }) => (0, Some(node), addr.as_str()),
         Administration::Change(Change::Remove { node }) => (1, Some(node), ""),
         Administration::Transfer(to) => (2, to.as_ref(), ""),

@@ -7,9 +7,9 @@ use crate::protocol::Time;
 use crate::protocol::testing::StepEffects;
 use crate::replica::{Body, Event, Offset, Position, Replica, Timer};
 
-fn chunk_numbers(did: &StepEffects<Replica>) -> Vec<u64> {
+fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
     let number = |body| if let Body::Chunk(chunk) = body { Some(chunk.number) } else { None };
-    sent_to(did, 2).into_iter().filter_map(number).collect()
+    sent_to(effects, 2).into_iter().filter_map(number).collect()
 }
 
 /// Makes the leader start a full copy for node 2.
@@ -25,8 +25,11 @@ fn full_copy_interleaved_with_appends_survives_restart() {
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("copied", "yes").remove(0), false);
     follower.append(1, at(1, 2), entries(1, 3..=3, "a"), 3);
-    let did = follower.rest_of_copy(at(1, 5), 5, "copied", "yes");
-    assert_eq!(events(&did, |event| if let Event::Resync { done, .. } = event { Some(*done) } else { None }), [true]);
+    let effects = follower.rest_of_copy(at(1, 5), 5, "copied", "yes");
+    assert_eq!(
+        events(&effects, |event| if let Event::Resync { done, .. } = event { Some(*done) } else { None }),
+        [true]
+    );
     let follower = TestNode::restarted(config(2), follower.records);
     assert_eq!(follower.machine().log().last(), at(1, 5));
     assert_eq!(follower.value("copied").as_deref(), Some("yes"));
@@ -40,8 +43,8 @@ fn leader_ends_full_copy_when_follower_has_caught_up() {
     let matched = leader.machine().applied();
     leader.appended(2, matched.0);
     leader.bench.advance_time(leader.machine().config().resend * 2);
-    let did = leader.fire(Timer::Resend);
-    assert_eq!(chunk_numbers(&did), [0; 0], "nothing is left to send: {did:?}");
+    let effects = leader.fire(Timer::Resend);
+    assert_eq!(chunk_numbers(&effects), [0; 0], "nothing is left to send: {effects:?}");
 }
 
 #[test]
@@ -60,16 +63,16 @@ fn returning_follower_gets_new_full_copy() {
 fn chunk_of_another_copy_is_not_accepted() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
-    let did = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
+    let effects = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
     assert_eq!(
-        sent_to(&did, 1),
+        sent_to(&effects, 1),
         [Body::ChunkTaken { sent: Time::ZERO, at: at(1, 6), next: 0 }],
         "it has none of that copy"
     );
     assert!(follower.machine().is_resyncing());
     follower.chunk(at(1, 6), 6, 0, state_chunks("a", "6").remove(0), false);
-    let did = follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
-    assert!(sent_to(&did, 1).is_empty(), "the older copy does not take its place: {did:?}");
+    let effects = follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
+    assert!(sent_to(&effects, 1).is_empty(), "the older copy does not take its place: {effects:?}");
 }
 
 #[test]
@@ -78,9 +81,9 @@ fn stale_chunk_does_not_roll_back_state() {
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     follower.rest_of_copy(at(1, 5), 5, "a", "5");
     follower.append(1, at(1, 5), entries(1, 6..=7, "a"), 7);
-    let did = follower.chunk(at(1, 3), 3, 0, state_chunks("a", "3").remove(0), false);
-    assert_eq!(sent_to(&did, 1), [Body::Appended { epoch: epoch(1), sent: Time::ZERO, matched: Offset(3) }]);
-    assert!(did.events.is_empty() && did.persisted.is_empty(), "{did:?}");
+    let effects = follower.chunk(at(1, 3), 3, 0, state_chunks("a", "3").remove(0), false);
+    assert_eq!(sent_to(&effects, 1), [Body::Appended { epoch: epoch(1), sent: Time::ZERO, matched: Offset(3) }]);
+    assert!(effects.events.is_empty() && effects.persisted.is_empty(), "{effects:?}");
     assert_eq!(follower.value("a").as_deref(), Some("7"));
 }
 
@@ -89,10 +92,12 @@ fn full_copy_keeps_later_entries_that_leader_also_has() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=7, "a"), 7);
     follower.bench.machine.has_hash_mismatch = true; // simulates a failed hash comparison
-    let mut did = follower.chunk(at(1, 5), 7, 0, state_chunks("a", "5").remove(0), false);
-    assert!(events(&did, |event| if let Event::Rejected(rejected) = event { Some(rejected) } else { None }).is_empty());
-    did = follower.rest_of_copy(at(1, 5), 7, "a", "5");
-    assert!(!follower.machine().differs() && !did.persisted.is_empty());
+    let mut effects = follower.chunk(at(1, 5), 7, 0, state_chunks("a", "5").remove(0), false);
+    assert!(
+        events(&effects, |event| if let Event::Rejected(rejected) = event { Some(rejected) } else { None }).is_empty()
+    );
+    effects = follower.rest_of_copy(at(1, 5), 7, "a", "5");
+    assert!(!follower.machine().differs() && !effects.persisted.is_empty());
     assert_eq!((follower.machine().log().last(), follower.value("a").as_deref()), (at(1, 7), Some("7")));
 }
 
@@ -104,8 +109,8 @@ fn leader_skips_chunks_that_follower_already_has() {
     }
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
     let at = leader.machine().log().position(leader.machine().applied()).unwrap();
-    let did = leader.receive(2, 1, Body::ChunkTaken { sent: Time::ZERO, at, next: 2 });
-    assert_eq!(chunk_numbers(&did), [2]);
+    let effects = leader.receive(2, 1, Body::ChunkTaken { sent: Time::ZERO, at, next: 2 });
+    assert_eq!(chunk_numbers(&effects), [2]);
 }
 
 #[test]
@@ -122,9 +127,9 @@ fn follower_drops_full_copy_after_catching_up_by_appends() {
 fn follower_restarts_full_copy_after_missing_chunk() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
-    let did = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);
+    let effects = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);
     assert_eq!(
-        sent_to(&did, 1),
+        sent_to(&effects, 1),
         [Body::ChunkTaken { sent: Time::ZERO, at: at(1, 5), next: 0 }],
         "not 1: that may be a late answer"
     );
@@ -145,7 +150,7 @@ fn duplicate_rejections_cause_only_one_resend() {
         last: Offset(3),
         whole: false,
     };
-    let appends = |did: &StepEffects<Replica>| sent_to(did, 2).len();
+    let appends = |effects: &StepEffects<Replica>| sent_to(effects, 2).len();
     assert_eq!(appends(&leader.receive(2, 1, less())), 1);
     assert_eq!(appends(&leader.receive(2, 1, less())), 0, "it is being answered");
     leader.appended(2, 20);
@@ -154,6 +159,6 @@ fn duplicate_rejections_cause_only_one_resend() {
     assert_eq!(appends(&leader.receive(2, 1, less())), 0, "it was said before");
     leader.bench.advance_time(leader.machine().config().resend);
     assert_eq!(appends(&leader.receive(2, 1, less())), 1, "it is said again");
-    let did = leader.appended(2, 2);
-    assert_eq!(appends(&did), 0, "an answer of long ago answers no question");
+    let effects = leader.appended(2, 2);
+    assert_eq!(appends(&effects), 0, "an answer of long ago answers no question");
 }

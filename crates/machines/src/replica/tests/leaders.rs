@@ -7,16 +7,17 @@ use crate::protocol::Time;
 use crate::replica::{Append, Event, Replication, RequestError, RoleName, StateHash, Term, Timer};
 
 /// Returns the number of entries that were sent to node `to`.
-fn entries_to(did: &StepEffects<Replica>, to: usize) -> usize {
-    let appends = did.sent.iter().filter(|(peer, _)| *peer == id(to)).filter_map(|(_, message)| match &message.body {
-        Body::Append(Append { entries, .. }) => Some(entries.len()),
-        _ => None,
-    });
+fn entries_to(effects: &StepEffects<Replica>, to: usize) -> usize {
+    let appends =
+        effects.sent.iter().filter(|(peer, _)| *peer == id(to)).filter_map(|(_, message)| match &message.body {
+            Body::Append(Append { entries, .. }) => Some(entries.len()),
+            _ => None,
+        });
     appends.sum()
 }
 
-fn chunks_to(did: &StepEffects<Replica>, to: usize) -> usize {
-    did.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
+fn chunks_to(effects: &StepEffects<Replica>, to: usize) -> usize {
+    effects.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
 }
 
 /// Returns a leader that has compacted entries that its follower still lacks.
@@ -37,7 +38,7 @@ fn leader_with_compacted_log() -> Bench<Replica> {
 fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
     let mut bench = leader_with_compacted_log();
     let epoch = epoch(&bench);
-    let knows = |whole| Body::Histories {
+    let rejection = |whole| Body::Histories {
         epoch,
         sent: Time::ZERO,
         histories: vec![(epoch, Offset(1))],
@@ -45,8 +46,8 @@ fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
         last: Offset(1),
         whole,
     };
-    let asked = bench.step(message_from(2, 1, knows(false)));
-    assert_eq!(chunks_to(&asked, 2), 1);
+    let effects = bench.step(message_from(2, 1, rejection(false)));
+    assert_eq!(chunks_to(&effects, 2), 1);
     assert_eq!(bench.machine.state().open_views(), 1);
 
     bench.advance_time(Duration::from_secs(60));
@@ -54,8 +55,8 @@ fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
     assert_eq!(bench.machine.state().open_views(), 0, "nothing is kept for one that is gone");
 
     bench.step(message_from(2, 1, Body::Alive { last: Position { epoch, offset: Offset(1) }, leader: None }));
-    let asked = bench.step(message_from(2, 1, knows(false)));
-    assert_eq!(chunks_to(&asked, 2), 1, "it is back");
+    let effects = bench.step(message_from(2, 1, rejection(false)));
+    assert_eq!(chunks_to(&effects, 2), 1, "it is back");
 }
 
 #[test]
@@ -93,11 +94,11 @@ fn candidate_retries_early_if_election_timeout_is_a_range() {
     let spread = *timeout.end() - *timeout.start();
     let mut bench = Bench::start(Replica::recover(vote.clone(), []).unwrap());
     bench.advance_time(*timeout.end());
-    let stands = bench.fire(Timer::Election);
-    assert_eq!(stands.timers[&Timer::Election], spread..=2 * spread);
-    let stands = Bench::start(Replica::recover(Config { election_timeout: fixed.clone(), ..vote }, []).unwrap())
+    let effects = bench.fire(Timer::Election);
+    assert_eq!(effects.timers[&Timer::Election], spread..=2 * spread);
+    let effects = Bench::start(Replica::recover(Config { election_timeout: fixed.clone(), ..vote }, []).unwrap())
         .fire(Timer::Election);
-    assert_eq!(stands.timers[&Timer::Election], fixed, "nothing tells two such nodes apart");
+    assert_eq!(effects.timers[&Timer::Election], fixed, "nothing tells two such nodes apart");
 }
 
 #[test]
@@ -107,10 +108,12 @@ fn write_is_acknowledged_after_required_copies_are_durable() {
     for follower in [2, 3] {
         appended(&mut bench, follower, 1);
     }
-    let asked = put(&mut bench, 1, "key", "value");
-    assert!(asked.events.is_empty() && asked.persisted.iter().any(|record| matches!(record, Record::Append(_))));
-    let answered = appended(&mut bench, 3, 2);
-    assert_eq!(answered.order, ["emit"]);
+    let after_write = put(&mut bench, 1, "key", "value");
+    assert!(
+        after_write.events.is_empty() && after_write.persisted.iter().any(|record| matches!(record, Record::Append(_)))
+    );
+    let after_ack = appended(&mut bench, 3, 2);
+    assert_eq!(after_ack.order, ["emit"]);
     let mut bench = leader(config(1));
     let alone = put(&mut bench, 1, "key", "value");
     assert_eq!(alone.order, ["persist", "persist", "emit"], "the commit offset is noted with it");
@@ -161,8 +164,8 @@ fn node_with_wrong_state_reports_empty_log() {
     let mut bench = Bench::start(Replica::recover(config(2), []).unwrap());
     bench.machine.has_hash_mismatch = true;
     bench.advance_time(Duration::from_secs(2));
-    let said = bench.fire(Timer::Heartbeat).sent;
-    assert!(matches!(said[0].1.body, Body::Alive { last: Position::ORIGIN, .. }));
+    let sent = bench.fire(Timer::Heartbeat).sent;
+    assert!(matches!(sent[0].1.body, Body::Alive { last: Position::ORIGIN, .. }));
 }
 
 #[test]
@@ -181,11 +184,12 @@ fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
     let again = bench.step(step_down(None)).events;
     assert!(matches!(&again[..], [Event::Answered { answer: Err(RequestError::HandingOver), .. }]), "{again:?}");
     let all = bench.machine.log().last().offset.0;
-    let asked = appended(&mut bench, 2, all);
-    let asks = |did: &StepEffects<Replica>| did.sent.iter().any(|(_, message)| message.body == Body::TakeOver);
-    assert!(asks(&asked));
+    let after_ack = appended(&mut bench, 2, all);
+    let has_take_over =
+        |effects: &StepEffects<Replica>| effects.sent.iter().any(|(_, message)| message.body == Body::TakeOver);
+    assert!(has_take_over(&after_ack));
     bench.advance_time(Duration::from_secs(2));
-    assert!(asks(&bench.fire(Timer::Heartbeat)), "it may have been lost");
+    assert!(has_take_over(&bench.fire(Timer::Heartbeat)), "it may have been lost");
 
     let mut bench = leader(config(2));
     bench.advance_time(Duration::from_secs(60));
@@ -202,13 +206,13 @@ fn transfer_sends_take_over_to_one_successor_at_a_time() {
     let last = bench.machine.log().last().offset.0;
     let ask = Ask::StepDown { to: None };
     bench.step(Input::Requested(Command::Ask { id: RequestId(9), ask, timeout: Duration::from_secs(60) }));
-    let asked = |did: StepEffects<Replica>| -> Vec<_> {
-        did.sent.iter().filter(|(_, message)| message.body == Body::TakeOver).map(|(to, _)| *to).collect()
+    let take_over_recipients = |effects: StepEffects<Replica>| -> Vec<_> {
+        effects.sent.iter().filter(|(_, message)| message.body == Body::TakeOver).map(|(to, _)| *to).collect()
     };
-    assert_eq!(asked(appended(&mut bench, 3, last)), [id(3)]);
-    assert_eq!(asked(appended(&mut bench, 2, last)), [], "a better successor comes too late");
-    assert_eq!(asked(bench.fire(Timer::Heartbeat)), [id(3)], "the request may have been lost");
-    assert_eq!(asked(bench.fire(Timer::Heartbeat)), [id(2)], "node 3 does not take over");
+    assert_eq!(take_over_recipients(appended(&mut bench, 3, last)), [id(3)]);
+    assert_eq!(take_over_recipients(appended(&mut bench, 2, last)), [], "a better successor comes too late");
+    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [id(3)], "the request may have been lost");
+    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [id(2)], "node 3 does not take over");
 }
 
 #[test]
@@ -232,8 +236,8 @@ fn log_is_kept_until_follower_catches_up_after_full_copy() {
     let mut bench = leader_with_compacted_log();
     let (epoch, backlog) = (epoch(&bench), bench.machine.config().backlog);
     let (histories, first) = (vec![(epoch, Offset(1))], Offset(1));
-    let asks = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false };
-    let mut did = bench.step(message_from(2, 1, asks));
+    let rejection = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false };
+    let mut effects = bench.step(message_from(2, 1, rejection));
     let base = bench.machine.applied();
     let mut number = 100;
     let mut write = |bench: &mut Bench<Replica>| {
@@ -246,21 +250,25 @@ fn log_is_kept_until_follower_catches_up_after_full_copy() {
         }
     };
     write(&mut bench);
-    while let Some(Body::Chunk(chunk)) = did.sent.pop().map(|(_, message)| message.body)
+    while let Some(Body::Chunk(chunk)) = effects.sent.pop().map(|(_, message)| message.body)
         && !chunk.done
     {
-        did = bench.step(message_from(
+        effects = bench.step(message_from(
             2,
             1,
             Body::ChunkTaken { sent: bench.now, at: chunk.base.at, next: chunk.number + 1 },
         ));
     }
-    did = appended(&mut bench, 2, base.0);
-    assert!(entries_to(&did, 2) > 0, "what was written meanwhile is there: {did:?}");
+    effects = appended(&mut bench, 2, base.0);
+    assert!(entries_to(&effects, 2) > 0, "what was written meanwhile is there: {effects:?}");
     write(&mut bench);
     bench.advance_time(bench.machine.config().resend);
-    did = bench.fire(Timer::Resend);
-    assert_eq!((entries_to(&did, 2) > 0, chunks_to(&did, 2)), (true, 0), "it is slow, and all is there still: {did:?}");
+    effects = bench.fire(Timer::Resend);
+    assert_eq!(
+        (entries_to(&effects, 2) > 0, chunks_to(&effects, 2)),
+        (true, 0),
+        "it is slow, and all is there still: {effects:?}"
+    );
     let last = bench.machine.log().last().offset.0;
     appended(&mut bench, 2, last);
     put(&mut bench, 1, "key", "value");
@@ -291,7 +299,7 @@ fn full_copy_continues_while_writes_wait_for_the_follower() {
 fn full_copy_is_abandoned_if_log_grows_too_large() {
     let mut bench = leader_with_compacted_log();
     let (epoch, first) = (epoch(&bench), Offset(1));
-    let asks = |bench: &Bench<Replica>| {
+    let rejection = |bench: &Bench<Replica>| {
         let histories = vec![(epoch, first)];
         message_from(
             2,
@@ -299,12 +307,12 @@ fn full_copy_is_abandoned_if_log_grows_too_large() {
             Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false },
         )
     };
-    let asked = asks(&bench);
-    assert_eq!(chunks_to(&bench.step(asked), 2), 1);
-    let most = 4 * bench.machine.config().backlog + bench.machine.store().bytes() as u64;
+    let input = rejection(&bench);
+    assert_eq!(chunks_to(&bench.step(input), 2), 1);
+    let limit = 4 * bench.machine.config().backlog + bench.machine.store().bytes() as u64;
     for number in 0..200 {
         put(&mut bench, 100 + number, "key", &"x".repeat(100));
         bench.fire(Timer::Snapshot);
-        assert!(bench.machine.log().kept_bytes() <= most + 1000, "memory has an end");
+        assert!(bench.machine.log().kept_bytes() <= limit + 1000, "memory has an end");
     }
 }

@@ -59,9 +59,9 @@ impl TestNode {
     }
 
     pub(super) fn step(&mut self, input: Input<Replica>) -> StepEffects<Replica> {
-        let did = self.bench.step(input);
-        self.records.extend(did.persisted.iter().cloned());
-        did
+        let effects = self.bench.step(input);
+        self.records.extend(effects.persisted.iter().cloned());
+        effects
     }
 
     pub(super) fn receive(&mut self, from: usize, term: u64, body: Body) -> StepEffects<Replica> {
@@ -150,12 +150,12 @@ impl TestNode {
         key: &'static str,
         value: &'static str,
     ) -> StepEffects<Replica> {
-        let mut did = StepEffects::default();
+        let mut effects = StepEffects::default();
         for (number, data) in state_chunks(key, value).into_iter().chain([Bytes::new()]).enumerate().skip(1) {
             let done = data.is_empty();
-            did = self.chunk(base, last, number as u64, data, done);
+            effects = self.chunk(base, last, number as u64, data, done);
         }
-        did
+        effects
     }
 
     pub(super) fn machine(&self) -> &Replica {
@@ -192,14 +192,14 @@ pub(super) fn leader(config: Config) -> TestNode {
     node
 }
 
-pub(super) fn events<'a, T>(did: &'a StepEffects<Replica>, which: impl Fn(&'a Event) -> Option<T>) -> Vec<T> {
-    did.events.iter().filter_map(which).collect()
+pub(super) fn events<'a, T>(effects: &'a StepEffects<Replica>, select: impl Fn(&'a Event) -> Option<T>) -> Vec<T> {
+    effects.events.iter().filter_map(select).collect()
 }
 
-pub(super) fn answers(did: &StepEffects<Replica>) -> Vec<Result<Answer, RequestError>> {
-    events(did, |event| if let Event::Answered { answer, .. } = event { Some(answer.clone()) } else { None })
+pub(super) fn answers(effects: &StepEffects<Replica>) -> Vec<Result<Answer, RequestError>> {
+    events(effects, |event| if let Event::Answered { answer, .. } = event { Some(answer.clone()) } else { None })
 }
 
-pub(super) fn sent_to(did: &StepEffects<Replica>, to: usize) -> Vec<Body> {
-    did.sent.iter().filter(|(peer, _)| *peer == n(to)).map(|(_, message)| message.body.clone()).collect()
+pub(super) fn sent_to(effects: &StepEffects<Replica>, to: usize) -> Vec<Body> {
+    effects.sent.iter().filter(|(peer, _)| *peer == n(to)).map(|(_, message)| message.body.clone()).collect()
 }

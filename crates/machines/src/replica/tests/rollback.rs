@@ -11,8 +11,8 @@ use crate::replica::{
     RoleName, StateHash, Timer,
 };
 
-fn rejected(did: &StepEffects<Replica>) -> Vec<Rejected> {
-    events(did, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
+fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
+    events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
 }
 
 /// Acts as a new leader that sends conflicting entries, overrules the node's objection, and sends the entries again.
@@ -22,8 +22,8 @@ fn force_append(
     prev: Position,
     entries: impl Fn() -> Vec<Entry>,
 ) -> StepEffects<Replica> {
-    let did = node.append(from, prev, entries(), prev.offset.0);
-    assert!(rejected(&did).is_empty(), "{did:?}");
+    let effects = node.append(from, prev, entries(), prev.offset.0);
+    assert!(rejected(&effects).is_empty(), "{effects:?}");
     let last = entries().last().unwrap().position;
     node.receive(from, last.epoch.term.0, Body::Alive { last, leader: Some(n(from)) });
     node.append(from, prev, entries(), prev.offset.0)
@@ -44,14 +44,17 @@ fn with_a_snapshot() -> TestNode {
 fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
-    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
-    let [rejected] = &rejected(&did)[..] else { panic!("{did:?}") };
+    let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    let [rejected] = &rejected(&effects)[..] else { panic!("{effects:?}") };
     let offsets: Vec<_> = rejected.writes.iter().map(|write| write.position.offset.0).collect();
     assert_eq!((rejected.fork, offsets, rejected.complete), (at(1, 4), vec![5, 6], true));
     assert_eq!(node.value("a").as_deref(), Some("6"), "nothing goes before they are kept");
     let fork = rejected.fork;
-    let did = node.step(Input::Requested(Command::Saved { fork }));
-    assert_eq!(events(&did, |event| if let Event::Cut { entries, .. } = event { Some(*entries) } else { None }), [2]);
+    let effects = node.step(Input::Requested(Command::Saved { fork }));
+    assert_eq!(
+        events(&effects, |event| if let Event::Cut { entries, .. } = event { Some(*entries) } else { None }),
+        [2]
+    );
     assert_eq!((node.value("a").as_deref(), node.machine().log().last()), (Some("4"), at(1, 4)));
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let node = TestNode::restarted(config(2), node.records);
@@ -61,11 +64,11 @@ fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
 #[test]
 fn fork_inside_snapshot_makes_follower_request_full_copy() {
     let mut node = with_a_snapshot();
-    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
-    assert_eq!(rejected(&did).len(), 1);
-    let did = node.step(Input::Requested(Command::Saved { fork: at(1, 4) }));
+    let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    assert_eq!(rejected(&effects).len(), 1);
+    let effects = node.step(Input::Requested(Command::Saved { fork: at(1, 4) }));
     assert!(node.machine().differs(), "it wants a whole copy");
-    assert!(matches!(&sent_to(&did, 3)[..], [Body::Histories { whole: true, .. }]), "{did:?}");
+    assert!(matches!(&sent_to(&effects, 3)[..], [Body::Histories { whole: true, .. }]), "{effects:?}");
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = TestNode::restarted(config(2), node.records);
     assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
@@ -77,18 +80,18 @@ fn fork_inside_snapshot_makes_follower_request_full_copy() {
 #[test]
 fn snapshot_values_are_saved_before_full_copy_replaces_them() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
-    let did = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
-    assert!(rejected(&did).is_empty(), "it does not know yet which values the leader has: {did:?}");
+    let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
+    assert!(rejected(&effects).is_empty(), "it does not know yet which values the leader has: {effects:?}");
     let histories = vec![(epoch(1), Offset(1)), (epoch(2), Offset(5))];
     let base = Base { at: at(2, 5), bytes: 0, histories, ..Base::default() };
     let chunks = state_chunks("b", "5").into_iter().chain([Bytes::new()]);
-    let mut did = StepEffects::default();
+    let mut effects = StepEffects::default();
     for (number, data) in (0..).zip(chunks) {
         let (sent, later, done) = (node.bench.now, Vec::new(), data.is_empty());
         let chunk = Chunk { epoch: epoch(2), sent, base: base.clone(), later, last: Offset(5), number, data, done };
-        did = node.receive(3, 2, Body::Chunk(chunk));
+        effects = node.receive(3, 2, Body::Chunk(chunk));
     }
-    let [rejected] = &rejected(&did)[..] else { panic!("{did:?}") };
+    let [rejected] = &rejected(&effects)[..] else { panic!("{effects:?}") };
     let Operation::Set { key, value, .. } = &rejected.writes[0].operation else { panic!("{rejected:?}") };
     assert_eq!((&key[..], &value[..], rejected.writes.len()), (&b"a"[..], &b"6"[..], 1));
     assert!(!rejected.complete, "values that were replaced before the snapshot are gone");
@@ -112,8 +115,8 @@ fn older_full_copy_is_installed_if_fork_is_compacted() {
             let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
             let (base, data) = (base.clone(), data.clone());
             let chunk = Chunk { epoch: epoch(2), sent, base, later, last: Offset(9), number, data, done };
-            let did = node.receive(3, 2, Body::Chunk(chunk));
-            for rejected in rejected(&did) {
+            let effects = node.receive(3, 2, Body::Chunk(chunk));
+            for rejected in rejected(&effects) {
                 node.step(Input::Requested(Command::Saved { fork: rejected.fork }));
             }
             node.receive(3, 2, Body::Alive { last: at(2, 9), leader: Some(n(3)) });
@@ -125,9 +128,9 @@ fn older_full_copy_is_installed_if_fork_is_compacted() {
 #[test]
 fn late_heartbeat_for_compacted_entry_is_acknowledged() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
-    let did = node.append(1, at(1, 4), Vec::new(), 4);
+    let effects = node.append(1, at(1, 4), Vec::new(), 4);
     assert_eq!(
-        sent_to(&did, 1).last(),
+        sent_to(&effects, 1).last(),
         Some(&Body::Appended { epoch: epoch(1), sent: Time::ZERO, matched: Offset(4) })
     );
 }
@@ -141,8 +144,8 @@ fn hash_from_another_epoch_is_ignored() {
         leader.fire(Timer::Hash);
     }
     leader.bench.advance_time(leader.machine().config().heartbeat); // the leader waits one heartbeat interval for the followers' hashes
-    let did = leader.fire(Timer::Heartbeat);
-    let hash = did.persisted.iter().find_map(|record| match record {
+    let effects = leader.fire(Timer::Heartbeat);
+    let hash = effects.persisted.iter().find_map(|record| match record {
         Record::Append(entries) => match &entries[0].payload {
             Payload::Hash { hash, .. } => Some(*hash),
             _ => None,
@@ -153,9 +156,9 @@ fn hash_from_another_epoch_is_ignored() {
     let other = StateHash([7; 32]);
     leader.receive(2, 1, Body::Hashed { at: Position { epoch: epoch(9), ..at }, hash: other });
     leader.receive(2, 1, Body::Hashed { at, hash });
-    let did = leader.receive(3, 1, Body::Hashed { at, hash });
+    let effects = leader.receive(3, 1, Body::Hashed { at, hash });
     let same = [(n(2), true), (n(3), true)].into();
-    assert_eq!(answers(&did), [Ok(Answer::Verified { at: due, hash, followers: same })]);
+    assert_eq!(answers(&effects), [Ok(Answer::Verified { at: due, hash, followers: same })]);
 }
 
 #[test]
@@ -163,9 +166,9 @@ fn follower_delays_rollback_while_objection_is_unanswered() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     let again = |node: &mut TestNode| node.append(3, at(1, 4), entries(2, 5..=5, "b"), 4);
-    let did = again(&mut node);
-    assert_eq!(sent_to(&did, 3).last(), Some(&Body::Alive { last: at(1, 6), leader: None }));
-    assert!(rejected(&did).is_empty() && rejected(&again(&mut node)).is_empty());
+    let effects = again(&mut node);
+    assert_eq!(sent_to(&effects, 3).last(), Some(&Body::Alive { last: at(1, 6), leader: None }));
+    assert!(rejected(&effects).is_empty() && rejected(&again(&mut node)).is_empty());
     node.bench.advance_time(node.machine().config().timeout());
     assert_eq!(rejected(&again(&mut node)).len(), 1, "leaders of older versions do not answer");
 }
@@ -173,12 +176,12 @@ fn follower_delays_rollback_while_objection_is_unanswered() {
 #[test]
 fn leader_without_writes_hands_over_to_a_node_with_writes() {
     let mut node = leader(config(1));
-    let did = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
-    assert_eq!((node.machine().role(), sent_to(&did, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));
+    let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    assert_eq!((node.machine().role(), sent_to(&effects, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));
 
     let mut node = leader(config(1));
     node.write(1, "a", "1".into());
-    let did = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
+    let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
     let last = node.machine().log().last();
-    assert_eq!(sent_to(&did, 2).last(), Some(&Body::Alive { last, leader: Some(n(1)) }), "it has as many writes");
+    assert_eq!(sent_to(&effects, 2).last(), Some(&Body::Alive { last, leader: Some(n(1)) }), "it has as many writes");
 }

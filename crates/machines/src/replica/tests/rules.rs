@@ -44,8 +44,8 @@ fn vote_is_denied_to_candidate_with_shorter_log() {
 fn follower_rejects_leader_with_stale_term() {
     let mut node = TestNode::new(config(2));
     node.append(3, Position::ORIGIN, entries(2, 1..=2, "a"), 2);
-    let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "b"), 2);
-    assert_eq!((node.machine().leader(), did.persisted.len()), (Some(n(3)), 0));
+    let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "b"), 2);
+    assert_eq!((node.machine().leader(), effects.persisted.len()), (Some(n(3)), 0));
 }
 
 #[test]
@@ -60,17 +60,17 @@ fn preferred_leader_ignores_other_leader_of_same_term() {
 fn paused_leader_without_majority_rejects_write() {
     let mut node = leader(votes());
     node.bench.advance_time(node.machine().config().timeout() * 2);
-    let did = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
-    assert!(matches!(answers(&did)[..], [Err(RequestError::NotLeader { .. })]), "{did:?}");
+    let effects = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
+    assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
 }
 
 #[test]
 fn read_that_waited_for_an_offset_reports_current_lag() {
     let mut node = TestNode::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
-    let did = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
+    let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     let lag = Some(std::time::Duration::ZERO);
-    assert!(matches!(&answers(&did)[..], [Ok(Answer::Value { lag: known, .. })] if *known == lag), "{did:?}");
+    assert!(matches!(&answers(&effects)[..], [Ok(Answer::Value { lag: known, .. })] if *known == lag), "{effects:?}");
 }
 
 #[test]
@@ -91,18 +91,18 @@ fn stale_acks_after_pause_do_not_confirm_leadership() {
         !node.machine().leads(node.bench.now),
         "others may have promised a later term at once: nobody follows it yet"
     );
-    let asked = node.bench.now;
+    let sent = node.bench.now;
     for other in [2, 3] {
         node.appended(other, 1);
     }
     assert!(node.machine().leads(node.bench.now));
     node.bench.advance_time(node.machine().config().timeout());
     for other in [2, 3] {
-        node.appended_late(other, 1, asked); // these responses waited in the socket while the leader was paused
+        node.appended_late(other, 1, sent); // these responses waited in the socket while the leader was paused
     }
     assert!(!node.machine().leads(node.bench.now));
-    let did = node.ask(1, Ask::Write { request: request("a", "1".into()), term: None });
-    assert!(matches!(answers(&did)[..], [Err(RequestError::NotLeader { .. })]), "{did:?}");
+    let effects = node.ask(1, Ask::Write { request: request("a", "1".into()), term: None });
+    assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
 }
 
 #[test]
@@ -111,13 +111,13 @@ fn follower_echoes_send_time_of_leader() {
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     node.bench.advance_time(node.machine().config().heartbeat);
     let sent = node.bench.now;
-    let said = |did| {
-        sent_to(&did, 1)
+    let echoed_times = |effects| {
+        sent_to(&effects, 1)
             .into_iter()
             .map(|body| if let Body::Appended { sent, .. } = body { Some(sent) } else { None })
             .collect::<Vec<_>>()
     };
-    assert_eq!(said(node.append(1, at(1, 2), Vec::new(), 2)), [Some(sent)]);
+    assert_eq!(echoed_times(node.append(1, at(1, 2), Vec::new(), 2)), [Some(sent)]);
 }
 
 #[test]
@@ -129,8 +129,11 @@ fn timed_out_write_is_invisible_until_it_has_enough_copies() {
         node.receive(other, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) });
         node.appended(other, 0);
     }
-    let did = node.fire(Timer::Deadline);
-    assert!(matches!(answers(&did)[..], [Err(RequestError::NotEnoughCopies { acks: 1, needed: 2, .. })]), "{did:?}");
+    let effects = node.fire(Timer::Deadline);
+    assert!(
+        matches!(answers(&effects)[..], [Err(RequestError::NotEnoughCopies { acks: 1, needed: 2, .. })]),
+        "{effects:?}"
+    );
     assert_eq!(node.value("a"), None);
     node.appended(2, 2);
     assert_eq!(node.value("a").as_deref(), Some("unseen"), "it has come through");
@@ -144,17 +147,17 @@ fn sync_write_waits_until_smaller_in_sync_set_is_durable() {
     }
     assert_eq!((node.machine().commit(), node.machine().in_sync().len()), (Offset(2), 3));
     node.write(1, "a", "1".into());
-    let did = node.appended(2, 3);
-    assert!(answers(&did).is_empty(), "3 is in sync, and has it not");
+    let effects = node.appended(2, 3);
+    assert!(answers(&effects).is_empty(), "3 is in sync, and has it not");
     let pass = node.machine().config().timeout();
     node.bench.advance_time(pass / 2);
     node.appended(2, 3);
     node.bench.advance_time(pass / 2);
-    let did = node.fire(Timer::Heartbeat);
-    assert!(answers(&did).is_empty(), "{did:?}");
+    let effects = node.fire(Timer::Heartbeat);
+    assert!(answers(&effects).is_empty(), "{effects:?}");
     assert_eq!(node.machine().in_sync(), &[n(1), n(2)].into(), "3 is late, and leaves");
-    let did = node.appended(2, 4);
-    assert!(matches!(answers(&did)[..], [Ok(Answer::Written { acks: 2, .. })]), "{did:?}");
+    let effects = node.appended(2, 4);
+    assert!(matches!(answers(&effects)[..], [Ok(Answer::Written { acks: 2, .. })]), "{effects:?}");
 }
 
 #[test]
@@ -166,8 +169,8 @@ fn delete_is_replicated_to_followers() {
     let operation = Operation::Delete { key: "a".into(), condition: None };
     let delete = SessionRequest::once(operation).encode();
     node.ask(1, Ask::Write { request: delete.clone(), term: None });
-    let did = node.fire(Timer::Flush);
-    let sent = sent_to(&did, 2).into_iter().find_map(|body| match body {
+    let effects = node.fire(Timer::Flush);
+    let sent = sent_to(&effects, 2).into_iter().find_map(|body| match body {
         Body::Append(append) => append.entries.last().map(|entry| entry.payload.clone()),
         _ => None,
     });
@@ -188,9 +191,14 @@ fn follower_keeps_old_state_until_full_copy_is_complete() {
 fn follower_persists_entries_before_acknowledging() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=1, "a"), 1);
-    let did = follower.append(1, at(1, 1), entries(1, 2..=2, "a"), 1);
-    let answered = did.order.iter().position(|name| *name == "send");
-    assert_eq!(did.order.iter().rposition(|name| *name == "persist").max(answered), answered, "{:?}", did.order);
+    let effects = follower.append(1, at(1, 1), entries(1, 2..=2, "a"), 1);
+    let first_send = effects.order.iter().position(|name| *name == "send");
+    assert_eq!(
+        effects.order.iter().rposition(|name| *name == "persist").max(first_send),
+        first_send,
+        "{:?}",
+        effects.order
+    );
 }
 
 #[test]
@@ -203,9 +211,9 @@ fn promotion_right_after_start_waits_for_peers() {
     let mut node = TestNode::new(config(3));
     node.ask(1, Ask::Promote { force: false });
     node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
-    let did = node.fire(Timer::Election);
+    let effects = node.fire(Timer::Election);
     let promoted = Answer::Promoted { term: Term(2), may_lose: None, unheard: [n(1)].into() };
-    assert_eq!(answers(&did), [Ok(promoted)], "although 2 comes before 3");
+    assert_eq!(answers(&effects), [Ok(promoted)], "although 2 comes before 3");
 }
 
 #[test]
@@ -215,16 +223,16 @@ fn sync_leader_without_votes_must_reach_an_in_sync_node() {
         let set = Entry { position: at(1, 1), payload: Payload::InSync([n(1), n(2), n(3)].into()) };
         [vec![set], entries(1, 2..=2, "a")].concat()
     };
-    for (min_replicas, hears, leads) in [(1, false, false), (1, true, true), (0, false, true)] {
+    for (min_replicas, reaches_peer, leads) in [(1, false, false), (1, true, true), (0, false, true)] {
         let mut node = TestNode::new(Config { min_replicas, ..sync() });
         node.append(1, Position::ORIGIN, in_sync(), 2);
         node.bench.advance_time(node.machine().config().timeout() * 2);
-        if hears {
+        if reaches_peer {
             node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
         }
         node.fire(Timer::Election);
         // An isolated node must not lead: the in-sync set may have shrunk to the other two nodes, which may have newer writes.
-        assert_eq!(node.machine().role() == RoleName::Leader, leads, "{min_replicas} {hears}");
+        assert_eq!(node.machine().role() == RoleName::Leader, leads, "{min_replicas} {reaches_peer}");
     }
 }
 

@@ -9,7 +9,7 @@ use crate::bully::{Id, Promise, Term};
 pub(super) struct Checker {
     leaders: BTreeMap<Term, Id>,
     /// The durable votes of each node, by term.
-    promises: BTreeMap<Id, BTreeMap<Term, Id>>,
+    votes: BTreeMap<Id, BTreeMap<Term, Id>>,
     /// The latest vote of each node, recorded while all records of the node were durable.
     settled: BTreeMap<Id, Promise>,
 }
@@ -27,7 +27,7 @@ impl Checker {
 
     /// Records a durable vote and checks that the node has not voted for another candidate in that term.
     pub(super) fn on_durable(&mut self, node: Id, Promise { term, to }: Promise) -> Result<(), String> {
-        match self.promises.entry(node).or_default().insert(term, to) {
+        match self.votes.entry(node).or_default().insert(term, to) {
             Some(other) if other != to => {
                 Err(format!("one promise per term: {node} has promised {term:?} to {other} and to {to}"))
             }
@@ -56,7 +56,7 @@ impl Checker {
 
     /// Forgets the votes of a node that has lost its disk.
     pub(super) fn on_wiped(&mut self, node: Id) {
-        self.promises.remove(&node);
+        self.votes.remove(&node);
         self.settled.remove(&node);
     }
 

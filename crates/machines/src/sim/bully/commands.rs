@@ -88,12 +88,12 @@ impl Commands {
 
     /// Returns the time of the next pending action.
     pub(super) fn next_at(&self) -> Option<Time> {
-        let of_post = |post: &Slot| {
-            let start = post.pending_start.filter(|_| post.running.is_none()).map(|(_, at)| at);
-            let running = post.running.as_ref().and_then(Running::next_at);
-            [start, running, post.pending_exit.map(|(_, at)| at), post.step_down_deadline].into_iter().flatten().min()
+        let next_of_slot = |slot: &Slot| {
+            let start = slot.pending_start.filter(|_| slot.running.is_none()).map(|(_, at)| at);
+            let running = slot.running.as_ref().and_then(Running::next_at);
+            [start, running, slot.pending_exit.map(|(_, at)| at), slot.step_down_deadline].into_iter().flatten().min()
         };
-        self.slots.values().filter_map(of_post).min()
+        self.slots.values().filter_map(next_of_slot).min()
     }
 
     /// Schedules the command of a new leader. Without a quorum, the node's command from another term may still run and is stopped first.
@@ -108,18 +108,18 @@ impl Commands {
 
     /// Stops the command of a node that has stepped down.
     pub(super) fn on_step_down(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
-        let post = self.slot(node);
-        (post.pending_start, post.step_down_deadline) = (None, None);
-        if post.running.is_none() {
-            post.pending_exit = Some((term, world.now()));
+        let slot = self.slot(node);
+        (slot.pending_start, slot.step_down_deadline) = (None, None);
+        if slot.running.is_none() {
+            slot.pending_exit = Some((term, world.now()));
         }
         self.stop(world, node);
     }
 
     /// Stops the command of a crashed elector, as the guard does when its pipe from the elector closes.
     pub(super) fn on_crash(&mut self, world: &mut World<Bully>, node: Id) {
-        let post = self.slot(node);
-        (post.pending_start, post.pending_exit, post.step_down_deadline) = (None, None, None);
+        let slot = self.slot(node);
+        (slot.pending_start, slot.pending_exit, slot.step_down_deadline) = (None, None, None);
         self.stop(world, node);
     }
 
@@ -136,8 +136,8 @@ impl Commands {
     /// Prevents commands from exiting by themselves once the faults have ended.
     pub(super) fn on_healed(&mut self) {
         self.max_lifetime = None;
-        for post in self.slots.values_mut() {
-            if let Some(running) = &mut post.running {
+        for slot in self.slots.values_mut() {
+            if let Some(running) = &mut slot.running {
                 running.self_exit_at = None;
             }
         }
@@ -145,8 +145,8 @@ impl Commands {
 
     /// Returns the nodes whose command is running and is not shutting down.
     pub(super) fn running(&self) -> Vec<Id> {
-        let runs = |post: &Slot| post.running.as_ref().is_some_and(|running| running.exits_at.is_none());
-        self.slots.iter().filter(|(_, post)| runs(post)).map(|(node, _)| *node).collect()
+        let runs = |slot: &Slot| slot.running.as_ref().is_some_and(|running| running.exits_at.is_none());
+        self.slots.iter().filter(|(_, slot)| runs(slot)).map(|(node, _)| *node).collect()
     }
 
     /// Removes and returns the first recorded violation.
@@ -174,21 +174,21 @@ impl Commands {
     fn watch(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let until = world.machine(node).and_then(Bully::leads_until);
-        let post = self.slot(node);
-        let Some(running) = &mut post.running else { return };
+        let slot = self.slot(node);
+        let Some(running) = &mut slot.running else { return };
         if running.exits_at.is_none() {
             running.guard = until.or(running.guard);
             if running.self_exit_at.is_some_and(|at| at <= now) {
                 running.exits_at = Some(now);
                 world.count(RESIGN);
             } else if running.guard.is_some_and(|guard| guard <= now) {
-                post.step_down_deadline = Some(now + POLL_INTERVAL);
+                slot.step_down_deadline = Some(now + POLL_INTERVAL);
                 self.stop(world, node);
             }
         }
-        let post = self.slot(node);
-        if let Some(over) = post.running.take_if(|running| running.exits_at.is_some_and(|ends| ends <= now)) {
-            post.pending_exit = Some((over.token, now));
+        let slot = self.slot(node);
+        if let Some(exited) = slot.running.take_if(|running| running.exits_at.is_some_and(|ends| ends <= now)) {
+            slot.pending_exit = Some((exited.token, now));
         }
     }
 
@@ -225,15 +225,15 @@ impl Commands {
     /// Starts a due command if its node is still the leader.
     fn start(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
-        let post = self.slot(node);
-        let Some((token, _)) = post.pending_start.filter(|(_, at)| post.running.is_none() && *at <= now) else {
+        let slot = self.slot(node);
+        let Some((token, _)) = slot.pending_start.filter(|(_, at)| slot.running.is_none() && *at <= now) else {
             return;
         };
         if world.is_asleep(node) {
-            post.pending_start = Some((token, now + POLL_INTERVAL));
+            slot.pending_start = Some((token, now + POLL_INTERVAL));
             return;
         }
-        post.pending_start = None;
+        slot.pending_start = None;
         let leads = |machine: &&Bully| machine.role() == RoleName::Leader && machine.term() == token;
         let Some(machine) = world.machine(node).filter(leads) else { return };
         let guard = machine.leads_until();
@@ -242,8 +242,8 @@ impl Commands {
         }
         if self.guarantee != Guarantee::Nothing {
             let runs =
-                |post: &Slot| post.running.as_ref().is_some_and(|other| other.exits_at.is_none_or(|end| end > now));
-            if let Some((other, _)) = self.slots.iter().find(|(_, post)| runs(post)) {
+                |slot: &Slot| slot.running.as_ref().is_some_and(|other| other.exits_at.is_none_or(|end| end > now));
+            if let Some((other, _)) = self.slots.iter().find(|(_, slot)| runs(slot)) {
                 self.violation
                     .get_or_insert(format!("one command: the command of {node} starts while that of {other} runs"));
             }
@@ -256,8 +256,8 @@ impl Commands {
         }
         self.last_token = token;
         self.started += 1;
-        let lives = self.max_lifetime.map(|most| draw_within(world.rng(), &(Duration::from_millis(500)..=most)));
+        let lifetime = self.max_lifetime.map(|max| draw_within(world.rng(), &(Duration::from_millis(500)..=max)));
         self.slot(node).running =
-            Some(Running { token, guard, self_exit_at: lives.map(|lives| now + lives), exits_at: None });
+            Some(Running { token, guard, self_exit_at: lifetime.map(|lifetime| now + lifetime), exits_at: None });
     }
 }

@@ -54,12 +54,12 @@ impl Crowd {
         let Body::Query(Query { method, .. }) = &message.body else { return None };
         let liar = self.find(node)?;
         let own = at.port().checked_sub(FIRST_PORT); // `Some` if the query was sent to a false id
-        let asked = method.target();
-        let place = asked.and_then(|target| self.target_indices.get(&target).copied()).or(own)?;
+        let query_target = method.target();
+        let target_index = query_target.and_then(|target| self.target_indices.get(&target).copied()).or(own)?;
         let stores = matches!(method, Method::Put { .. } | Method::HandOver { .. } | Method::AnnouncePeer { .. });
-        let names = if asked.is_none() || stores { 0 } else { CONTACTS_PER_RESPONSE };
-        let id = own.map_or(liar.id, |_| false_id(self.targets[usize::from(place)], node));
-        let nodes = (0..names).map(|_| self.next_false_contact(place)).collect();
+        let contact_count = if query_target.is_none() || stores { 0 } else { CONTACTS_PER_RESPONSE };
+        let id = own.map_or(liar.id, |_| false_id(self.targets[usize::from(target_index)], node));
+        let nodes = (0..contact_count).map(|_| self.next_false_contact(target_index)).collect();
         let reply = Reply { id, nodes, token: Some(Bytes::from_static(b"whatever")), ..Reply::default() };
         Some(Message {
             transaction: message.transaction.clone(),

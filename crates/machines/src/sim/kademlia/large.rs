@@ -101,12 +101,12 @@ impl Network {
             self.figures.table.add(machine.contacts().count() as f64);
         }
         self.idle();
-        let mut things: Vec<_> = (0..self.setup.lookups).map(|number| self.test_item(number)).collect();
-        self.start_attack(&things);
-        self.store(&mut things);
+        let mut items: Vec<_> = (0..self.setup.lookups).map(|number| self.test_item(number)).collect();
+        self.start_attack(&items);
+        self.store(&mut items);
         self.fail_nodes();
-        self.get(&things);
-        let first = self.look_up(&things);
+        self.get(&items);
+        let first = self.look_up(&items);
         (self.figures, first)
     }
 
@@ -182,11 +182,11 @@ impl Network {
     }
 
     /// Turns random nodes into attackers of all test items.
-    fn start_attack(&mut self, things: &[TestItem]) {
+    fn start_attack(&mut self, items: &[TestItem]) {
         let count = (self.setup.liars * self.present.len() as f64) as usize;
         let liars =
             self.sample_nodes(count).into_iter().map(|(id, node)| (node, Contact { id, at: endpoint(node) })).collect();
-        self.swarm.crowd.conspire(liars, things.iter().map(|thing| thing.item.target()).collect());
+        self.swarm.crowd.conspire(liars, items.iter().map(|test_item| test_item.item.target()).collect());
     }
 
     /// Stops the configured fraction of nodes, and makes another fraction unresponsive.
@@ -229,11 +229,11 @@ impl Network {
     }
 
     /// Stores each item on the nodes that a search finds for it, and records which nodes have a copy.
-    fn store(&mut self, things: &mut [TestItem]) {
-        let targets: Vec<_> = things.iter().map(|thing| thing.item.target()).collect();
+    fn store(&mut self, items: &mut [TestItem]) {
+        let targets: Vec<_> = items.iter().map(|test_item| test_item.item.target()).collect();
         let search = |target| Search::Places { target, count: COPIES };
         for outcome in self.search(targets.iter().copied().map(search)) {
-            let item = things[outcome.item_index].item.clone();
+            let item = items[outcome.item_index].item.clone();
             let (id, what) = (RequestId(outcome.item_index as u64), Store::Item { item, cas: None });
             let places = outcome.found.places;
             self.swarm.request(outcome.node, Command::Store { id, what, places, timeout: TIMEOUT });
@@ -245,27 +245,27 @@ impl Network {
                 self.figures.copies.add(stored.copies as f64);
             }
         }
-        for (thing, target) in things.iter_mut().zip(targets) {
+        for (test_item, target) in items.iter_mut().zip(targets) {
             let has = |node: &Node| {
                 self.swarm.machine(*node).is_some_and(|machine| machine.item(Family::V4, target).is_some())
             };
-            thing.holders = self.present.iter().map(|(_, node)| *node).filter(has).collect();
+            test_item.holders = self.present.iter().map(|(_, node)| *node).filter(has).collect();
         }
     }
 
     /// Searches for each item until the first copy arrives, and records the success rate and the latency.
-    fn get(&mut self, things: &[TestItem]) {
+    fn get(&mut self, items: &[TestItem]) {
         let search =
-            |item_index: &TestItem| Search::Item { target: item_index.item.target(), salt: Bytes::new(), first: true };
-        let outcomes = self.search(things.iter().map(search));
+            |test_item: &TestItem| Search::Item { target: test_item.item.target(), salt: Bytes::new(), first: true };
+        let outcomes = self.search(items.iter().map(search));
         for Outcome { item_index, took, found, .. } in outcomes {
-            let item_index = &things[item_index];
-            if !item_index.holders.iter().any(|node| self.swarm.answers(*node)) {
+            let test_item = &items[item_index];
+            if !test_item.holders.iter().any(|node| self.swarm.answers(*node)) {
                 self.figures.gone += 1;
                 continue;
             }
             self.figures.gets += 1;
-            if found.item.as_ref() == Some(&item_index.item) {
+            if found.item.as_ref() == Some(&test_item.item) {
                 self.figures.found += 1;
                 self.figures.value_ms.add(took.as_secs_f64() * 1e3);
                 self.figures.value_trips.add(took.as_secs_f64() / self.setup.trips.median.as_secs_f64());
@@ -274,12 +274,12 @@ impl Network {
     }
 
     /// Looks up the closest nodes of each item and records statistics. Returns the queries of the first lookup.
-    fn look_up(&mut self, things: &[TestItem]) -> Vec<Hop> {
+    fn look_up(&mut self, items: &[TestItem]) -> Vec<Hop> {
         let mut first_lookup = None;
-        self.swarm.watched = things.iter().map(|item_index| (item_index.item.target(), 0)).collect();
-        let outcomes = self.search(things.iter().map(|item_index| Search::Nodes(item_index.item.target())));
+        self.swarm.watched = items.iter().map(|test_item| (test_item.item.target(), 0)).collect();
+        let outcomes = self.search(items.iter().map(|test_item| Search::Nodes(test_item.item.target())));
         for Outcome { item_index, node, took, hops, found } in outcomes {
-            let (target, holders) = (things[item_index].item.target(), &things[item_index].holders);
+            let (target, holders) = (items[item_index].item.target(), &items[item_index].holders);
             let closest = self.closest(target, node);
             let nodes: Vec<_> = found.closest.iter().filter_map(|contact| node_at(contact.at)).collect();
             let among = |others: &[Node]| nodes.iter().filter(|node| others.contains(node)).count() as f64;
@@ -301,35 +301,35 @@ impl Network {
     /// Starts each search on a random honest node, one per `REQUEST_INTERVAL`. Returns the results in the same order, without the searches
     /// whose node has left.
     fn search(&mut self, searches: impl Iterator<Item = Search>) -> Vec<Outcome> {
-        let mut asked = BTreeMap::new();
+        let mut pending = BTreeMap::new();
         let mut outcomes = BTreeMap::new();
-        for (thing, search) in searches.enumerate() {
-            let (node, id) = (self.random_honest_node(), RequestId(thing as u64));
-            asked.insert(id, (self.swarm.now(), Vec::new()));
+        for (item_index, search) in searches.enumerate() {
+            let (node, id) = (self.random_honest_node(), RequestId(item_index as u64));
+            pending.insert(id, (self.swarm.now(), Vec::new()));
             self.swarm.request(node, Command::Search { id, search, timeout: TIMEOUT, trace: true });
-            self.run_and_collect(REQUEST_INTERVAL, &mut asked, &mut outcomes);
+            self.run_and_collect(REQUEST_INTERVAL, &mut pending, &mut outcomes);
         }
-        self.run_and_collect(TIMEOUT, &mut asked, &mut outcomes);
+        self.run_and_collect(TIMEOUT, &mut pending, &mut outcomes);
         outcomes.into_values().collect()
     }
 
     fn run_and_collect(
         &mut self,
-        lasts: Duration,
-        asked: &mut BTreeMap<RequestId, (Time, Vec<Hop>)>,
+        duration: Duration,
+        pending: &mut BTreeMap<RequestId, (Time, Vec<Hop>)>,
         outcomes: &mut BTreeMap<RequestId, Outcome>,
     ) {
-        let end = self.swarm.now() + lasts;
+        let end = self.swarm.now() + duration;
         loop {
             for (node, event) in self.swarm.take_told() {
                 match event {
                     Event::Answered { id, hop } => {
-                        if let Some((_, hops)) = asked.get_mut(&id) {
+                        if let Some((_, hops)) = pending.get_mut(&id) {
                             hops.push(*hop);
                         }
                     }
                     Event::Found { id, found } => {
-                        if let Some((at, hops)) = asked.remove(&id) {
+                        if let Some((at, hops)) = pending.remove(&id) {
                             let (item_index, took) = (id.0 as usize, self.swarm.now().since(at));
                             outcomes.insert(id, Outcome { item_index, node, took, hops, found: *found });
                         }
@@ -337,7 +337,7 @@ impl Network {
                     _ => {}
                 }
             }
-            if asked.is_empty() && lasts == TIMEOUT || !self.advance(end) {
+            if pending.is_empty() && duration == TIMEOUT || !self.advance(end) {
                 return;
             }
         }

@@ -290,7 +290,7 @@ impl Scenario for Nodes {
             Occurrence::Crashed { node } => {
                 self.down.insert(node, world.now());
                 self.bootstrap_at.remove(&node);
-                self.pending.retain(|_, asked| asked.node != node);
+                self.pending.retain(|_, request| request.node != node);
             }
             Occurrence::Restarted { node } => drop(self.down.remove(&node)),
         }
@@ -311,7 +311,8 @@ impl Scenario for Nodes {
     }
 
     fn missing(&self, world: &World<Witness>) -> String {
-        let open: Vec<_> = self.pending.values().map(|asked| format!("{} since {:?}", asked.node, asked.at)).collect();
+        let open: Vec<_> =
+            self.pending.values().map(|request| format!("{} since {:?}", request.node, request.at)).collect();
         let sought = self
             .remaining_targets
             .iter()
@@ -430,8 +431,8 @@ impl Nodes {
                 self.bootstrap_at.entry(node).or_insert(world.now() + BACK_OFF);
             }
             Event::Found { id, found } => {
-                let Some(asked) = self.pending.remove(&id) else { return Ok(()) };
-                self.on_found(world, asked, *found)?;
+                let Some(request) = self.pending.remove(&id) else { return Ok(()) };
+                self.on_found(world, request, *found)?;
             }
             Event::Stored { id, stored: Stored { copies, .. } } => {
                 self.pending.remove(&id);
@@ -448,8 +449,8 @@ impl Nodes {
         Ok(())
     }
 
-    fn on_found(&mut self, world: &mut World<Witness>, asked: PendingRequest, found: Found) -> Result<(), String> {
-        let PendingRequest { node, at, goal } = asked;
+    fn on_found(&mut self, world: &mut World<Witness>, request: PendingRequest, found: Found) -> Result<(), String> {
+        let PendingRequest { node, at, goal } = request;
         let was_down = |other: &Endpoint| self.down.get(other).is_some_and(|since| *since < at);
         if let Some(ghost) = found.closest.iter().find(|contact| was_down(&contact.at)) {
             return Err(format!("answers: {node} names {ghost:?}, which was down the whole time"));

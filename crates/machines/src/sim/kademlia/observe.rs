@@ -21,9 +21,10 @@ impl Observable for Witness {
             }
             // A response does not contain the method of its query, so all responses share one type.
             Body::Reply(Reply { nodes, item, peers, .. }) => {
-                let said = [("nodes", nodes.len()), ("peers", peers.len()), ("items", usize::from(item.is_some()))];
-                let said = said.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, json!(count)));
-                Label::new("answer", facts(said))
+                let counts = [("nodes", nodes.len()), ("peers", peers.len()), ("items", usize::from(item.is_some()))];
+                let counts =
+                    counts.into_iter().filter(|(_, count)| *count > 0).map(|(name, count)| (name, json!(count)));
+                Label::new("answer", facts(counts))
             }
             Body::Error(refusal) | Body::Bad(refusal) => Label::new("refusal", facts([("code", json!(refusal.code))])),
         }

@@ -143,13 +143,13 @@ impl Scripted for DhtScript {
         if nodes.machine(node).is_none() {
             return Ok(Answer::is_down(node));
         }
-        let (name, waits) = match &what {
+        let (name, results) = match &what {
             PendingRequest::Put { name, .. } | PendingRequest::Store { name, .. } => {
                 (name.clone(), &mut nodes.own.put_results)
             }
             PendingRequest::Get { name } => (name.clone(), &mut nodes.own.get_results),
         };
-        waits.insert(node, "waits".to_owned());
+        results.insert(node, "waits".to_owned());
         let search = Search::Item {
             target: mutable_target(&owner().verifying_key().to_bytes(), &name),
             salt: name,
@@ -211,8 +211,9 @@ impl Scripted for DhtScript {
             Event::Stored { id, stored: Stored { copies, .. } } => {
                 if let Some((_, PendingRequest::Store { name, version })) = self.pending.remove(&id) {
                     self.put_results.insert(node, format!("{copies} copies"));
-                    let told = [("put", json!(text_of(&name))), ("version", json!(version)), ("copies", json!(copies))];
-                    self.report(node, copies > 0, told);
+                    let details =
+                        [("put", json!(text_of(&name))), ("version", json!(version)), ("copies", json!(copies))];
+                    self.report(node, copies > 0, details);
                 }
                 Ok(())
             }
@@ -228,7 +229,7 @@ impl Scripted for DhtScript {
     }
 
     fn on_crashed(&mut self, node: usize) {
-        self.pending.retain(|_, (asked, _)| *asked != node);
+        self.pending.retain(|_, (requester, _)| *requester != node);
     }
 
     fn take_late(&mut self) -> Vec<Late> {
@@ -249,8 +250,8 @@ impl DhtScript {
         id
     }
 
-    fn report(&mut self, node: usize, ok: bool, told: impl IntoIterator<Item = (&'static str, Value)>) {
-        self.late.push(Late { ok, facts: facts([("id", json!(node))].into_iter().chain(told)) });
+    fn report(&mut self, node: usize, ok: bool, details: impl IntoIterator<Item = (&'static str, Value)>) {
+        self.late.push(Late { ok, facts: facts([("id", json!(node))].into_iter().chain(details)) });
     }
 
     fn on_found(
@@ -284,7 +285,7 @@ impl DhtScript {
                 }
                 let text = text.as_ref().map(text_of);
                 self.get_results.insert(node, text.clone().unwrap_or_else(|| "nothing".to_owned()));
-                let told = [
+                let details = [
                     ("get", json!(text_of(&name))),
                     ("text", json!(text)),
                     ("version", json!(version)),
@@ -292,7 +293,7 @@ impl DhtScript {
                     ("forged", json!(found.forged)),
                     ("hops", json!(found.hops)),
                 ];
-                self.report(node, text.is_some(), told);
+                self.report(node, text.is_some(), details);
             }
             PendingRequest::Store { .. } => {} // a store request ends with `Event::Stored` instead
         }

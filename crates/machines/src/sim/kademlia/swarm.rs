@@ -259,8 +259,8 @@ impl Swarm {
             *watched += bytes as u64 + HEADER_BYTES;
         }
         let (Some(a), Some(b)) = (node_at(from), node_at(to)) else { return };
-        let way = self.trips.between(a, b) / 2;
-        self.schedule(self.now + way, SwarmEvent::Arrives { from, to, message: Box::new(message) });
+        let delay = self.trips.between(a, b) / 2;
+        self.schedule(self.now + delay, SwarmEvent::Arrives { from, to, message: Box::new(message) });
     }
 }
 

@@ -58,18 +58,20 @@ impl Checker {
             match record {
                 Record::HardState(_) | Record::SnapshotChunk(_) | Record::Committed(_) => {}
                 Record::Append(entries) => {
-                    disk.pending_snapshot.take_if(|begun| !begun.append(entries));
+                    disk.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries));
                     disk.log.append(entries);
                     self.check_log_matching(node, entries)?;
                 }
                 Record::SnapshotBegin(checkpoint) => {
                     disk.pending_snapshot = Some(LogPositions { base: checkpoint.last, after: Vec::new() });
                 }
-                Record::SnapshotTail(entries) => drop(disk.pending_snapshot.take_if(|begun| !begun.append(entries))),
+                Record::SnapshotTail(entries) => {
+                    drop(disk.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)))
+                }
                 Record::SnapshotEnd => {
-                    let Some(begun) = disk.pending_snapshot.take() else { continue };
-                    let last = begun.base;
-                    disk.log = begun;
+                    let Some(snapshot_log) = disk.pending_snapshot.take() else { continue };
+                    let last = snapshot_log.base;
+                    disk.log = snapshot_log;
                     if let Some((known, _)) =
                         self.committed.get(&last.index).filter(|(known, _)| known.position != last)
                     {

@@ -113,8 +113,8 @@ impl Clients {
             let peers = world.peers().to_vec();
             let rng = world.rng();
             let node = pick(rng, &peers);
-            if let Some(asked) = self.clients[client].retry.take() {
-                self.send_request(world, next_request, PendingRequest { node, tries: asked.tries + 1, ..asked });
+            if let Some(request) = self.clients[client].retry.take() {
+                self.send_request(world, next_request, PendingRequest { node, tries: request.tries + 1, ..request });
                 continue;
             }
             let key = Bytes::from(format!("k{}", rng.next_u64() % KEYS));
@@ -151,37 +151,37 @@ impl Clients {
         self.clients[client].names.push(format!("c{client}-{number}{since}"));
     }
 
-    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, asked: PendingRequest) {
+    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, request: PendingRequest) {
         let id = RequestId(*next_request);
         *next_request += 1;
-        let ask = match &asked.operation {
+        let ask = match &request.operation {
             KvOperation::Write(write, _) => {
-                let operation = write.operation(asked.key.clone());
-                Ask::Write(SessionRequest { session: asked.session.clone(), operation }.encode())
+                let operation = write.operation(request.key.clone());
+                Ask::Write(SessionRequest { session: request.session.clone(), operation }.encode())
             }
-            KvOperation::Get(_) => Ask::Read(Query::Get { key: asked.key.clone() }),
+            KvOperation::Get(_) => Ask::Read(Query::Get { key: request.key.clone() }),
         };
-        let timeout = match asked.session {
+        let timeout = match request.session {
             Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
             None => CLIENT_TIMEOUT,
         };
-        let taken = world.request(asked.node, raft_kv::Command { id, ask, timeout });
-        let client = &mut self.clients[asked.client];
-        if taken {
+        let is_accepted = world.request(request.node, raft_kv::Command { id, ask, timeout });
+        let client = &mut self.clients[request.client];
+        if is_accepted {
             client.in_flight = Some(id);
-            self.pending.insert(id, asked);
-        } else if asked.tries > 0 {
-            client.retry = Some(asked); // the node is down
+            self.pending.insert(id, request);
+        } else if request.tries > 0 {
+            client.retry = Some(request); // the node is down
         }
     }
 
     /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
     fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
         match self.pending.get(&id) {
-            Some(asked) if asked.session.is_some() => {
-                let asked = self.pending.remove(&id).expect("it was there");
-                let client = &mut self.clients[asked.client];
-                (client.in_flight, client.retry) = (None, Some(asked));
+            Some(request) if request.session.is_some() => {
+                let request = self.pending.remove(&id).expect("it was there");
+                let client = &mut self.clients[request.client];
+                (client.in_flight, client.retry) = (None, Some(request));
             }
             Some(_) | None => self.finish(world, id, None),
         }
@@ -193,13 +193,13 @@ impl Clients {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
-        let Some(asked) = self.pending.get(&id) else { return Ok(()) };
-        let result = match (&asked.operation, answer) {
+        let Some(request) = self.pending.get(&id) else { return Ok(()) };
+        let result = match (&request.operation, answer) {
             (KvOperation::Write(..), Ok(Answer::Written(outcome @ (Outcome::Forgotten | Outcome::NameTaken)))) => {
                 return Err(format!("exactly-once: {id:?} got the answer {outcome:?}"));
             }
             (KvOperation::Write(..), Ok(Answer::Written(Outcome::NameForgotten))) => {
-                let (client, is_sure) = (asked.client, asked.tries == 0);
+                let (client, is_sure) = (request.client, request.tries == 0);
                 self.rename(world, client);
                 if is_sure {
                     self.pending.remove(&id); // a rejected first attempt had no effect, so the history omits it
@@ -210,23 +210,23 @@ impl Clients {
                 return Ok(());
             }
             (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome)))
-                if let Some(told) = WriteResult::new(outcome) =>
+                if let Some(write_result) = WriteResult::new(outcome) =>
             {
-                Some(KvOperation::Write(write.clone(), Some(told)))
+                Some(KvOperation::Write(write.clone(), Some(write_result)))
             }
             (KvOperation::Get(_), Ok(Answer::Value(value))) => Some(KvOperation::Get(Some(value.map(|v| v.value)))),
             (KvOperation::Write(..), Err(RequestError::OutcomeUnknown)) => {
                 self.outcome_unknown(world, id);
                 return Ok(());
             }
-            (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if asked.tries > 0 => {
+            (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if request.tries > 0 => {
                 self.outcome_unknown(world, id); // this attempt had no effect, but an earlier attempt may have had one
                 return Ok(());
             }
             // The request certainly had no effect, so the history omits it.
             (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
-                let asked = self.pending.remove(&id).expect("it was there");
-                self.clients[asked.client].in_flight = None;
+                let request = self.pending.remove(&id).expect("it was there");
+                self.clients[request.client].in_flight = None;
                 return Ok(());
             }
             (operation, answer) => {
@@ -239,22 +239,22 @@ impl Clients {
 
     /// Completes a request and adds it to the history. `seen` is the result that the client received, or `None` if the outcome is unknown.
     fn finish(&mut self, world: &World<RaftKv>, id: RequestId, seen: Option<KvOperation>) {
-        let Some(asked) = self.pending.remove(&id) else { return };
-        self.clients[asked.client].in_flight = None;
-        self.retried += usize::from(asked.tries > 0 && seen.is_some());
-        self.record(world, asked, seen);
+        let Some(request) = self.pending.remove(&id) else { return };
+        self.clients[request.client].in_flight = None;
+        self.retried += usize::from(request.tries > 0 && seen.is_some());
+        self.record(world, request, seen);
     }
 
-    fn record(&mut self, world: &World<RaftKv>, asked: PendingRequest, seen: Option<KvOperation>) {
+    fn record(&mut self, world: &World<RaftKv>, request: PendingRequest, seen: Option<KvOperation>) {
         if let Some(KvOperation::Get(Some(value))) = &seen {
-            self.last_read.insert(asked.key.clone(), value.clone());
+            self.last_read.insert(request.key.clone(), value.clone());
         }
         let returned = seen.is_some().then(|| world.now().since_epoch().as_micros() as u64);
-        let operation = seen.unwrap_or(asked.operation);
+        let operation = seen.unwrap_or(request.operation);
         if matches!(operation, KvOperation::Get(None)) {
             return; // a read without a result does not constrain the history
         }
-        self.history.entry(asked.key).or_default().push(Span { called: asked.called, returned, operation });
+        self.history.entry(request.key).or_default().push(Span { called: request.called, returned, operation });
     }
 
     /// Stops all clients. Their pending writes enter the history with an unknown outcome.
@@ -262,8 +262,8 @@ impl Clients {
         for id in self.pending.keys().copied().collect::<Vec<_>>() {
             self.finish(world, id, None);
         }
-        for asked in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
-            self.record(world, asked, None);
+        for request in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
+            self.record(world, request, None);
         }
     }
 }

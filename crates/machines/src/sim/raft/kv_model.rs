@@ -94,8 +94,8 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     for span in spans {
         match &span.operation {
             KvOperation::Get(value) => seen.extend(value.clone().flatten()),
-            KvOperation::Write(write, told) => {
-                if let Some(WriteResult::Refused(current)) = told {
+            KvOperation::Write(write, result) => {
+                if let Some(WriteResult::Refused(current)) = result {
                     seen.extend(current.clone());
                 }
                 // A compare-and-set sees the value it expects.
@@ -118,8 +118,8 @@ impl history::Operation<Option<Bytes>> for KvOperation {
     fn apply(&self, state: &Option<Bytes>) -> Option<Option<Bytes>> {
         match self {
             Self::Get(seen) => (seen.as_ref().is_none_or(|seen| seen == state)).then(|| state.clone()),
-            Self::Write(write, told) if write.takes_effect(state) => {
-                let fits = match told {
+            Self::Write(write, result) if write.takes_effect(state) => {
+                let fits = match result {
                     None => true,
                     Some(WriteResult::Set) => write.value.is_some(),
                     Some(WriteResult::Deleted) => write.value.is_none(),
@@ -127,8 +127,8 @@ impl history::Operation<Option<Bytes>> for KvOperation {
                 };
                 fits.then(|| write.value.clone())
             }
-            Self::Write(_, told) => {
-                let fits = match told {
+            Self::Write(_, result) => {
+                let fits = match result {
                     None | Some(WriteResult::RefusedEarlier) => true,
                     Some(WriteResult::Refused(found)) => found == state,
                     Some(WriteResult::Set | WriteResult::Deleted) => false,

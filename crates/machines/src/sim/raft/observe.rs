@@ -85,15 +85,15 @@ impl Observable for Raft {
     }
 
     fn label(message: &raft::Message) -> Label {
-        let (kind, said) = match &message.body {
+        let (kind, details) = match &message.body {
             Body::RequestVote { ballot, last, transfer } => {
-                let mut said = position_facts("last_index", "last_term", *last).to_vec();
-                said.extend(transfer.then_some(("transfer", json!(true))));
+                let mut details = position_facts("last_index", "last_term", *last).to_vec();
+                details.extend(transfer.then_some(("transfer", json!(true))));
                 let kind = match ballot {
                     Ballot::PreVote => "pre_vote",
                     Ballot::Vote => "request_vote",
                 };
-                (kind, said)
+                (kind, details)
             }
             Body::Vote { ballot, granted } => (
                 match ballot {
@@ -103,10 +103,10 @@ impl Observable for Raft {
                 vec![("granted", json!(granted))],
             ),
             Body::Append(append) => {
-                let mut said = position_facts("prev_index", "prev_term", append.prev).to_vec();
-                said.push(("entries", append.entries.iter().map(|entry| json!(EntryLabel::new(entry))).collect()));
-                said.push(("commit", json!(append.commit.0)));
-                ("append_entries", said)
+                let mut details = position_facts("prev_index", "prev_term", append.prev).to_vec();
+                details.push(("entries", append.entries.iter().map(|entry| json!(EntryLabel::new(entry))).collect()));
+                details.push(("commit", json!(append.commit.0)));
+                ("append_entries", details)
             }
             Body::Appended { outcome, .. } => (
                 "append_entries_reply",
@@ -122,20 +122,20 @@ impl Observable for Raft {
             Body::ReadIndex { .. } => ("read_index", Vec::new()),
             Body::ReadIndexIs { index, .. } => ("read_index_reply", vec![("index", json!(index.0))]),
             Body::InstallSnapshot(InstallSnapshot { last, number, done, .. }) => {
-                let mut said = position_facts("last_index", "last_term", *last).to_vec();
-                said.extend([("chunk", json!(number)), ("done", json!(done))]);
-                ("install_snapshot", said)
+                let mut details = position_facts("last_index", "last_term", *last).to_vec();
+                details.extend([("chunk", json!(number)), ("done", json!(done))]);
+                ("install_snapshot", details)
             }
             Body::Installing { last, next } => {
-                let mut said = position_facts("last_index", "last_term", *last).to_vec();
-                said.push(("next_chunk", json!(next)));
-                ("install_snapshot_reply", said)
+                let mut details = position_facts("last_index", "last_term", *last).to_vec();
+                details.push(("next_chunk", json!(next)));
+                ("install_snapshot_reply", details)
             }
             Body::TimeoutNow => ("timeout_now", Vec::new()),
             Body::Heartbeat { .. } => ("heartbeat", Vec::new()),
             Body::HeartbeatReply { .. } => ("heartbeat_reply", Vec::new()),
         };
-        labelled(kind, message.term, said)
+        labelled(kind, message.term, details)
     }
 }
 
@@ -143,8 +143,8 @@ fn position_facts(index: &'static str, term: &'static str, position: Position) -
     [(index, json!(position.index.0)), (term, json!(position.term.0))]
 }
 
-fn labelled(kind: &'static str, term: raft::Term, said: Vec<(&'static str, Value)>) -> Label {
-    Label::new(kind, facts([("term", json!(term.0))].into_iter().chain(said)))
+fn labelled(kind: &'static str, term: raft::Term, details: Vec<(&'static str, Value)>) -> Label {
+    Label::new(kind, facts([("term", json!(term.0))].into_iter().chain(details)))
 }
 
 impl Observable for RaftKv {

@@ -291,7 +291,7 @@ impl Run {
             }
             return Ok(());
         }
-        let Some((_, key, _)) = self.pending.take_if(|(asked, _, _)| *asked == id) else { return Ok(()) };
+        let Some((_, key, _)) = self.pending.take_if(|(pending_id, _, _)| *pending_id == id) else { return Ok(()) };
         match answer {
             Ok(Answer::Written(_)) => self.acknowledged.push(key),
             Ok(Answer::Value(None)) => {

@@ -45,7 +45,7 @@ pub(super) struct Checker {
     /// Number of times that a node became the leader.
     pub(super) leaderships: usize,
     /// The candidate that each node voted for in each term.
-    promises: BTreeMap<(NodeId, Term), NodeId>,
+    votes: BTreeMap<(NodeId, Term), NodeId>,
     /// The committed entries in offset order, each with a term: the entry was committed in this term or earlier. Used only in lossless
     /// modes.
     committed: Vec<(Position, Term)>,
@@ -58,7 +58,7 @@ struct LastCheck {
     commit: Offset,
     applied: Offset,
     /// Time at which the applied offset decreased. Cleared when the node reports a truncation or a full copy that explains the decrease.
-    back_since: Option<Time>,
+    decreased_at: Option<Time>,
 }
 
 impl Checker {
@@ -67,8 +67,8 @@ impl Checker {
     }
 
     /// Sets the guarantees to check. Scripts need this because their configuration is known only after the nodes start.
-    pub(super) const fn set_guarantees(&mut self, promised: Guarantees) {
-        self.guarantees = promised;
+    pub(super) const fn set_guarantees(&mut self, guarantees: Guarantees) {
+        self.guarantees = guarantees;
     }
 
     /// Forgets the commit and applied offsets of a crashed node, because a restart may lower them.
@@ -80,7 +80,7 @@ impl Checker {
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.on_crashed(node);
         self.disks.remove(&node);
-        self.promises.retain(|(of, _), _| *of != node);
+        self.votes.retain(|(of, _), _| *of != node);
     }
 
     /// Returns the position of the last entry on the node's disk.
@@ -113,7 +113,7 @@ impl Checker {
             let reached = self.reached.entry((node, last.epoch)).or_default();
             *reached = last.offset.max(*reached);
             if let Record::Promise(Promise { term, to: Some(to) }) = record {
-                let first = *self.promises.entry((node, *term)).or_insert(*to);
+                let first = *self.votes.entry((node, *term)).or_insert(*to);
                 if self.guarantees.votes && first != *to {
                     return Err(format!("one promise per term: {node} has promised {term:?} to {first} and to {to}"));
                 }
@@ -153,11 +153,11 @@ impl Checker {
         if self.guarantees.votes && first != node {
             return Err(format!("one leader per term: {first} and {node} both lead {term:?}"));
         }
-        let Some(began) = machine.and_then(|machine| began_after(machine, term)) else { return Ok(()) };
+        let Some(term_start) = machine.and_then(|machine| position_before_term(machine, term)) else { return Ok(()) };
         let before = self.committed.iter().rev().find(|(_, by)| *by < term);
         match before {
-            Some((entry, _)) if !self.chains.holds(began, *entry) => Err(format!(
-                "leader completeness: {node} leads {term:?} from {began:?} on, without the acknowledged {entry:?}"
+            Some((entry, _)) if !self.chains.holds(term_start, *entry) => Err(format!(
+                "leader completeness: {node} leads {term:?} from {term_start:?} on, without the acknowledged {entry:?}"
             )),
             Some(_) | None => Ok(()),
         }
@@ -165,7 +165,7 @@ impl Checker {
 
     /// Returns the position before the leader's first entry of `term`, or `None` if `machine` is not the leader of that term.
     pub(super) fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
-        began_after(machine, term)
+        position_before_term(machine, term)
     }
 
     /// Checks the vote, the applied offset and the commit offset of a node whose records are all durable.
@@ -180,13 +180,13 @@ impl Checker {
         }
         let before = self.last_checks.entry(node).or_default();
         let (commit, applied) = (machine.commit(), machine.applied());
-        if before.back_since.is_some_and(|since| since < now) {
+        if before.decreased_at.is_some_and(|since| since < now) {
             return Err(format!(
                 "state never goes back: {node} went back to offset {applied:?} without a rollback or a full copy"
             ));
         }
         if applied < before.applied {
-            before.back_since = Some(now);
+            before.decreased_at = Some(now);
         }
         let from = before.commit;
         (before.commit, before.applied) = (commit, applied);
@@ -304,7 +304,7 @@ impl Checker {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {
                 let seen = self.last_checks.entry(node).or_default();
-                (seen.applied, seen.back_since) = (Offset(0), None);
+                (seen.applied, seen.decreased_at) = (Offset(0), None);
                 Ok(())
             }
             Event::Differs { at, own, leader } => Err(format!(
@@ -338,7 +338,7 @@ impl Checker {
     }
 }
 
-fn began_after(machine: &Replica, term: Term) -> Option<Position> {
+fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
     if machine.role() != RoleName::Leader || machine.term() != term {
         return None;
     }

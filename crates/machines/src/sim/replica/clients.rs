@@ -73,11 +73,11 @@ impl Clients {
 
     /// Drops the pending requests to a crashed node, and counts the outcome of their writes as unknown.
     pub(super) fn on_crash(&mut self, node: NodeId) {
-        let lost: Vec<_> = self.pending.iter().filter(|(_, asked)| asked.node == node).map(|(id, _)| *id).collect();
+        let lost: Vec<_> = self.pending.iter().filter(|(_, request)| request.node == node).map(|(id, _)| *id).collect();
         for id in lost {
-            if let Some(asked) = self.pending.remove(&id) {
-                self.unknown += u64::from(matches!(asked.kind, RequestKind::Write { .. }));
-                self.set_free(asked.client);
+            if let Some(request) = self.pending.remove(&id) {
+                self.unknown += u64::from(matches!(request.kind, RequestKind::Write { .. }));
+                self.set_free(request.client);
             }
         }
     }
@@ -141,14 +141,17 @@ impl Clients {
         let mut placeholder = Client::default(); // used if `abandon` has removed the client
         let client = self.clients.get_mut(number).unwrap_or(&mut placeholder);
         match (kind, answer) {
-            (RequestKind::Write { write, term: asked }, Ok(Answer::Written { outcome, term, offset, acks })) => {
+            (
+                RequestKind::Write { write, term: required_term },
+                Ok(Answer::Written { outcome, term, offset, acks }),
+            ) => {
                 let is_set = matches!(outcome, Outcome::Set { .. });
                 if is_set != write.1.is_some() || !is_set && !matches!(outcome, Outcome::Deleted { .. }) {
                     return Err(format!("{write:?} got the unexpected answer {outcome:?}"));
                 }
-                if asked.is_some_and(|asked| asked != term) {
+                if required_term.is_some_and(|required_term| required_term != term) {
                     return Err(format!(
-                        "fencing: {node} acknowledges in {term:?} a write that was for {asked:?} only"
+                        "fencing: {node} acknowledges in {term:?} a write that was for {required_term:?} only"
                     ));
                 }
                 let entry = checker.on_acknowledged(node, machine, (term, offset), acks, &write)?;
@@ -169,10 +172,10 @@ impl Clients {
                     Err(value) => return Err(format!("reads: {node} answers {value:?}, which no disk has")),
                 }
             }
-            (RequestKind::Write { term, .. }, Err(RequestError::TermMoved { asked, current, .. })) => {
-                if term != Some(asked) || asked == current {
+            (RequestKind::Write { term, .. }, Err(RequestError::TermMoved { asked: required_term, current, .. })) => {
+                if term != Some(required_term) || required_term == current {
                     return Err(format!(
-                        "fencing: {node} rejects a write for {term:?}, but reports {asked:?} as its term and \
+                        "fencing: {node} rejects a write for {term:?}, but reports {required_term:?} as its term and \
                          {current:?} as the current one"
                     ));
                 }

@@ -358,7 +358,7 @@ impl Cluster {
             Event::Answered { id, answer } => self.on_answer(world, node, id, answer)?,
             Event::RoleChanged { role: RoleName::Leader, term, .. } => {
                 self.checker.on_leader(node, term, world.machine(node))?;
-                self.check_living_copies(world, node, term)?;
+                self.check_running_copies(world, node, term)?;
             }
             Event::Rejected(mut rejected) => {
                 if !rejected.complete
@@ -410,26 +410,28 @@ impl Cluster {
     ///
     /// If all in-sync nodes were down at the same time, a leader may lack such writes. The history has then forked, and the check is
     /// skipped for the rest of the run.
-    fn check_living_copies(&mut self, world: &World<Replica>, node: NodeId, term: Term) -> Result<(), String> {
+    fn check_running_copies(&mut self, world: &World<Replica>, node: NodeId, term: Term) -> Result<(), String> {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
         }
-        let Some(began) = world.machine(node).and_then(|machine| Checker::position_before_term(machine, term)) else {
+        let Some(term_start) = world.machine(node).and_then(|machine| Checker::position_before_term(machine, term))
+        else {
             return Ok(());
         };
-        let heard = *self.config.election_timeout.end() * 2;
-        let up = |other: &&NodeId| self.up_since.get(*other).is_some_and(|since| world.now().since(*since) > heard);
+        let min_uptime = *self.config.election_timeout.end() * 2;
+        let up =
+            |other: &&NodeId| self.up_since.get(*other).is_some_and(|since| world.now().since(*since) > min_uptime);
         for other in self.peers.iter().filter(|other| **other != node).filter(up) {
             if let Some(entry) =
-                self.ledger.acknowledged_without(&self.checker.chains, self.checker.last(*other), began)
+                self.ledger.acknowledged_without(&self.checker.chains, self.checker.last(*other), term_start)
             {
                 return Err(format!(
-                    "in-sync copies: {node} leads {term:?} from {began:?} on, without {entry:?}, which the \
+                    "in-sync copies: {node} leads {term:?} from {term_start:?} on, without {entry:?}, which the \
                      running node {other} has"
                 ));
             }
         }
-        self.has_forked = self.ledger.losses(&self.checker.chains, began).lost > 0;
+        self.has_forked = self.ledger.losses(&self.checker.chains, term_start).lost > 0;
         Ok(())
     }
 
@@ -548,12 +550,12 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
     // With votes, the drawn `min_replicas` makes `semi-sync` wait for a majority, so no write is lost. The plan can override this value.
-    let few = match (rule, replication) {
+    let lower_bound = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,
         (_, Replication::SemiSync | Replication::Async) => 1,
     };
-    let many = few + below((followers + 1).saturating_sub(few).max(1) as u64) as usize;
+    let many = lower_bound + below((followers + 1).saturating_sub(lower_bound).max(1) as u64) as usize;
     let chosen = plan.choice("min-replicas").and_then(|text| text.parse().ok());
     let min_replicas = chosen.unwrap_or(many).min(followers);
     let lag = Duration::from_millis(20 + below(400));

@@ -33,7 +33,8 @@ impl Disk {
         match record {
             Record::Promise(promise) => self.promise = *promise,
             Record::Append(entries) => {
-                self.pending_snapshot.take_if(|begun| !begun.append(after(entries, begun.base.offset)));
+                self.pending_snapshot
+                    .take_if(|snapshot_log| !snapshot_log.append(after(entries, snapshot_log.base.offset)));
                 if self.log.append(entries) {
                     for entry in entries {
                         let before =
@@ -48,10 +49,12 @@ impl Disk {
                 }
                 self.pending_snapshot = Some(LogPositions::after(base));
             }
-            Record::SnapshotTail(entries) => drop(self.pending_snapshot.take_if(|begun| !begun.append(entries))),
+            Record::SnapshotTail(entries) => {
+                drop(self.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)))
+            }
             Record::SnapshotEnd => {
-                if let Some(begun) = self.pending_snapshot.take() {
-                    self.log = begun;
+                if let Some(snapshot_log) = self.pending_snapshot.take() {
+                    self.log = snapshot_log;
                 }
             }
             Record::SnapshotChunk(_) | Record::Committed(_) => {}

@@ -51,11 +51,12 @@ impl Ledger {
 
     /// Counts the writes that are missing from the history that ends at `last`.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
-        let gone = |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
+        let is_lost =
+            |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
         Losses {
             acknowledged: self.acknowledged.len() as u64,
-            lost: self.acknowledged.keys().filter(|write| gone(write)).count() as u64,
-            lost_after_read: self.seen.iter().filter(|write| gone(write)).count() as u64,
+            lost: self.acknowledged.keys().filter(|write| is_lost(write)).count() as u64,
+            lost_after_read: self.seen.iter().filter(|write| is_lost(write)).count() as u64,
             rejected: self.rejected.len() as u64,
         }
     }
@@ -86,9 +87,9 @@ impl Ledger {
     pub(super) fn check_nothing_is_lost(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let both = [("acknowledged", &self.acknowledged.keys().copied().collect()), ("read", &self.seen)];
         for (how, writes) in both {
-            let gone =
+            let is_lost =
                 |(epoch, offset): &&(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
-            if let Some((epoch, offset)) = writes.iter().find(gone) {
+            if let Some((epoch, offset)) = writes.iter().find(is_lost) {
                 return Err(format!(
                     "no write is lost: offset {offset:?} of {epoch:?} was {how}, but is missing at the end"
                 ));

@@ -79,7 +79,7 @@ impl Observable for Replica {
 
     fn label(message: &Message) -> Label {
         let last = |last: &Position| vec![("last", json!(last.offset.0)), ("last_term", json!(last.epoch.term.0))];
-        let (kind, said) = match &message.body {
+        let (kind, details) = match &message.body {
             Body::Alive { last: at, .. } => ("alive", last(at)),
             Body::Canvass { last: at } => ("canvass", last(at)),
             Body::Willing => ("willing", Vec::new()),
@@ -87,12 +87,12 @@ impl Observable for Replica {
             Body::Promise => ("promise", Vec::new()),
             Body::Append(Append { prev, entries, commit, .. }) => {
                 let kind = if entries.is_empty() { "heartbeat" } else { "append" };
-                let said = vec![
+                let details = vec![
                     ("prev", json!(prev.offset.0)),
                     ("entries", entries.iter().map(entry_facts).collect()),
                     ("commit", json!(commit.0)),
                 ];
-                (kind, said)
+                (kind, details)
             }
             Body::Appended { matched, .. } => ("append_reply", vec![("matched", json!(matched.0))]),
             Body::Histories { last, whole, .. } => {
@@ -108,6 +108,6 @@ impl Observable for Replica {
             Body::TakeOver => ("take_over", Vec::new()),
             Body::Hashed { at, .. } => ("hashed", vec![("at", json!(at.offset.0))]),
         };
-        Label::new(kind, facts([("term", json!(message.term.0))].into_iter().chain(said)))
+        Label::new(kind, facts([("term", json!(message.term.0))].into_iter().chain(details)))
     }
 }

@@ -428,7 +428,7 @@ impl Scripted for ReplicaScript {
 
     fn on_crashed(&mut self, node: usize) {
         self.checker.on_crashed(Self::peer(node));
-        self.pending.retain(|_, (asked, _)| *asked != node);
+        self.pending.retain(|_, (requester, _)| *requester != node);
     }
 
     fn on_wiped(&mut self, node: usize) {
@@ -477,8 +477,8 @@ impl ReplicaScript {
             PendingRequest::Read(_) => ("get", json!(about(&what))),
             PendingRequest::Other(name) => (*name, Value::Bool(true)),
         };
-        let mut told = facts([("id", json!(node)), (name, about)]);
-        let said = match answer {
+        let mut details = facts([("id", json!(node)), (name, about)]);
+        let status = match answer {
             Ok(_) => "acknowledged".to_owned(),
             Err(error) => error_name(error).to_owned(),
         };
@@ -487,25 +487,25 @@ impl ReplicaScript {
                 let peer = Self::peer(node);
                 let entry = self.checker.on_acknowledged(peer, Some(machine), (*term, *offset), *acks, write)?;
                 self.acknowledged.push(Acknowledged { node, entry, write: write.clone() });
-                told.extend(facts([("term", json!(term.0)), ("offset", json!(offset.0)), ("acks", json!(acks))]));
+                details.extend(facts([("term", json!(term.0)), ("offset", json!(offset.0)), ("acks", json!(acks))]));
             }
             (PendingRequest::Read(key), Ok(Told::Value { value, offset, lag, .. })) => {
                 self.checker.on_read(Self::peer(node), key, value.as_ref(), *offset)?;
                 let value = value.as_ref().map(|value| String::from_utf8_lossy(value).into_owned());
                 let lag = lag.map(|lag| lag.as_millis() as u64);
                 self.get_results.insert(node, value.clone().unwrap_or_else(|| "nothing".to_owned()));
-                told.extend(facts([("value", json!(value)), ("offset", json!(offset.0)), ("lag_ms", json!(lag))]));
+                details.extend(facts([("value", json!(value)), ("offset", json!(offset.0)), ("lag_ms", json!(lag))]));
             }
             (PendingRequest::Other(_), Ok(Told::HandedOver { to })) => {
-                told.insert("to".to_owned(), json!(Self::number(*to)));
+                details.insert("to".to_owned(), json!(Self::number(*to)));
             }
             (PendingRequest::Other(_), Ok(Told::Promoted { term, may_lose, .. })) => {
-                told.extend(facts([("term", json!(term.0)), ("may_lose", json!(may_lose))]));
+                details.extend(facts([("term", json!(term.0)), ("may_lose", json!(may_lose))]));
             }
             (PendingRequest::Other(_), Ok(Told::Verified { at, followers, .. })) => {
                 let differ: Vec<_> =
                     followers.iter().filter(|(_, same)| !**same).map(|(id, _)| Self::number(*id)).collect();
-                told.extend(facts([
+                details.extend(facts([
                     ("at", json!(at.0)),
                     ("compared", json!(followers.len())),
                     ("differ", json!(differ)),
@@ -514,15 +514,15 @@ impl ReplicaScript {
             (PendingRequest::Other(_), Ok(Told::Done)) => {}
             (_, Ok(other)) => return Err(format!("node {node} gave the unexpected answer {other:?} to {what:?}")),
             (_, Err(error)) => {
-                told.insert("error".to_owned(), json!(error.to_string()));
+                details.insert("error".to_owned(), json!(error.to_string()));
             }
         }
         match (&what, answer) {
-            (PendingRequest::Write(_), _) => drop(self.put_results.insert(node, said)),
-            (PendingRequest::Read(_), Err(_)) => drop(self.get_results.insert(node, said)),
+            (PendingRequest::Write(_), _) => drop(self.put_results.insert(node, status)),
+            (PendingRequest::Read(_), Err(_)) => drop(self.get_results.insert(node, status)),
             (PendingRequest::Read(_) | PendingRequest::Other(_), _) => {}
         }
-        self.late.push(Late { ok: answer.is_ok(), facts: told });
+        self.late.push(Late { ok: answer.is_ok(), facts: details });
         Ok(())
     }
 

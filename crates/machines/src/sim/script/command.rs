@@ -272,7 +272,7 @@ mod tests {
 
     #[test]
     fn parse_error_names_bad_word_and_shows_usage() {
-        for (line, said) in [
+        for (line, expected) in [
             ("frie 1", "unknown command 'frie'"),
             ("fire 1 lunch", "'lunch' is not a timer (usage: fire N election|heartbeat)"),
             ("fire 0 election", "'0' is not a node from n1 to n99"),
@@ -292,7 +292,7 @@ mod tests {
             ("elapse soon", "'soon' is not a number of milliseconds"),
         ] {
             let error = Line::parse(line).err().unwrap();
-            assert!(error.contains(said), "{line}: {error}");
+            assert!(error.contains(expected), "{line}: {error}");
         }
     }
 }

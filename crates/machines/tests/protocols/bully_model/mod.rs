@@ -40,12 +40,12 @@ fn check(scope: Scope) {
 }
 
 /// Returns the shortest sequence of steps that violates the named property, with one line of text per step.
-fn shortest_violation(scope: &Scope, promise: &'static str) -> Vec<String> {
+fn shortest_violation(scope: &Scope, property_name: &'static str) -> Vec<String> {
     let name = scope.name;
-    let within = |depth| scope.clone().checker().target_max_depth(depth).spawn_bfs().join().discovery(promise);
-    let path = (2..20).find_map(within).unwrap_or_else(|| panic!("{name}: nothing breaks \"{promise}\""));
+    let within = |depth| scope.clone().checker().target_max_depth(depth).spawn_bfs().join().discovery(property_name);
+    let path = (2..20).find_map(within).unwrap_or_else(|| panic!("{name}: nothing breaks \"{property_name}\""));
     let steps: Vec<_> = path.into_actions().iter().map(ToString::to_string).collect();
-    println!("{name}: \"{promise}\" is broken after {} steps\n  {}", steps.len(), steps.join("\n  "));
+    println!("{name}: \"{property_name}\" is broken after {} steps\n  {}", steps.len(), steps.join("\n  "));
     steps
 }
 

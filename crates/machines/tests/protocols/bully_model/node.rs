@@ -74,8 +74,8 @@ impl ModelNode {
     /// Makes the next record durable, and releases the outputs that waited for it.
     pub(crate) fn sync(&mut self, outputs: &mut Vec<Output>) {
         let mut waiting = std::mem::take(&mut self.waiting).into_iter().peekable();
-        if let Some(Waiting::Record(promise)) = waiting.next() {
-            self.disk = Some(promise);
+        if let Some(Waiting::Record(vote)) = waiting.next() {
+            self.disk = Some(vote);
         }
         while let Some(Waiting::Output(output)) = waiting.next_if(|next| matches!(next, Waiting::Output(_))) {
             outputs.push(output);

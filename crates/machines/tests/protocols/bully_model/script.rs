@@ -11,10 +11,10 @@ use crate::bully_model::cluster::{Action, Scope};
 /// Replays the script `name` from `docs/` until the named property is violated, and returns the number of model steps. A step is the end of
 /// a node's initial 500 ms wait, a timeout, or the delivery of a message. Dropping a message is not a step, because the model simply never
 /// delivers it.
-pub(crate) fn replay(name: &str, scope: &Scope, promise: &str) -> usize {
+pub(crate) fn replay(name: &str, scope: &Scope, property_name: &str) -> usize {
     let path = crate::in_repository("docs").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-    let property = scope.properties().into_iter().find(|property| property.name == promise).unwrap();
+    let property = scope.properties().into_iter().find(|property| property.name == property_name).unwrap();
     let mut state = scope.init_states().remove(0);
     let mut script = Script::<BullyScript>::new(Keep::Nothing);
     let mut steps = 0;
@@ -43,8 +43,8 @@ pub(crate) fn replay(name: &str, scope: &Scope, promise: &str) -> usize {
         steps += 1;
         if !(property.condition)(scope, &state) {
             assert!(invariants::one_leader_a_term(script.nodes().machines()).is_err(), "the nodes have two, too");
-            let leads = |machine: &&Bully| machine.role() == RoleName::Leader;
-            assert_eq!(script.nodes().machines().filter(leads).count(), 2);
+            let is_leader = |machine: &&Bully| machine.role() == RoleName::Leader;
+            assert_eq!(script.nodes().machines().filter(is_leader).count(), 2);
             return steps;
         }
     }

@@ -228,12 +228,12 @@ impl Cluster {
                 // Advance the clock by one election timeout. A leader sends heartbeats before and after. A follower does not time out,
                 // because only the `campaign` command starts an election.
                 let node = self.node(one());
-                let leads = node.is_leader();
-                if leads {
+                let is_leader = node.is_leader();
+                if is_leader {
                     node.fire(Timer::Heartbeat);
                 }
                 node.now = node.now + *node.raft.config().election_timeout.start();
-                if leads {
+                if is_leader {
                     node.fire(Timer::Heartbeat);
                 }
             }

@@ -17,12 +17,12 @@ fn commit_indices_and_vote_results_match_etcd() {
     for file in ["majority_commit.txt", "majority_vote.txt", "joint_commit.txt", "joint_vote.txt"] {
         for case in read(&folder.join(file)) {
             let expected = case.output.last().unwrap_or_else(|| panic!("{}: no answer", case.location));
-            let answer = match case.command.as_str() {
+            let actual = match case.command.as_str() {
                 "committed" => committed(&case),
                 "vote" => vote(&case),
                 other => panic!("{}: unknown command {other}", case.location),
             };
-            assert_eq!(answer, expected.trim_start_matches("<empty majority quorum>"), "{}", case.location);
+            assert_eq!(actual, expected.trim_start_matches("<empty majority quorum>"), "{}", case.location);
             checked += 1;
         }
     }

@@ -72,10 +72,10 @@ pub(crate) fn dht_node(bytes: &[u8]) {
     let (mut now, mut bytes_in, mut bytes_out) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());
     node.step(now, Input::Started);
     let mut rest = bytes;
-    while let Some(([who, wait, length], datagram)) = rest.split_first_chunk::<3>() {
+    while let Some(([sender, wait, length], datagram)) = rest.split_first_chunk::<3>() {
         let (datagram, others) = datagram.split_at_checked(usize::from(*length)).unwrap_or((datagram, &[]));
         rest = others;
-        let from = Endpoint::new(Ipv4Addr::new(90 + who % 4, 1, 1, 1).into(), 6881);
+        let from = Endpoint::new(Ipv4Addr::new(90 + sender % 4, 1, 1, 1).into(), 6881);
         now = now + Duration::from_millis(u64::from(*wait).pow(2));
         node.fire_due(now);
         if let Ok(message) = Message::decode(Bytes::copy_from_slice(datagram)) {
@@ -84,8 +84,8 @@ pub(crate) fn dht_node(bytes: &[u8]) {
         }
         while let Some(output) = node.next_output() {
             if let Output::Send { to, message } = output {
-                let is_answer = matches!(message.body, Body::Reply(_) | Body::Error(_));
-                *bytes_out.entry(to).or_insert(0) += if is_answer { message.encoded_len() } else { 0 };
+                let is_response = matches!(message.body, Body::Reply(_) | Body::Error(_));
+                *bytes_out.entry(to).or_insert(0) += if is_response { message.encoded_len() } else { 0 };
             }
         }
     }

@@ -69,8 +69,8 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
         (&Method::GET, "/leader") => {
             let info = node.info.clone();
             let of = move |machine: &Bully| (info.is_leader(machine), machine.leader(), machine.term());
-            let (leads, leader, term) = inspect_with_timeout(&node.handle, of).await?;
-            Ok(json(health_status(leads), &object!({ "leaderId": leader.map(|leader| leader.0), "term": term.0 })))
+            let (is_leader, leader, term) = inspect_with_timeout(&node.handle, of).await?;
+            Ok(json(health_status(is_leader), &object!({ "leaderId": leader.map(|leader| leader.0), "term": term.0 })))
         }
         (&Method::GET, "/health" | "/readyz") => {
             let info = node.info.clone();

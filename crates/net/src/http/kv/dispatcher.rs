@@ -78,7 +78,7 @@ pub(super) async fn run<P: Protocol + 'static>(
                     Some(watcher) => dispatcher.join(watcher, *announced.borrow()),
                     None => return,
                 },
-                news = announced.changed(), if !dispatcher.watchers.is_empty() => if news.is_err() { return },
+                changed = announced.changed(), if !dispatcher.watchers.is_empty() => if changed.is_err() { return },
                 () = sleep(pause), if !dispatcher.watchers.is_empty() => {}
             }
         }
@@ -88,12 +88,12 @@ pub(super) async fn run<P: Protocol + 'static>(
         dispatcher.requeue(Instant::now());
         let through = *announced.borrow_and_update();
         if dispatcher.has_work(through) {
-            let told = node.inspect(move |machine| {
-                let begun = Instant::now();
-                dispatcher.dispatch(changes_of(machine), through, begun);
-                (dispatcher, begun.elapsed())
+            let round = node.inspect(move |machine| {
+                let start = Instant::now();
+                dispatcher.dispatch(changes_of(machine), through, start);
+                (dispatcher, start.elapsed())
             });
-            let Ok((returned, took)) = told.await else { return };
+            let Ok((returned, took)) = round.await else { return };
             dispatcher = returned;
             spent.add(took);
         }
@@ -178,13 +178,13 @@ impl Dispatcher {
         if passed(self.last_stall_check, WATCH_PAUSE) {
             self.last_stall_check = Some(now);
             self.waiting.retain(|id| {
-                let stays = watchers.get(id).is_some_and(|Entry { watcher, stall_start, .. }| {
+                let is_blocked = watchers.get(id).is_some_and(|Entry { watcher, stall_start, .. }| {
                     watcher.parts.capacity() == 0 && !watcher.parts.is_closed() && !passed(*stall_start, CLIENT_STALL)
                 });
-                if !stays {
+                if !is_blocked {
                     ready.push_back(*id);
                 }
-                stays
+                is_blocked
             });
         }
         if passed(self.last_keep_alive_check, WATCH_REVIEW) {
@@ -254,8 +254,8 @@ impl Dispatcher {
         let Some(Entry { watcher, last_send, stall_start, is_queued }) = self.watchers.get_mut(&id) else {
             return Next::Remove;
         };
-        let place = match watcher.parts.try_reserve() {
-            Ok(place) => place,
+        let permit = match watcher.parts.try_reserve() {
+            Ok(permit) => permit,
             Err(TrySendError::Closed(())) => return Next::Remove,
             Err(TrySendError::Full(())) => {
                 if now - *stall_start.get_or_insert(now) < CLIENT_STALL {
@@ -269,7 +269,7 @@ impl Dispatcher {
         let is_shared = self.groups.get(&watcher.prefix).is_some_and(|group| group.len() > 1);
         if last_send.is_none() {
             *last_send = Some(now);
-            place.send(Ok(keep_alive(watcher.cursor)));
+            permit.send(Ok(keep_alive(watcher.cursor)));
             return Next::Turn;
         }
         let (bytes, next) =
@@ -295,7 +295,7 @@ impl Dispatcher {
                     return Next::Remove;
                 }
             };
-        place.send(Ok(bytes));
+        permit.send(Ok(bytes));
         *last_send = Some(now);
         next
     }
@@ -352,7 +352,7 @@ impl Clock {
 
     fn read(&self) -> Duration {
         let mut text = [0; 64];
-        let len = self.schedstat.as_ref().and_then(|waits| waits.read_at(&mut text, 0).ok()).unwrap_or_default();
+        let len = self.schedstat.as_ref().and_then(|file| file.read_at(&mut text, 0).ok()).unwrap_or_default();
         let waited = std::str::from_utf8(&text[..len]).ok().and_then(|text| text.split(' ').nth(1)?.parse().ok());
         self.started.elapsed().saturating_sub(Duration::from_nanos(waited.unwrap_or_default()))
     }
@@ -397,98 +397,104 @@ mod tests {
 
     type PageReceiver = mpsc::Receiver<Result<Bytes, BrokenOff>>;
 
-    fn join(teller: &mut Dispatcher, prefix: &str, after: u64, through: u64) -> (PageReceiver, CancellationToken) {
-        let (parts, ear) = mpsc::channel(1);
-        let cut = CancellationToken::new();
+    fn join(dispatcher: &mut Dispatcher, prefix: &str, after: u64, through: u64) -> (PageReceiver, CancellationToken) {
+        let (parts, receiver) = mpsc::channel(1);
+        let abort = CancellationToken::new();
         let (prefix, cursor) = (Bytes::from(prefix.to_owned()), Cursor::after(after));
-        teller.join(Watcher { prefix, cursor, parts, abort: cut.clone() }, through);
-        (ear, cut)
+        dispatcher.join(Watcher { prefix, cursor, parts, abort: abort.clone() }, through);
+        (receiver, abort)
     }
 
     /// Runs the dispatcher until it is idle, and returns the text that each receiver got.
     fn run_until_idle(
-        teller: &mut Dispatcher,
+        dispatcher: &mut Dispatcher,
         receivers: &mut [&mut PageReceiver],
         changes: &Changes,
         through: u64,
     ) -> Vec<String> {
-        let mut heard = vec![String::new(); receivers.len()];
+        let mut received = vec![String::new(); receivers.len()];
         loop {
-            teller.dispatch(changes, through, Instant::now());
+            dispatcher.dispatch(changes, through, Instant::now());
             let mut any = false;
-            for (ear, heard) in receivers.iter_mut().zip(&mut heard) {
-                while let Ok(part) = ear.try_recv() {
-                    heard.push_str(std::str::from_utf8(&part.unwrap()).unwrap());
+            for (receiver, received) in receivers.iter_mut().zip(&mut received) {
+                while let Ok(part) = receiver.try_recv() {
+                    received.push_str(std::str::from_utf8(&part.unwrap()).unwrap());
                     any = true;
                 }
             }
-            if !any && !teller.has_work(through) {
-                return heard;
+            if !any && !dispatcher.has_work(through) {
+                return received;
             }
         }
     }
 
-    fn ids(heard: &str) -> Vec<&str> {
-        heard.lines().filter_map(|line| line.strip_prefix("id: ")).collect()
+    fn ids(text: &str) -> Vec<&str> {
+        text.lines().filter_map(|line| line.strip_prefix("id: ")).collect()
     }
 
     #[test]
     fn only_watchers_with_matching_prefix_are_served() {
-        let (mut teller, all) = (Dispatcher::default(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
-        let (mut a, _) = join(&mut teller, "a/", 0, 0);
-        let (mut b, _) = join(&mut teller, "b/", 1, 0);
-        let (mut other, _) = join(&mut teller, "a/4", 0, 0);
-        let heard = run_until_idle(&mut teller, &mut [&mut a, &mut b, &mut other], &all, 4);
+        let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
+        let (mut a, _) = join(&mut dispatcher, "a/", 0, 0);
+        let (mut b, _) = join(&mut dispatcher, "b/", 1, 0);
+        let (mut other, _) = join(&mut dispatcher, "a/4", 0, 0);
+        let received = run_until_idle(&mut dispatcher, &mut [&mut a, &mut b, &mut other], &all, 4);
         assert_eq!(
-            heard.iter().map(|heard| ids(heard)).collect::<Vec<_>>(),
+            received.iter().map(|received| ids(received)).collect::<Vec<_>>(),
             [vec!["0", "1", "3"], vec!["1", "2", "4"], vec!["0"]]
         );
-        teller.scan(&all, 6);
-        assert_eq!(teller.ready, [0], "of three, one has something to hear");
-        let heard = run_until_idle(&mut teller, &mut [&mut a, &mut b, &mut other], &all, 6);
-        assert_eq!(heard.iter().map(|heard| ids(heard)).collect::<Vec<_>>(), [vec!["5"], vec![], vec![]]);
+        dispatcher.scan(&all, 6);
+        assert_eq!(dispatcher.ready, [0], "of three, one has something to hear");
+        let received = run_until_idle(&mut dispatcher, &mut [&mut a, &mut b, &mut other], &all, 6);
+        assert_eq!(received.iter().map(|received| ids(received)).collect::<Vec<_>>(), [vec!["5"], vec![], vec![]]);
     }
 
     #[test]
     fn large_batch_of_changes_is_scanned_completely() {
-        let (mut teller, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
+        let (mut dispatcher, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
         keys.push("mine");
         let (through, all) = (keys.len() as u64, changes(&keys));
-        let (mut ear, _) = join(&mut teller, "mine", 0, 0);
-        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 0)[0]), ["0"]);
-        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, through)[0]), [through.to_string()]);
+        let (mut receiver, _) = join(&mut dispatcher, "mine", 0, 0);
+        assert_eq!(ids(&run_until_idle(&mut dispatcher, &mut [&mut receiver], &all, 0)[0]), ["0"]);
+        assert_eq!(
+            ids(&run_until_idle(&mut dispatcher, &mut [&mut receiver], &all, through)[0]),
+            [through.to_string()]
+        );
     }
 
     #[test]
     fn stalled_watcher_is_aborted_without_blocking_others() {
-        let (mut teller, all) = (Dispatcher::default(), changes(&["a"; 100]));
-        let (deaf, cut) = join(&mut teller, "", 0, 0);
-        let (mut keen, _) = join(&mut teller, "", 0, 0);
-        let heard = run_until_idle(&mut teller, &mut [&mut keen], &all, 100);
-        assert_eq!(ids(&heard[0]).len(), 101);
-        assert_eq!((deaf.len(), teller.waiting.clone(), cut.is_cancelled()), (1, vec![0], false));
+        let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a"; 100]));
+        let (stalled, abort) = join(&mut dispatcher, "", 0, 0);
+        let (mut active, _) = join(&mut dispatcher, "", 0, 0);
+        let received = run_until_idle(&mut dispatcher, &mut [&mut active], &all, 100);
+        assert_eq!(ids(&received[0]).len(), 101);
+        assert_eq!((stalled.len(), dispatcher.waiting.clone(), abort.is_cancelled()), (1, vec![0], false));
         let late = Instant::now() + CLIENT_STALL + WATCH_PAUSE;
-        teller.requeue(late);
-        teller.dispatch(&all, 100, late);
-        assert!(cut.is_cancelled() && teller.watchers.len() == 1);
+        dispatcher.requeue(late);
+        dispatcher.dispatch(&all, 100, late);
+        assert!(abort.is_cancelled() && dispatcher.watchers.len() == 1);
     }
 
     #[test]
     fn watcher_ahead_of_node_waits_for_node_to_catch_up() {
-        let (mut teller, all) = (Dispatcher::default(), changes(&["a"; 9]));
-        let (mut ear, _) = join(&mut teller, "", 5, 2);
-        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 4)[0]), ["5"]);
-        assert_eq!(ids(&run_until_idle(&mut teller, &mut [&mut ear], &all, 7)[0]), ["6", "7"]);
+        let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a"; 9]));
+        let (mut receiver, _) = join(&mut dispatcher, "", 5, 2);
+        assert_eq!(ids(&run_until_idle(&mut dispatcher, &mut [&mut receiver], &all, 4)[0]), ["5"]);
+        assert_eq!(ids(&run_until_idle(&mut dispatcher, &mut [&mut receiver], &all, 7)[0]), ["6", "7"]);
     }
 
     #[test]
     fn watcher_gets_gone_event_if_unscanned_changes_are_discarded() {
-        let mut teller = Dispatcher::default();
-        let (mut ear, _) = join(&mut teller, "other", 0, 0);
-        run_until_idle(&mut teller, &mut [&mut ear], &Changes::default(), 0);
-        let heard = run_until_idle(&mut teller, &mut [&mut ear], &Changes::starting_after(7), 7);
-        assert!(heard[0].starts_with("event: gone\ndata: {") && heard[0].ends_with("\n\nid: gone\n\n"), "{heard:?}");
-        assert!(teller.watchers.is_empty() && teller.groups.is_empty());
+        let mut dispatcher = Dispatcher::default();
+        let (mut receiver, _) = join(&mut dispatcher, "other", 0, 0);
+        run_until_idle(&mut dispatcher, &mut [&mut receiver], &Changes::default(), 0);
+        let received = run_until_idle(&mut dispatcher, &mut [&mut receiver], &Changes::starting_after(7), 7);
+        assert!(
+            received[0].starts_with("event: gone\ndata: {") && received[0].ends_with("\n\nid: gone\n\n"),
+            "{received:?}"
+        );
+        assert!(dispatcher.watchers.is_empty() && dispatcher.groups.is_empty());
     }
 
     #[test]

@@ -54,8 +54,8 @@ pub(in crate::http) fn not_written(memory: &Memory, key: &Bytes, outcome: &Outco
     };
     match outcome {
         Outcome::ConditionFailed { current } => {
-            let told = memory.try_reserve(condition_failed(current.as_ref(), false, false));
-            told.unwrap_or_else(|| condition_failed(current.as_ref(), true, false))
+            let reply = memory.try_reserve(condition_failed(current.as_ref(), false, false));
+            reply.unwrap_or_else(|| condition_failed(current.as_ref(), true, false))
         }
         Outcome::FailedEarlier => condition_failed(None, false, true),
         Outcome::Forgotten => error(

@@ -93,17 +93,17 @@ impl Pages {
         if !shared {
             return Page::encode(changes, through, prefix, from);
         }
-        let place = (from, prefix.clone());
-        if let Some(page) = self.pages.get(&place) {
+        let key = (from, prefix.clone());
+        if let Some(page) = self.pages.get(&key) {
             return Ok(page.clone());
         }
         let page = Page::encode(changes, through, prefix, from)?;
         if !page.bytes.is_empty() {
             self.bytes += page.bytes.len();
-            self.oldest_first.push_back(place.clone());
-            self.pages.insert(place, page.clone());
+            self.oldest_first.push_back(key.clone());
+            self.pages.insert(key, page.clone());
             while self.bytes > WATCH_PAGES_BYTES
-                && let Some(oldest) = self.oldest_first.pop_front().and_then(|place| self.pages.remove(&place))
+                && let Some(oldest) = self.oldest_first.pop_front().and_then(|key| self.pages.remove(&key))
             {
                 self.bytes -= oldest.bytes.len();
             }
@@ -185,14 +185,14 @@ mod tests {
             let (changes, prefix) = (changes_of(&all), Bytes::from_static(b"a"));
             let through = changes.latest() - changes.latest().min(1);
             let (mut pages, mut at, mut parser) = (Pages::default(), Cursor::after(from.min(through)), Parser::new(1 << 20));
-            let mut told = Vec::new();
+            let mut received = Vec::new();
             while at.after < through {
                 let page = pages.next(&changes, through, &prefix, at, shared).unwrap();
                 prop_assert!(page.bytes.len() <= WATCH_PAGE_BYTES && at < page.end);
                 at = page.end;
                 parser.push(&page.bytes);
                 while let Some(message) = parser.next_message().unwrap() {
-                    told.push((message.id.unwrap(), message.data));
+                    received.push((message.id.unwrap(), message.data));
                 }
             }
             let expected: Vec<_> = (1u64..)
@@ -203,7 +203,7 @@ mod tests {
                     (version, serde_json::to_string(&data).unwrap())
                 })
                 .collect();
-            prop_assert_eq!(told, expected);
+            prop_assert_eq!(received, expected);
         }
     }
 

@@ -42,9 +42,9 @@ impl Watchers {
     {
         let (new_watchers, joined) = mpsc::channel(MAX_WATCHERS);
         let time_spent = TimeSpent::default();
-        let tell = dispatcher::run(node, changes_of, joined, published_version.clone(), time_spent.clone());
+        let task = dispatcher::run(node, changes_of, joined, published_version.clone(), time_spent.clone());
         let end = shutdown.clone();
-        tokio::spawn(async move { end.run_until_cancelled(tell).await });
+        tokio::spawn(async move { end.run_until_cancelled(task).await });
         Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), new_watchers, time_spent }
     }
 

@@ -37,7 +37,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
     };
     let slot = Arc::clone(&node.backups).try_acquire_owned();
     let slot = slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many backups").retry_after(5))?;
-    let (opened, begun) = oneshot::channel();
+    let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);
     // Use a separate task, so that the view is closed even if the client disconnects.
@@ -60,7 +60,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
             Err(refusal) => drop(opened.send(Err(refusal))),
         }
     });
-    let (header, through, last) = begun.await.unwrap_or_else(|_| Err(RequestError::NoLeader.into()))?;
+    let (header, through, last) = open_result.await.unwrap_or_else(|_| Err(RequestError::NoLeader.into()))?;
     let mut reply = Response::new(Body::Stream(body));
     let name = format!("attachment; filename=\"netbelt-{}.backup\"", header.version);
     reply.headers_mut().insert(THROUGH, HeaderValue::from(through.0));

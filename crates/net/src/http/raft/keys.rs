@@ -16,11 +16,11 @@ pub(super) async fn set(node: &RaftApi, request: Request<Incoming>) -> Result<Re
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
     let condition = condition_of(&head.headers)?;
     let session = session_of(&head.headers)?;
-    let (body, room) = node.memory.body(body).await?;
+    let (body, reservation) = node.memory.body(body).await?;
     let (key, value, condition) = parse_set_body(&body, condition)?;
     let operation = Operation::Set { key: key.clone(), value: value.clone(), condition };
     Ok(match write(node, session, operation, &parameters).await? {
-        Outcome::Set { version } => node.memory.reserve_or_reuse(room, item(&key, &value, version)),
+        Outcome::Set { version } => node.memory.reserve_or_reuse(reservation, item(&key, &value, version)),
         other => not_written(&node.memory, &key, &other),
     })
 }

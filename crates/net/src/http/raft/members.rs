@@ -47,12 +47,12 @@ pub(super) async fn route(node: &RaftApi, method: &Method, request: Request<Inco
         },
         (&Method::DELETE, _, Some(id)) => remove_member(node, &request, id).await,
         (_, "/members", _) => {
-            let does = "GET /members lists the members, POST /members {\"id\",\"addr\"} adds one, DELETE /members/ID removes one";
-            Err(Refusal::method("GET, HEAD, POST", does))
+            let usage = "GET /members lists the members, POST /members {\"id\",\"addr\"} adds one, DELETE /members/ID removes one";
+            Err(Refusal::method("GET, HEAD, POST", usage))
         }
         (_, "/leader", _) => {
-            let does = "POST /leader {\"to\":\"ID\"} transfers the leadership; GET /status shows the leader";
-            Err(Refusal::method("POST", does))
+            let usage = "POST /leader {\"to\":\"ID\"} transfers the leadership; GET /status shows the leader";
+            Err(Refusal::method("POST", usage))
         }
         (_, _, _) => Err(Refusal::method("DELETE", "DELETE /members/ID removes a member, GET /members lists them")),
     }
@@ -93,8 +93,8 @@ async fn add_member(node: &RaftApi, request: Request<Incoming>) -> Result<Reply,
         None => MemberAddr { addr, incarnation },
         Some(has) => {
             let is_other = match (has.incarnation, incarnation) {
-                (Some(had), Some(wants)) => had != wants,
-                (None, Some(wants)) => !known.may_take_name(id.as_str(), wants),
+                (Some(current), Some(requested)) => current != requested,
+                (None, Some(requested)) => !known.may_take_name(id.as_str(), requested),
                 (_, None) => false,
             };
             if is_other {

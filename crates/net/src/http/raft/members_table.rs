@@ -73,16 +73,16 @@ impl Members {
             self.known_peers.set_members(&voters)?;
         }
         self.view.send_modify(|view| {
-            let gone = |id: &NodeId| view.configuration.contains(*id) && !configuration.contains(*id);
+            let is_removed = |id: &NodeId| view.configuration.contains(*id) && !configuration.contains(*id);
             let addr = |of: &Configuration, id: &NodeId| of.members().get(id).map(|member| member.addr.clone());
             let before = self.addresses(view);
-            view.leaving.extend(before.into_iter().filter(|(id, _)| gone(id)));
+            view.leaving.extend(before.into_iter().filter(|(id, _)| is_removed(id)));
             view.leaving.retain(|id, _| !configuration.contains(*id));
-            view.versions.retain(|id, _| !gone(id));
+            view.versions.retain(|id, _| !is_removed(id));
             let has_moved = |id: &NodeId| {
                 addr(&view.configuration, id).is_some_and(|before| addr(&configuration, id) != Some(before))
             };
-            view.addrs.forget(|id| gone(&id), |id| has_moved(&id));
+            view.addrs.forget(|id| is_removed(&id), |id| has_moved(&id));
             view.configuration = configuration;
         });
         Ok(())
@@ -173,9 +173,9 @@ impl Members {
     /// Waits until `id` is a member, and then until `id` has been removed and its grace period has ended.
     pub(super) async fn wait_until_removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
-        for stays in [true, false] {
-            let here = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);
-            let _ = views.wait_for(|view| here(view) == stays).await; // cannot fail: `self` owns the sender
+        for expected in [true, false] {
+            let is_present = |view: &View| view.configuration.contains(id) || view.leaving.contains_key(&id);
+            let _ = views.wait_for(|view| is_present(view) == expected).await; // cannot fail: `self` owns the sender
         }
     }
 

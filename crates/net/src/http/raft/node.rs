@@ -59,7 +59,7 @@ impl RaftApi {
         ask: Ask,
         timeout: Duration,
     ) -> Result<Result<T, RequestError>, Refusal> {
-        let may_have = match ask {
+        let side_effect = match ask {
             Ask::Write(_) | Ask::Administer(_) => SideEffect::StateChange,
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read(_)
@@ -70,7 +70,7 @@ impl RaftApi {
             | Ask::CloseView(_) => SideEffect::ReadOnly,
         };
         let command = |id| Command { id: RequestId(id), ask, timeout };
-        Ok(self.machine.request(command, may_have, timeout).await?.map(unwrap_answer))
+        Ok(self.machine.request(command, side_effect, timeout).await?.map(unwrap_answer))
     }
 
     /// Runs `query` with the `consistency` and `timeout` from `parameters`.

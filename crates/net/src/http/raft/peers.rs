@@ -121,7 +121,7 @@ impl Admission for Members {
         }
     }
 
-    fn on_receive_error(&self, from: NodeId, why: &str, was_there: bool) {
-        self.known_peers().log_disconnect(from.as_str(), why, was_there);
+    fn on_receive_error(&self, from: NodeId, why: &str, was_established: bool) {
+        self.known_peers().log_disconnect(from.as_str(), why, was_established);
     }
 }

@@ -47,11 +47,11 @@ impl Api {
         if self.0.machine.halted.get().is_some() {
             return; // a halted node is not a leader
         }
-        let leads = self.0.machine.handle.inspect(|machine| {
+        let can_transfer = self.0.machine.handle.inspect(|machine| {
             let configuration = machine.raft().configuration();
             machine.raft().role() == RoleName::Leader && configuration.voters().nth(1).is_some()
         });
-        if leads.await.unwrap_or(false) {
+        if can_transfer.await.unwrap_or(false) {
             match members::administer(&self.0, Administration::Transfer(None), timeout).await {
                 Ok(()) => tracing::info!("transferred the leadership to another node"),
                 Err(_) => {
@@ -131,16 +131,16 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
             Ok(peers::accept(request, &node.info.members, &node.peer_streams, &node.machine.handle))
         }
         (_, "/kv") => {
-            let does = "POST /kv {\"key\",\"value\"} sets a key, GET /kv lists them, DELETE /kv/KEY deletes one";
-            Err(Refusal::method("GET, HEAD, POST", does))
+            let usage = "POST /kv {\"key\",\"value\"} sets a key, GET /kv lists them, DELETE /kv/KEY deletes one";
+            Err(Refusal::method("GET, HEAD, POST", usage))
         }
         (_, path) if path.starts_with("/kv/") => {
-            let does = "GET /kv/KEY reads it, DELETE /kv/KEY deletes it, POST /kv {\"key\",\"value\"} sets it";
-            Err(Refusal::method("DELETE, GET, HEAD", does))
+            let usage = "GET /kv/KEY reads it, DELETE /kv/KEY deletes it, POST /kv {\"key\",\"value\"} sets it";
+            Err(Refusal::method("DELETE, GET, HEAD", usage))
         }
         (_, "/snapshot") => {
-            let does = "GET /snapshot returns a backup, POST /snapshot shortens the log of this node";
-            Err(Refusal::method("GET, HEAD, POST", does))
+            let usage = "GET /snapshot returns a backup, POST /snapshot shortens the log of this node";
+            Err(Refusal::method("GET, HEAD, POST", usage))
         }
         (_, "/cut") if node.info.may_cut => {
             Err(Refusal::method("POST", "POST /cut {\"peers\":[\"ID\"]} ignores peers"))

@@ -74,12 +74,12 @@ impl TestNode {
         let (links, subscribers, halted) = (Links::default(), Subscribers::default(), Halted::default());
         let others = addrs.iter().filter(|(other, _)| **other != id).map(|(other, at)| (*other, at.to_string()));
         let members = Arc::new(Members::new(id, initial, others.collect(), known, links.clone()).unwrap());
-        let (told, now) = (subscribers.clone(), members.clone());
+        let (event_subscribers, event_members) = (subscribers.clone(), members.clone());
         let on_event = move |event| {
             if let Event::MembersChanged(configuration) = &event {
-                now.set_configuration(configuration.clone()).unwrap();
+                event_members.set_configuration(configuration.clone()).unwrap();
             }
-            told.on_event(event);
+            event_subscribers.on_event(event);
         };
         let (mut driver, handle) = Driver::new(machine, number, Duration::ZERO, writer, links, on_event);
         let info = NodeInfo {
@@ -95,10 +95,10 @@ impl TestNode {
         let api = Api::new(handle.clone(), info, subscribers.clone(), 1, halted.clone());
         let stop = CancellationToken::new();
         tokio::spawn(server::serve(listener, api.clone(), CancellationToken::new()));
-        let (ended, over) = (stop.clone(), subscribers.clone());
+        let (driver_stop, driver_subscribers) = (stop.clone(), subscribers.clone());
         tokio::spawn(async move {
-            driver.run(ended).await.unwrap();
-            over.give_up();
+            driver.run(driver_stop).await.unwrap();
+            driver_subscribers.give_up();
         });
         let started = handle.clone();
         tokio::spawn(async move { started.start().await.unwrap() });
@@ -135,7 +135,7 @@ impl TestNode {
 
     /// Repeats the request until it succeeds, and returns the JSON body.
     async fn request_until_ok(&self, method: Method, path: &str, body: &str) -> Value {
-        let asked = tokio::time::timeout(TIMEOUT, async {
+        let result = tokio::time::timeout(TIMEOUT, async {
             loop {
                 match self.request(method.clone(), path, body, None).await {
                     Some(answer) if answer.status.is_success() => {
@@ -145,7 +145,7 @@ impl TestNode {
                 }
             }
         });
-        asked.await.unwrap_or_else(|_| panic!("{method} {path} at {} has no good answer", self.id))
+        result.await.unwrap_or_else(|_| panic!("{method} {path} at {} has no good answer", self.id))
     }
 
     /// Disconnects this node from `peers`, and reconnects it to all other nodes.
@@ -213,11 +213,11 @@ impl History {
         self.members = members.into_iter().collect();
     }
 
-    fn count(&self, deed: &TestWrite) -> usize {
+    fn count(&self, write: &TestWrite) -> usize {
         let sets = |number: u64, change: &Change| {
             change.value.as_ref().is_some_and(|value| value.starts_with(format!("{number}:").as_bytes()))
         };
-        match deed {
+        match write {
             TestWrite::Set(number) => self.changes.values().filter(|change| sets(*number, change)).count(),
             TestWrite::Delete(number) => {
                 let key = format!("d{number}");
@@ -263,7 +263,7 @@ impl Chaos {
         self.next += 1;
         let timeout = ["1ms", "20ms", "200ms", "1s"][self.below(4)];
         let name = (self.below(3) == 0).then(|| format!("client-{number}:1"));
-        let asked = |method, path: &str, body: Value| {
+        let new_log = |method, path: &str, body: Value| {
             let body = if body.is_null() { String::new() } else { body.to_string() };
             RequestLog {
                 method,
@@ -275,10 +275,10 @@ impl Chaos {
         };
         if number.is_multiple_of(16) {
             let body = json!({ "id": format!("m{number}"), "addr": format!("127.0.0.1:{}", number + 1) });
-            return (TestWrite::AddMember(number), asked(Method::POST, "/members", body));
+            return (TestWrite::AddMember(number), new_log(Method::POST, "/members", body));
         }
         if number.is_multiple_of(4) {
-            return (TestWrite::Delete(number), asked(Method::DELETE, &format!("/kv/d{number}"), Value::Null));
+            return (TestWrite::Delete(number), new_log(Method::DELETE, &format!("/kv/d{number}"), Value::Null));
         }
         // Vary the value size to cover small bodies, bodies that need a memory reservation, and large responses.
         let value = format!("{number}:{}", "\u{1}".repeat([1, 5 << 10, 40 << 10][self.below(3)]));
@@ -289,7 +289,7 @@ impl Chaos {
             2 => body["value"] = json!("v".repeat(2 << 20)),
             _ => {}
         }
-        (TestWrite::Set(number), asked(Method::POST, "/kv", body))
+        (TestWrite::Set(number), new_log(Method::POST, "/kv", body))
     }
 
     /// Sends a few concurrent requests to random nodes. Some of the requests are retries.
@@ -297,31 +297,31 @@ impl Chaos {
         let mut batch = Vec::new();
         for _ in 0..4 {
             let known: Vec<_> = self.requests.keys().cloned().collect();
-            let deed = if !known.is_empty() && self.below(4) == 0 {
+            let write = if !known.is_empty() && self.below(4) == 0 {
                 known[self.below(known.len())].clone() // without an idempotency key, a retry may be applied twice
             } else {
-                let (deed, asked) = self.fresh();
-                if let TestWrite::Delete(number) = deed {
+                let (write, log) = self.fresh();
+                if let TestWrite::Delete(number) = write {
                     let body = json!({ "key": format!("d{number}"), "value": "x" }).to_string();
                     self.nodes[0].request(Method::POST, "/kv?timeout=2s", &body, None).await;
                 }
-                self.requests.insert(deed.clone(), asked);
-                deed
+                self.requests.insert(write.clone(), log);
+                write
             };
-            if !batch.iter().any(|(other, _)| *other == deed) {
-                batch.push((deed, self.below(self.nodes.len())));
+            if !batch.iter().any(|(other, _)| *other == write) {
+                batch.push((write, self.below(self.nodes.len())));
             }
         }
-        let ask = batch.iter().map(|(deed, at)| {
-            let RequestLog { method, path, body, idempotency_key, .. } = &self.requests[deed];
+        let ask = batch.iter().map(|(write, at)| {
+            let RequestLog { method, path, body, idempotency_key, .. } = &self.requests[write];
             self.nodes[*at].request(method.clone(), path, body, idempotency_key.as_deref())
         });
         let answers = join_all(ask).await;
-        for ((deed, _), answer) in batch.into_iter().zip(answers) {
+        for ((write, _), answer) in batch.into_iter().zip(answers) {
             if let Some(answer) = &answer {
                 self.record_kind(answer);
             }
-            self.requests.get_mut(&deed).unwrap().responses.push(answer);
+            self.requests.get_mut(&write).unwrap().responses.push(answer);
         }
     }
 
@@ -345,9 +345,11 @@ impl Chaos {
         let answers = self.nodes[0].exhaust(Memory::Answers);
         // The write is applied although no memory is left for its response. The response must not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
-        let told = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
-        self.requests
-            .insert(TestWrite::Set(number), RequestLog { method, path, body, idempotency_key: None, responses: told });
+        let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
+        self.requests.insert(
+            TestWrite::Set(number),
+            RequestLog { method, path, body, idempotency_key: None, responses: responses },
+        );
         self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;
         drop(answers);
         self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;
@@ -367,20 +369,21 @@ impl Chaos {
 
     /// Checks that all recorded responses are consistent with `history`.
     fn check(&self, history: &History) {
-        for (deed, asked) in &self.requests {
-            let RequestLog { path, idempotency_key, responses, .. } = asked;
-            let (told, times) = (responses.iter().flatten(), history.count(deed));
-            let said: Vec<_> = told.clone().map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).collect();
-            let said = said.iter().map(|said| said.chars().take(200).collect::<String>()).collect::<Vec<_>>();
+        for (write, log) in &self.requests {
+            let RequestLog { path, idempotency_key, responses, .. } = log;
+            let (received, times) = (responses.iter().flatten(), history.count(write));
+            let bodies: Vec<_> =
+                received.clone().map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).collect();
+            let bodies = bodies.iter().map(|bodies| bodies.chars().take(200).collect::<String>()).collect::<Vec<_>>();
             let about = format!(
-                "{deed:?} by {} {path} ({idempotency_key:?}) is {times} times in the history; answers: {said:#?}",
-                asked.method
+                "{write:?} by {} {path} ({idempotency_key:?}) is {times} times in the history; answers: {bodies:#?}",
+                log.method
             );
-            if told.clone().count() == responses.len() && told.clone().all(is_rejected) {
+            if received.clone().count() == responses.len() && received.clone().all(is_rejected) {
                 assert_eq!(times, 0, "refused, and done: {about}");
             }
-            let is_deletion_of_nothing = matches!(deed, TestWrite::Delete(_));
-            if told.clone().any(is_acknowledged) && !is_deletion_of_nothing {
+            let is_deletion_of_nothing = matches!(write, TestWrite::Delete(_));
+            if received.clone().any(is_acknowledged) && !is_deletion_of_nothing {
                 assert!(times > 0, "acknowledged, and not done: {about}");
             }
             if idempotency_key.is_some() || responses.len() == 1 {
@@ -423,10 +426,10 @@ async fn rejected_writes_never_take_effect() {
                 }
             }
         }
-        let lonely = (chaos.below(4) == 0).then(|| chaos.below(3));
+        let isolated = (chaos.below(4) == 0).then(|| chaos.below(3));
         for (at, node) in chaos.nodes.iter().enumerate() {
-            let hears = |other: usize| Some(at) != lonely && Some(other) != lonely;
-            node.cut((0..3).filter(|other| *other != at && !hears(*other)).map(|other| ids[other]));
+            let can_reach = |other: usize| Some(at) != isolated && Some(other) != isolated;
+            node.cut((0..3).filter(|other| *other != at && !can_reach(*other)).map(|other| ids[other]));
         }
         if chaos.below(6) == 0 {
             let (at, to) = (chaos.below(3), chaos.below(3));
@@ -496,9 +499,9 @@ async fn rejected_writes_never_take_effect() {
     }
 }
 
-async fn wait_until(node: &TestNode, holds: impl Fn(&RaftKv) -> bool + Clone + Send + 'static) {
+async fn wait_until(node: &TestNode, condition: impl Fn(&RaftKv) -> bool + Clone + Send + 'static) {
     let waiting = tokio::time::timeout(TIMEOUT, async {
-        while !node.handle.inspect(holds.clone()).await.unwrap() {
+        while !node.handle.inspect(condition.clone()).await.unwrap() {
             tokio::task::yield_now().await;
         }
     });

@@ -30,9 +30,9 @@ const REPLICA_LAG: u64 = 1 << 20;
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());
     let of = move |machine: &Replica| (machine.leads(now.read()), machine.leader(), machine.term());
-    let (leads, leader, term) = node.machine.inspect(of).await?;
+    let (is_leader, leader, term) = node.machine.inspect(of).await?;
     let leader = leader.map(|leader| leader.as_str().to_owned());
-    Ok(json(health_status(leads && !halted), &object!({ "leaderId": leader, "term": term.0 })))
+    Ok(json(health_status(is_leader && !halted), &object!({ "leaderId": leader, "term": term.0 })))
 }
 
 /// Handles `GET /replica?lag=SIZE`.
@@ -126,10 +126,10 @@ pub(super) async fn verify(node: &ReplicaApi, request: &Request<Incoming>) -> Re
             let followers: Vec<_> =
                 followers.iter().map(|(id, same)| object!({ "id": id.as_str(), "same": same })).collect();
             let hash = hash.to_string();
-            let said = object!({
+            let body = object!({
                 "at": at.0, "hash": hash, "same": same, "complete": complete, "followers": followers, "silent": silent
             });
-            Ok(json(StatusCode::OK, &said))
+            Ok(json(StatusCode::OK, &body))
         }
         other => unreachable!("each kind of request has its kind of answer, and not {other:?}"),
     }

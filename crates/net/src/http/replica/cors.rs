@@ -69,10 +69,10 @@ pub(super) fn options<B>(request: &Request<B>, allowed: &[String], methods: &'st
 mod tests {
     use super::*;
 
-    fn request(method: &str, origin: &str, asks: Option<&str>) -> Request<()> {
+    fn request(method: &str, origin: &str, requested_method: Option<&str>) -> Request<()> {
         let mut request = Request::builder().method(method).header(ORIGIN, origin);
-        if let Some(asks) = asks {
-            request = request.header(ACCESS_CONTROL_REQUEST_METHOD, asks);
+        if let Some(requested_method) = requested_method {
+            request = request.header(ACCESS_CONTROL_REQUEST_METHOD, requested_method);
         }
         request.body(()).unwrap()
     }
@@ -84,12 +84,12 @@ mod tests {
         assert!(permits(&request("GET", other, None), &named) && permits(&request("PUT", page, None), &named));
         assert!(!permits(&request("PUT", other, None), &named) && !permits(&request("PUT", page, None), &[]));
         let key = "DELETE, GET, HEAD, OPTIONS, PUT";
-        let asked = |origin, method, path| options(&request("OPTIONS", origin, Some(method)), &named, path).ok();
-        assert!(asked(other, "GET", key).is_some() && asked(other, "PUT", key).is_none());
-        let reply = asked(page, "PUT", key).unwrap();
+        let preflight = |origin, method, path| options(&request("OPTIONS", origin, Some(method)), &named, path).ok();
+        assert!(preflight(other, "GET", key).is_some() && preflight(other, "PUT", key).is_none());
+        let reply = preflight(page, "PUT", key).unwrap();
         assert!(reply.headers()[ACCESS_CONTROL_ALLOW_METHODS] == key && reply.headers()[ALLOW] == key);
-        let reply = asked(other, "GET", key).unwrap();
+        let reply = preflight(other, "GET", key).unwrap();
         assert_eq!(reply.headers()[ACCESS_CONTROL_ALLOW_METHODS], "GET, HEAD, OPTIONS");
-        assert!(asked(page, "PUT", "OPTIONS, POST").is_none(), "there is no PUT");
+        assert!(preflight(page, "PUT", "OPTIONS, POST").is_none(), "there is no PUT");
     }
 }

@@ -90,8 +90,8 @@ impl Feed {
         if self.shutdown.is_cancelled() {
             return Err(Stopped.into());
         }
-        let place = Arc::clone(&self.slots).try_acquire_owned();
-        let place = place.map_err(|_| {
+        let slot = Arc::clone(&self.slots).try_acquire_owned();
+        let slot = slot.map_err(|_| {
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many clients follow the events of this node")
                 .retry_after(5)
         })?;
@@ -100,33 +100,33 @@ impl Feed {
         }
         let after = events::resume_after(request.headers(), parameters.get("after"))?;
         let after = after.unwrap_or_else(|| *self.last_id.borrow());
-        Ok(self.stream(after, place))
+        Ok(self.stream(after, slot))
     }
 
-    fn stream(&self, after: u64, place: OwnedSemaphorePermit) -> Reply {
+    fn stream(&self, after: u64, slot: OwnedSemaphorePermit) -> Reply {
         let (parts, body) = mpsc::channel(1);
-        let cut = CancellationToken::new();
-        let (feed, slow) = (self.clone(), cut.clone());
+        let abort = CancellationToken::new();
+        let (feed, task_abort) = (self.clone(), abort.clone());
         tokio::spawn(async move {
-            let over = feed.shutdown.clone();
-            let told = over.run_until_cancelled(feed.run(after, &parts)).await;
-            if told == Some(StreamEnd::Stalled) {
-                slow.cancel();
+            let shutdown = feed.shutdown.clone();
+            let end = shutdown.run_until_cancelled(feed.run(after, &parts)).await;
+            if end == Some(StreamEnd::Stalled) {
+                task_abort.cancel();
             }
         });
-        events::reply(body, StreamSlot::new(cut, TimeSpent::default(), place))
+        events::reply(body, StreamSlot::new(abort, TimeSpent::default(), slot))
     }
 
     async fn run(&self, mut after: u64, parts: &mpsc::Sender<Result<Bytes, BrokenOff>>) -> StreamEnd {
-        let mut told = self.last_id.subscribe();
+        let mut last_id = self.last_id.subscribe();
         loop {
-            told.borrow_and_update();
+            last_id.borrow_and_update();
             let (part, is_last) = match self.after(after) {
                 Ok((part, through)) => {
                     after = through;
                     (part, false)
                 }
-                Err(Gone) => (gone(), true),
+                Err(Gone) => (gone_event(), true),
             };
             if !part.is_empty() {
                 match timeout(CLIENT_STALL, parts.send(Ok(part))).await {
@@ -136,7 +136,7 @@ impl Feed {
                 }
             }
             tokio::select! {
-                news = told.changed() => if news.is_err() { return StreamEnd::Closed },
+                changed = last_id.changed() => if changed.is_err() { return StreamEnd::Closed },
                 () = parts.closed() => return StreamEnd::Closed,
                 () = tokio::time::sleep(WATCH_KEEP_ALIVE) => {
                     let mut alive = BytesMut::new();
@@ -174,7 +174,7 @@ enum StreamEnd {
     Stalled,
 }
 
-fn gone() -> Bytes {
+fn gone_event() -> Bytes {
     let mut out = BytesMut::new();
     let why = serde_json::json!({ "error": "this node does not have all events after that one: read /status, then open a new stream" });
     sse::put(&mut out, None, sse::GONE, &why);

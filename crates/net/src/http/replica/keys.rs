@@ -21,7 +21,7 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["term", "timeout"])?;
     let (key, term, condition) = (key_in_path(key)?, term_of(&parameters)?, condition_of(&head.headers)?);
-    let (body, room) = node.memory.body(body).await?;
+    let (body, reservation) = node.memory.body(body).await?;
     let value = value_in(&body)?;
     let stored = Bytes::copy_from_slice(value.get().as_bytes());
     let operation = Operation::Set { key: key.clone(), value: stored, condition };
@@ -36,7 +36,7 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
         offset,
         acks,
     };
-    Ok(node.memory.reserve_or_reuse(room, with_tag(json(StatusCode::OK, &written), version)))
+    Ok(node.memory.reserve_or_reuse(reservation, with_tag(json(StatusCode::OK, &written), version)))
 }
 
 pub(super) async fn delete(node: &ReplicaApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {

@@ -46,12 +46,12 @@ impl ReplicaApi {
 
     /// Sends a request to the machine, and converts a failure into an error response.
     pub(super) async fn request(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
-        let may_have = match ask {
+        let side_effect = match ask {
             Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => SideEffect::StateChange,
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read { .. } | Ask::Verify => SideEffect::ReadOnly,
         };
         let command = |id| Command::Ask { id: RequestId(id), ask, timeout };
-        self.machine.request(command, may_have, timeout).await?.map_err(|error| self.refusal(&error))
+        self.machine.request(command, side_effect, timeout).await?.map_err(|error| self.refusal(&error))
     }
 }

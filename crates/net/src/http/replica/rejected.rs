@@ -103,11 +103,11 @@ impl RejectedFiles {
             let path = self.dir.join(&name);
             if name.ends_with(PART) {
                 fs::remove_file(&path)?;
-            } else if let Some(whole) = name.strip_suffix(SAVING) {
+            } else if let Some(final_name) = name.strip_suffix(SAVING) {
                 if first_of(&path)?.is_some_and(&is_in_log) {
                     fs::remove_file(&path)?; // the log was not truncated, so the writes will be reported again
                 } else {
-                    fs::rename(&path, self.dir.join(whole))?;
+                    fs::rename(&path, self.dir.join(final_name))?;
                 }
             }
         }
@@ -169,10 +169,10 @@ impl RejectedFiles {
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
-        let usual = format!("{stem}{FINAL}");
-        let path = self.dir.join(&usual);
+        let short_name = format!("{stem}{FINAL}");
+        let path = self.dir.join(&short_name);
         let is_other = path.try_exists()? && first_of(&path)?.is_some_and(|there| there != first);
-        Ok(if is_other { format!("{stem}-{}{FINAL}", event_json::history(first)) } else { usual })
+        Ok(if is_other { format!("{stem}-{}{FINAL}", event_json::history(first)) } else { short_name })
     }
 
     fn names(&self) -> io::Result<Vec<String>> {
@@ -363,8 +363,8 @@ mod tests {
         assert_eq!(content(&saved.file), LINES);
 
         // After a crash, the node saves the same writes with less information. The earlier information must be kept.
-        let forgets = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", None)];
-        let again = files.save(&Rejected { writes: forgets, ..rejected.clone() }).unwrap();
+        let partial = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", None)];
+        let again = files.save(&Rejected { writes: partial, ..rejected.clone() }).unwrap();
         files.keep(&again).unwrap();
         assert_eq!(content(&again.file), LINES);
 

@@ -46,9 +46,9 @@ impl Api {
         if machine.halted.get().is_some() {
             return; // a halted node is not a leader
         }
-        let leads =
+        let can_transfer =
             machine.handle.inspect(|machine| machine.role() == RoleName::Leader && machine.peers().any(|peer| peer.1));
-        if leads.await.unwrap_or(false) {
+        if can_transfer.await.unwrap_or(false) {
             match self.0.request(Ask::StepDown { to: None }, timeout).await {
                 Ok(_) => tracing::info!("another node is the leader"),
                 Err(_) => {
@@ -160,13 +160,13 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
         }
         (_, path) => match methods(path, node.info.may_cut) {
             Some(allowed) if path.starts_with("/key/") => {
-                let does =
+                let usage =
                     "GET /key/KEY reads a value, PUT /key/KEY stores the JSON in the body, DELETE /key/KEY deletes it";
-                Err(Refusal::method(allowed, does))
+                Err(Refusal::method(allowed, usage))
             }
             Some(allowed) => {
-                let does = if allowed == ACTION_METHODS { "POST" } else { "GET" };
-                Err(Refusal::method(allowed, &format!("use {does} {path}")))
+                let usage = if allowed == ACTION_METHODS { "POST" } else { "GET" };
+                Err(Refusal::method(allowed, &format!("use {usage} {path}")))
             }
             None => Err(Refusal::new(StatusCode::NOT_FOUND, "Not found")),
         },

@@ -153,19 +153,19 @@ fn name(id: NodeId) -> String {
 }
 
 /// Returns a split-brain warning if this node became the leader without a vote and is not connected to a majority.
-pub fn minority_leader_warning(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> {
-    if rule == Rule::Vote || !leads || living + 1 >= majority(nodes) {
+pub fn minority_leader_warning(rule: Rule, is_leader: bool, live_peers: usize, nodes: usize) -> Option<String> {
+    if rule == Rule::Vote || !is_leader || live_peers + 1 >= majority(nodes) {
         return None;
     }
-    let hears = match (living, nodes - 1) {
+    let connectivity = match (live_peers, nodes - 1) {
         (0, 1) => "is not connected to its only peer".to_owned(),
         (0, peers) => format!("is connected to none of its {peers} peers"),
-        (living, peers) => format!("is connected to only {living} of its {peers} peers"),
+        (live_peers, peers) => format!("is connected to only {live_peers} of its {peers} peers"),
     };
     Some(format!(
         "this node is the leader but {}. With --rule {}, the other nodes may have a second leader: when the two reconnect, one of \
          them rolls back its writes and keeps them in rejected/",
-        hears,
+        connectivity,
         rule.as_str()
     ))
 }
@@ -245,9 +245,9 @@ impl NodeInfo {
     }
 
     fn minority_warning(&self, machine: &Replica) -> Option<String> {
-        let living = machine.peers().filter(|(_, alive)| *alive).count();
+        let live_peers = machine.peers().filter(|(_, alive)| *alive).count();
         let config = machine.config();
-        minority_leader_warning(config.rule, machine.role() == RoleName::Leader, living, config.nodes())
+        minority_leader_warning(config.rule, machine.role() == RoleName::Leader, live_peers, config.nodes())
     }
 
     /// Returns `ok`, or the reason why the node cannot serve requests.
@@ -415,7 +415,7 @@ mod tests {
     fn only_unelected_leader_without_majority_gets_warning() {
         assert!(
             minority_leader_warning(Rule::Lowest, true, 0, 3)
-                .is_some_and(|said| said.contains("connected to none of its 2 peers"))
+                .is_some_and(|warning| warning.contains("connected to none of its 2 peers"))
         );
         assert!(
             minority_leader_warning(Rule::Lowest, true, 1, 3).is_none()
@@ -426,7 +426,8 @@ mod tests {
                 && minority_leader_warning(Rule::Highest, true, 0, 1).is_none()
         );
         assert!(
-            minority_leader_warning(Rule::Highest, true, 1, 5).is_some_and(|said| said.contains("1 of its 4 peers"))
+            minority_leader_warning(Rule::Highest, true, 1, 5)
+                .is_some_and(|warning| warning.contains("1 of its 4 peers"))
         );
     }
 }

@@ -209,25 +209,28 @@ impl<S: RosterProtocol> Roster<S> {
     }
 
     /// Queries the cluster id of `peer`. `own_addr` is this node's address.
-    pub async fn cluster_of(&self, peer: NodeId, place: &ServerAddress) -> Option<ClusterInfo> {
+    pub async fn cluster_of(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<ClusterInfo> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
-        upgrade::query_name(&addr, S::PROTOCOL, (self.id, place)).await.ok().and_then(|(_, said)| cluster_in(&said))
+        upgrade::query_name(&addr, S::PROTOCOL, (self.id, own_addr))
+            .await
+            .ok()
+            .and_then(|(_, headers)| cluster_in(&headers))
     }
 
     /// Sends one name query to each unnamed peer. `own_addr` is this node's address. The caller must pass each result to the machine first,
     /// and only then to [`Roster::name`] or [`Roster::forget`].
-    pub async fn ask_names(&self, place: &ServerAddress) -> Vec<(String, NameLookup)> {
-        let mut asked = JoinSet::new();
+    pub async fn ask_names(&self, own_addr: &ServerAddress) -> Vec<(String, NameLookup)> {
+        let mut queries = JoinSet::new();
         for addr in self.unnamed().into_keys() {
-            let (id, place) = (self.id, place.clone());
-            asked.spawn(async move { (upgrade::query_name(&addr, S::PROTOCOL, (id, &place)).await, addr) });
+            let (id, own_addr) = (self.id, own_addr.clone());
+            queries.spawn(async move { (upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr)).await, addr) });
         }
         let mut names: BTreeSet<_> = self.view.borrow().peers.keys().copied().collect();
-        let (mut told, mut answers) = (Vec::new(), asked.join_all().await);
+        let (mut lookups, mut answers) = (Vec::new(), queries.join_all().await);
         answers.sort_by(|(_, a), (_, b)| a.cmp(b));
         for (answer, addr) in answers {
-            let what = match answer {
-                Ok((name, said)) if name == self.id && boot_in(&said) == Some(self.boot) => NameLookup::Own,
+            let lookup = match answer {
+                Ok((name, headers)) if name == self.id && boot_in(&headers) == Some(self.boot) => NameLookup::Own,
                 Ok((name, _)) if name == self.id => NameLookup::Duplicate,
                 Ok((name, _)) if !names.insert(name) => NameLookup::Again(name),
                 Ok((name, _)) => NameLookup::Name(name),
@@ -239,9 +242,9 @@ impl<S: RosterProtocol> Roster<S> {
                     }
                 }
             };
-            told.push((addr, what));
+            lookups.push((addr, lookup));
         }
-        told
+        lookups
     }
 
     /// Marks the first round of name queries as finished. The number of nodes is then known.
@@ -275,8 +278,8 @@ impl<S: RosterProtocol> Roster<S> {
 
     fn record_query_error(&self, addr: &str, why: String) {
         self.view.send_if_modified(|view| {
-            if let Some(said) = view.unnamed.get_mut(addr) {
-                *said = Some(why);
+            if let Some(last_error) = view.unnamed.get_mut(addr) {
+                *last_error = Some(why);
             }
             false // no task waits for this change
         });
@@ -288,7 +291,7 @@ impl<S: RosterProtocol> Roster<S> {
     }
 
     /// Maintains a link to every peer and never returns. `own_addr` is this node's address.
-    pub async fn follow(self: Arc<Self>, place: ServerAddress) {
+    pub async fn follow(self: Arc<Self>, own_addr: ServerAddress) {
         let mut views = self.view.subscribe();
         loop {
             let to_dial = {
@@ -298,10 +301,10 @@ impl<S: RosterProtocol> Roster<S> {
             let names: BTreeMap<_, _> = to_dial.keys().map(|name| (S::peer(*name), *name)).collect();
             let wanted = to_dial.into_iter().map(|(name, addr)| (S::peer(name), addr)).collect();
             self.links.set(&wanted, |peer, addr: String, outbox: Arc<Outbox>| {
-                let (roster, place, to) = (Arc::clone(&self), place.clone(), names[&peer]);
+                let (roster, own_addr, to) = (Arc::clone(&self), own_addr.clone(), names[&peer]);
                 async move {
                     let name = format!("{to} at {addr}");
-                    link::keep_up(&name, &outbox, || dial(&addr, &roster, &place, to)).await;
+                    link::keep_up(&name, &outbox, || dial(&addr, &roster, &own_addr, to)).await;
                 }
             });
             let _ = views.changed().await; // cannot fail: `self` owns the sender
@@ -314,13 +317,13 @@ impl<S: RosterProtocol> Roster<S> {
     /// Returns the reason why this node must not start: a peer has other settings, or knows another node with this name.
     pub async fn may_start(&self, timeout: Duration) -> Result<(), String> {
         let mut views = self.view.subscribe();
-        let (begun, mut deadline) = (Instant::now(), Instant::now() + timeout);
+        let (start, mut deadline) = (Instant::now(), Instant::now() + timeout);
         loop {
             let view = views.borrow_and_update().clone();
-            let calls = &view.outcomes;
+            let outcomes = &view.outcomes;
             let mut duplicate = None;
-            for (peer, came) in calls {
-                match came {
+            for (peer, outcome) in outcomes {
+                match outcome {
                     DialOutcome::NoConflict => {}
                     DialOutcome::Misconfigured(why) => return Err(view.rejection_message(*peer, why)),
                     DialOutcome::Duplicate(why) => duplicate = Some(view.rejection_message(*peer, why)),
@@ -328,12 +331,12 @@ impl<S: RosterProtocol> Roster<S> {
             }
             match duplicate {
                 // The apparent duplicate may be a connection from this node's previous boot, so wait for it to close.
-                Some(why) if begun.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
-                Some(_) => deadline = deadline.max(begun + DUPLICATE_TIMEOUT),
-                None if view.peers.keys().all(|peer| calls.contains_key(peer)) => break,
+                Some(why) if start.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
+                Some(_) => deadline = deadline.max(start + DUPLICATE_TIMEOUT),
+                None if view.peers.keys().all(|peer| outcomes.contains_key(peer)) => break,
                 None => {}
             }
-            if tokio::time::timeout_at(deadline, views.changed()).await.is_err() && duplicate_in(calls).is_none() {
+            if tokio::time::timeout_at(deadline, views.changed()).await.is_err() && duplicate_in(outcomes).is_none() {
                 break;
             }
         }
@@ -344,14 +347,15 @@ impl<S: RosterProtocol> Roster<S> {
     /// message. The delay lets connections from the previous boot close. Unreachable peers do not count.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
-        let says = |view: &View| {
-            view.outcomes.iter().find_map(|(peer, came)| Some(view.rejection_message(*peer, came.duplicate()?)))
+        let duplicate_message = |view: &View| {
+            view.outcomes.iter().find_map(|(peer, outcome)| Some(view.rejection_message(*peer, outcome.duplicate()?)))
         };
         loop {
-            let _ = views.wait_for(|view| says(view).is_some()).await; // cannot fail: `self` owns the sender
-            let patience = tokio::time::timeout(DUPLICATE_TIMEOUT, views.wait_for(|view| says(view).is_none()));
-            if patience.await.is_err()
-                && let Some(why) = says(&self.view.borrow())
+            let _ = views.wait_for(|view| duplicate_message(view).is_some()).await; // cannot fail: `self` owns the sender
+            let resolved =
+                tokio::time::timeout(DUPLICATE_TIMEOUT, views.wait_for(|view| duplicate_message(view).is_none()));
+            if resolved.await.is_err()
+                && let Some(why) = duplicate_message(&self.view.borrow())
             {
                 return why;
             }
@@ -443,8 +447,8 @@ impl<S: RosterProtocol> Roster<S> {
         answered.is_some_and(|there| there != boot) && self.links.is_up(S::peer(peer))
     }
 
-    fn record_outcome(&self, peer: NodeId, came: DialOutcome) {
-        self.view.send_if_modified(|view| view.outcomes.insert(peer, came.clone()) != Some(came));
+    fn record_outcome(&self, peer: NodeId, outcome: DialOutcome) {
+        self.view.send_if_modified(|view| view.outcomes.insert(peer, outcome.clone()) != Some(outcome));
     }
 
     fn update_peer(&self, peer: NodeId, note: impl FnOnce(&mut PeerState)) {
@@ -487,24 +491,24 @@ impl<S: RosterProtocol> Roster<S> {
 async fn dial<S: RosterProtocol>(
     addr: &str,
     roster: &Roster<S>,
-    place: &ServerAddress,
+    own_addr: &ServerAddress,
     to: NodeId,
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
     let handshake = roster.known.as_ref().map(|known| Handshake::new(known, to));
     let call = Caller { roster, to, handshake };
-    let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, place), to, call).await;
+    let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, own_addr), to, call).await;
     let is_known_as_new = roster.known.as_ref().is_some_and(|known| handshake::record_dial(known, to, &dialled));
     let is_new = roster.known.as_ref().is_some_and(|known| known.is_new());
-    let refuses = rejection_in(&dialled);
-    let came = DialOutcome::classify(refuses, is_new || is_known_as_new);
-    let is_against = came != DialOutcome::NoConflict;
-    roster.record_outcome(to, came);
-    if dialled.is_ok() || refuses.is_some() {
-        roster.update_peer(to, |peer| peer.remote_rejection = refuses.map(|refused| refused.why.to_owned()));
+    let rejection = rejection_in(&dialled);
+    let outcome = DialOutcome::classify(rejection, is_new || is_known_as_new);
+    let is_conflict = outcome != DialOutcome::NoConflict;
+    roster.record_outcome(to, outcome);
+    if dialled.is_ok() || rejection.is_some() {
+        roster.update_peer(to, |peer| peer.remote_rejection = rejection.map(|refused| refused.why.to_owned()));
     }
     // Suppress errors that are reported elsewhere: a starting node exits with the conflict, and a new node logs why it is waiting.
-    let is_said_elsewhere = if is_against { !roster.view.borrow().has_started } else { is_known_as_new };
-    if is_said_elsewhere { Ok(None) } else { dialled }
+    let is_reported_elsewhere = if is_conflict { !roster.view.borrow().has_started } else { is_known_as_new };
+    if is_reported_elsewhere { Ok(None) } else { dialled }
 }
 
 struct Caller<'a, S: RosterProtocol> {
@@ -689,10 +693,11 @@ impl<S: RosterProtocol> Admission for Roster<S> {
     }
 
     async fn wait_until_revoked(&self, from: NodeId) {
-        let heard = self.state().get(&from).and_then(|peer| peer.incoming_boot);
+        let incoming_boot = self.state().get(&from).and_then(|peer| peer.incoming_boot);
         let mut views = self.view.subscribe();
         let is_unwanted = |view: &View| {
-            let is_other = view.dialled_boots.get(&from).is_some_and(|there| Some(*there) != heard);
+            let is_other =
+                view.dialled_boots.get(&from).is_some_and(|dialled_boot| Some(*dialled_boot) != incoming_boot);
             view.addrs.is_cut(from) || is_other
         };
         let view = views.wait_for(is_unwanted).await.map(|view| view.addrs.is_cut(from)); // `self` owns the sender

@@ -212,9 +212,9 @@ mod tests {
         let times = 3 * MAX_BOOTS;
         let starts = history_with_boots(dir.path(), times);
         assert!((1..=times as u64).all(|number| starts.of(number) == Some(start(number, number))));
-        let told: BootHistory = starts.recent().to_string().parse().unwrap();
+        let sent: BootHistory = starts.recent().to_string().parse().unwrap();
         let oldest = (times - MAX_BOOTS + 1) as u64;
-        assert!(told.contains(start(oldest, oldest)) && !told.contains(start(oldest - 1, oldest - 1)));
+        assert!(sent.contains(start(oldest, oldest)) && !sent.contains(start(oldest - 1, oldest - 1)));
         let text = starts.of(1).unwrap().to_string();
         assert_eq!(text.parse::<Boot>().unwrap(), start(1, 1));
         for text in ["", "1", "1 2", "x 00000000000000aa", "1 00000000000000aa,00000000000000bb"] {
@@ -255,8 +255,8 @@ mod tests {
         let dir = tempfile::tempdir().unwrap();
         let file = dir.path().join(STARTS);
         fs::write(&file, r#"{"format":2,"whatever":"it holds"}"#).unwrap();
-        let refused = BootHistory::begin(dir.path(), RandomId(1));
-        assert!(matches!(refused, Err(DataDirError::Newer { path, format: 2, .. }) if path == file));
+        let result = BootHistory::begin(dir.path(), RandomId(1));
+        assert!(matches!(result, Err(DataDirError::Newer { path, format: 2, .. }) if path == file));
         for damaged in ["", "{", r#"{"format":1,"number":0,"marks":["00000000000000aa"]}"#] {
             fs::write(&file, damaged).unwrap();
             assert!(

@@ -166,8 +166,8 @@ mod tests {
         let again = Cluster::open(dir.path(), true).unwrap();
         assert_eq!((cluster.info(), again.info()), (Some(info(9, true)), Some(info(9, true))));
         assert!(again.check("n1", "n2", None).is_ok() && again.check("n1", "n2", Some(info(10, false))).is_ok());
-        let refused = again.check("n1", "n2", Some(info(10, true))).unwrap_err();
-        assert!(refused.contains(dir.path().to_str().unwrap()) && refused.contains("000000000000000a"), "{refused}");
+        let error = again.check("n1", "n2", Some(info(10, true))).unwrap_err();
+        assert!(error.contains(dir.path().to_str().unwrap()) && error.contains("000000000000000a"), "{error}");
         std::fs::write(dir.path().join(CLUSTER), "{").unwrap();
         assert!(matches!(Cluster::open(dir.path(), true), Err(DataDirError::Damaged { .. })));
     }

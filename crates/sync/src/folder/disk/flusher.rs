@@ -14,16 +14,16 @@ impl Flusher {
     /// Queues a file for flushing. Does nothing if another file is already waiting.
     pub(super) fn begin(&self, file: &File) {
         let start = || {
-            let (give, take) = sync_channel::<File>(1);
-            let write = move || take.into_iter().for_each(|file| drop(file.sync_data()));
-            Builder::new().name("flusher".to_owned()).spawn(write).ok().map(|_| give)
+            let (sender, receiver) = sync_channel::<File>(1);
+            let write = move || receiver.into_iter().for_each(|file| drop(file.sync_data()));
+            Builder::new().name("flusher".to_owned()).spawn(write).ok().map(|_| sender)
         };
         // Reopen the file, because Linux reports a write error only once per open file. A shared handle would hide the error from the later
         // `fsync`.
-        if let Some(give) = self.0.get_or_init(start)
+        if let Some(sender) = self.0.get_or_init(start)
             && let Ok(file) = File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))
         {
-            let _ = give.try_send(file);
+            let _ = sender.try_send(file);
         }
     }
 }

@@ -131,8 +131,8 @@ impl Disk {
     }
 
     fn rename(&self, from: &RelPath, to: &RelPath, flags: RenameFlags) -> io::Result<()> {
-        let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
-        fs::renameat_with(&there, old, &here, new, flags)?;
+        let ((old_parent, old), (new_parent, new)) = (self.open_parent(from)?, self.open_parent(to)?);
+        fs::renameat_with(&old_parent, old, &new_parent, new, flags)?;
         self.evict_from_cache(from);
         self.evict_from_cache(to);
         self.spelling.record(Some(from).filter(|_| flags != RenameFlags::EXCHANGE), Some(to));
@@ -168,9 +168,11 @@ impl Disk {
     /// Removes `path` and its descendants from the directory cache.
     fn evict_from_cache(&self, path: &RelPath) {
         let mut kept = self.lock_cache();
-        while let Some((gone, _)) = kept.range(path..).next().filter(|(kept, _)| *kept == path || kept.is_below(path)) {
-            let gone = gone.clone();
-            kept.remove(&gone);
+        while let Some((evicted, _)) =
+            kept.range(path..).next().filter(|(kept, _)| *kept == path || kept.is_below(path))
+        {
+            let evicted = evicted.clone();
+            kept.remove(&evicted);
         }
     }
 }
@@ -324,8 +326,8 @@ impl FileSystem for Disk {
 
     fn set_mode(&self, path: &RelPath, mode: u32) -> io::Result<()> {
         let (directory, name) = self.open_parent(path)?;
-        let there = fs::openat(directory, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
-        let stat = stat_open(&there)?;
+        let descriptor = fs::openat(directory, name, OFlags::PATH | OFlags::NOFOLLOW | OFlags::CLOEXEC, Mode::empty())?;
+        let stat = stat_open(&descriptor)?;
         let others = match stat.kind {
             Kind::Directory => stat.mode & 0o7000,
             Kind::File | Kind::Other(_) => 0,
@@ -333,7 +335,8 @@ impl FileSystem for Disk {
         };
         // `fchmod` rejects an `O_PATH` descriptor, and `chmod` on the path would follow links. The link in /proc leads to exactly the
         // opened file.
-        match fs::chmod(format!("/proc/self/fd/{}", there.as_raw_fd()), Mode::from_raw_mode(others | mode & 0o777)) {
+        match fs::chmod(format!("/proc/self/fd/{}", descriptor.as_raw_fd()), Mode::from_raw_mode(others | mode & 0o777))
+        {
             Err(Errno::NOENT) => Err(io::Error::other("cannot set permissions: /proc is not mounted")),
             done => Ok(done?),
         }

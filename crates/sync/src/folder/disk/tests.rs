@@ -45,29 +45,29 @@ fn symlinks_are_not_followed_in_any_path_component() {
     symlink("a", place.root.join("inner")).unwrap();
     symlink(place.outside.join("secret"), place.root.join("end")).unwrap();
     for disk in place.disks() {
-        for way in ["way/secret", "way/b/c", "inner/b"].map(path) {
+        for linked_path in ["way/secret", "way/b/c", "inner/b"].map(path) {
             let new = path("a/new");
             let file = disk.create(&path("mine")).unwrap();
             drop(file);
             let refused = [
-                disk.stat(&way).map(drop),
-                disk.open(&way).map(drop),
-                disk.create(&way).map(drop),
-                disk.list(&way).map(drop),
-                disk.read_link(&way).map(drop),
-                disk.set_mode(&way, 0o777),
-                disk.set_mtime(&way, WallTime(0)),
-                disk.make_directory(&way, 0o755),
-                disk.make_symlink(&way, b"x"),
-                disk.exchange(&way, &path("mine")),
-                disk.rename_new(&way, &new),
-                disk.rename_new(&path("mine"), &way),
-                disk.rename_over(&path("mine"), &way),
-                disk.remove_file(&way),
-                disk.remove_directory(&way),
+                disk.stat(&linked_path).map(drop),
+                disk.open(&linked_path).map(drop),
+                disk.create(&linked_path).map(drop),
+                disk.list(&linked_path).map(drop),
+                disk.read_link(&linked_path).map(drop),
+                disk.set_mode(&linked_path, 0o777),
+                disk.set_mtime(&linked_path, WallTime(0)),
+                disk.make_directory(&linked_path, 0o755),
+                disk.make_symlink(&linked_path, b"x"),
+                disk.exchange(&linked_path, &path("mine")),
+                disk.rename_new(&linked_path, &new),
+                disk.rename_new(&path("mine"), &linked_path),
+                disk.rename_over(&path("mine"), &linked_path),
+                disk.remove_file(&linked_path),
+                disk.remove_directory(&linked_path),
             ];
             for (number, refused) in refused.into_iter().enumerate() {
-                assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::NotADirectory, "call {number} at {way}");
+                assert_eq!(refused.unwrap_err().kind(), io::ErrorKind::NotADirectory, "call {number} at {linked_path}");
             }
             disk.remove_file(&path("mine")).unwrap();
         }

@@ -14,8 +14,8 @@ pub(super) fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     if files.is_empty() {
         return Ok(Vec::new());
     }
-    let itself = |file: &File| identity(&Path::new("/proc/self/fd").join(file.as_raw_fd().to_string()));
-    let files: Vec<_> = files.iter().map(itself).collect::<io::Result<_>>()?;
+    let identity_of = |file: &File| identity(&Path::new("/proc/self/fd").join(file.as_raw_fd().to_string()));
+    let files: Vec<_> = files.iter().map(identity_of).collect::<io::Result<_>>()?;
     let wanted: BTreeSet<_> = files.iter().copied().collect();
     let mut open = BTreeSet::new();
     for process in fs::read_dir("/proc")? {

@@ -243,18 +243,18 @@ impl Store {
     /// Resets the age of an old file, so that the store keeps it for the full retention time. Returns false if the store does not have the
     /// whole file.
     pub fn renew<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
-        let mut has_it = false;
+        let mut is_stored = false;
         for path in [CHUNKS, FILES].map(|kind| item_path(kind, content)) {
             if disk.find(&path)?.is_some() {
                 refresh(disk, &path)?;
-                has_it = true;
+                is_stored = true;
             }
         }
         let manifest = item_path(MANIFESTS, content);
-        if has_it && disk.find(&manifest)?.is_some() {
+        if is_stored && disk.find(&manifest)?.is_some() {
             refresh(disk, &manifest)?;
         }
-        Ok(has_it)
+        Ok(is_stored)
     }
 
     /// Returns the store path for a content, and makes sure that the path is unused. An existing file is renamed to a duplicate, not
@@ -263,9 +263,9 @@ impl Store {
         let first = item_path(kind, content);
         if disk.find(&first)?.is_some() {
             self.last_duplicate_number += 1;
-            let twin = path_for_name(kind, &format!("{content}.{}", self.last_duplicate_number));
-            disk.rename_new(&first, &twin)?;
-            self.duplicates.insert(twin);
+            let duplicate = path_for_name(kind, &format!("{content}.{}", self.last_duplicate_number));
+            disk.rename_new(&first, &duplicate)?;
+            self.duplicates.insert(duplicate);
         }
         Ok(first)
     }

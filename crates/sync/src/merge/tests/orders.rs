@@ -40,11 +40,11 @@ impl Scope {
             self.explored_count += 1;
             return;
         }
-        let deeds = [Action::Write(0), Action::Write(1), Action::Delete(0), Action::Delete(1), Action::Swap];
+        let actions = [Action::Write(0), Action::Write(1), Action::Delete(0), Action::Delete(1), Action::Swap];
         for known in self.histories.keys().copied().collect::<Vec<_>>() {
-            for deed in deeds {
+            for action in actions {
                 let history = &self.histories[&known];
-                let Some(changes) = self.changes(history.tree(), deed, file(CONTENTS[nth], TIMES[nth])) else {
+                let Some(changes) = self.changes(history.tree(), action, file(CONTENTS[nth], TIMES[nth])) else {
                     continue;
                 };
                 let author = author(1 + nth as u8 % 3);
@@ -59,7 +59,7 @@ impl Scope {
     }
 
     /// Returns the changes for a user action on a disk that matches `tree`, or `None` if the action is impossible.
-    fn changes(&self, tree: &Tree, deed: Action, file: Entry) -> Option<Vec<Change>> {
+    fn changes(&self, tree: &Tree, action: Action, file: Entry) -> Option<Vec<Change>> {
         let change = |path: &RelPath, entry| Change {
             path: path.clone(),
             entry,
@@ -72,7 +72,7 @@ impl Scope {
             paths.map(|path| change(path, None)).collect::<Vec<_>>()
         };
         let entry = |path: &RelPath| tree.at(path).map(|node| &node.entry);
-        match deed {
+        match action {
             Action::Write(at) => {
                 let path = &self.paths[at];
                 let mut changes = delete(path);

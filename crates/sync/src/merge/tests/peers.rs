@@ -77,7 +77,7 @@ impl World {
 
     fn act(&mut self, peer_index: usize, time: i64, action: Action) {
         let disk = &self.peers[peer_index].disk;
-        let is_directory = |path: &RelPath| disk.get(path).is_some_and(|there| there.entry.is_directory());
+        let is_directory = |path: &RelPath| disk.get(path).is_some_and(|on_disk| on_disk.entry.is_directory());
         // Returns the missing parent directories of a path, or `None` if a file blocks one of them.
         let parents = |path: &RelPath| {
             let parents =
@@ -140,8 +140,8 @@ fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
     let mut shown = BTreeMap::<EventId, Vec<&RelPath>>::new();
     for (path, node) in tree.iter() {
         for head in tree.heads(path) {
-            let says = peer.history.get(&head).unwrap().change.entry;
-            if says.is_some_and(|entry| entry.is_alike(&node.entry)) {
+            let head_entry = peer.history.get(&head).unwrap().change.entry;
+            if head_entry.is_some_and(|entry| entry.is_alike(&node.entry)) {
                 shown.entry(head).or_default().push(path);
             }
         }
@@ -170,14 +170,14 @@ proptest! {
 
     #[test]
     fn peers_converge_without_data_loss_after_random_actions(
-        deeds in proptest::collection::vec((0usize..3, any_action()), 1..60),
+        actions in proptest::collection::vec((0usize..3, any_action()), 1..60),
         clocks: [i8; 3],
         mut order: u64,
     ) {
         let mut world = World::new(3);
-        for (now, (who, deed)) in deeds.into_iter().enumerate() {
+        for (now, (peer_index, action)) in actions.into_iter().enumerate() {
             // The clocks of the peers can differ by more than the duration of the test.
-            world.act(who, now as i64 + i64::from(clocks[who]), deed);
+            world.act(peer_index, now as i64 + i64::from(clocks[peer_index]), action);
         }
         converge(&mut world.peers);
         check_versions_are_kept(&world)?;

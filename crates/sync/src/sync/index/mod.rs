@@ -354,11 +354,11 @@ impl<F: FileSystem> Index<F> {
     pub(super) fn begin_install(
         &mut self,
         disk: &F,
-        noted: Option<usize>,
+        indexed_events: Option<usize>,
         paths: &BTreeSet<RelPath>,
     ) -> io::Result<()> {
         self.unfinished.extend(paths.iter().cloned());
-        let written = self.append(disk, noted, false);
+        let written = self.append(disk, indexed_events, false);
         self.unfinished.retain(|path| !paths.contains(path));
         written?;
         // Queue the current entries again, because they stay valid if the install does not happen.
@@ -409,34 +409,39 @@ impl<F: FileSystem> Index<F> {
     ///
     /// # Errors
     /// Returns disk errors. The next call then retries the write.
-    pub(super) fn save(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
+    pub(super) fn save(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
         let needed = (self.paths.len() + self.origins.len()) as u64 * 200;
         if self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
-            return self.rewrite(disk, noted, ends);
+            return self.rewrite(disk, indexed_events, is_shutdown);
         }
-        self.append(disk, noted, ends)
+        self.append(disk, indexed_events, is_shutdown)
     }
 
-    fn append(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
-        let (mut frames, news) = (BytesMut::new(), self.unsaved.len());
-        put_state(&mut self.unsaved, &self.unfinished, noted, self.recorded_log_inode.unwrap_or(self.log_inode));
+    fn append(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
+        let (mut frames, unsaved_len) = (BytesMut::new(), self.unsaved.len());
+        put_state(
+            &mut self.unsaved,
+            &self.unfinished,
+            indexed_events,
+            self.recorded_log_inode.unwrap_or(self.log_inode),
+        );
         put_frame(&mut frames, &self.unsaved);
-        self.unsaved.truncate(news);
-        if ends {
+        self.unsaved.truncate(unsaved_len);
+        if is_shutdown {
             put_frame(&mut frames, END);
         }
         disk.write_at(&self.file, &frames, self.len)?;
         self.len += frames.len() as u64;
-        self.mark_saved(noted);
+        self.mark_saved(indexed_events);
         Ok(())
     }
 
-    fn mark_saved(&mut self, noted: Option<usize>) {
-        self.is_count_stale = noted.map_or(self.is_count_stale, |events| events == usize::MAX);
+    fn mark_saved(&mut self, indexed_events: Option<usize>) {
+        self.is_count_stale = indexed_events.map_or(self.is_count_stale, |events| events == usize::MAX);
         self.unsaved = BytesMut::new(); // release the buffer, which may be large
     }
 
-    fn rewrite(&mut self, disk: &F, noted: Option<usize>, ends: bool) -> io::Result<()> {
+    fn rewrite(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
         let new = RelPath::private("index.new");
         if disk.find(&new)?.is_some() {
             disk.remove_file(&new)?;
@@ -454,16 +459,16 @@ impl<F: FileSystem> Index<F> {
             }
         }
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
-        put_state(&mut frame, &self.unfinished, noted, self.recorded_log_inode.unwrap_or(self.log_inode));
+        put_state(&mut frame, &self.unfinished, indexed_events, self.recorded_log_inode.unwrap_or(self.log_inode));
         put_frame(&mut frames, &frame);
-        if ends {
+        if is_shutdown {
             put_frame(&mut frames, END);
         }
         disk.write_at(&file, &frames, len)?;
         disk.sync(&file)?;
         disk.rename_over(&new, &self::file())?;
         (self.file, self.len) = (file, len + frames.len() as u64);
-        self.mark_saved(noted);
+        self.mark_saved(indexed_events);
         Ok(())
     }
 }

@@ -92,9 +92,9 @@ pub(in crate::sync) struct Placement {
 impl Placement {
     /// Returns true if the rename has happened. Compares size and mtime, not inodes, because a restored backup has different inodes.
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
-        let look = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
-        let there = disk.find(&self.temp)?.map(|stat| look(Stamp::of(&stat)));
-        Ok(there.is_none() || there != self.entry.stamp.map(look))
+        let key = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
+        let at_temp = disk.find(&self.temp)?.map(|stat| key(Stamp::of(&stat)));
+        Ok(at_temp.is_none() || at_temp != self.entry.stamp.map(key))
     }
 }
 
@@ -124,15 +124,20 @@ pub(super) fn next_frame(from: &mut Bytes) -> Option<Bytes> {
 }
 
 /// Encodes the global state: the inode of the log, the unfinished installs, and the number of indexed events.
-pub(super) fn put_state(out: &mut BytesMut, begun: &BTreeSet<RelPath>, noted: Option<usize>, home: u64) {
+pub(super) fn put_state(
+    out: &mut BytesMut,
+    unfinished: &BTreeSet<RelPath>,
+    indexed_events: Option<usize>,
+    log_inode: u64,
+) {
     put_sized(out, &[]);
     out.put_u8(LOG_INODE);
-    out.put_u64(home);
-    for path in begun {
+    out.put_u64(log_inode);
+    for path in unfinished {
         put_sized(out, path.as_bytes());
         out.put_u8(INSTALL_STARTED);
     }
-    if let Some(events) = noted {
+    if let Some(events) = indexed_events {
         put_sized(out, &[]); // this record has no path
         out.put_u8(INDEXED_EVENTS);
         out.put_u64(events as u64);

@@ -105,7 +105,7 @@ fn edit_after_kill_during_conflict_keeps_the_losing_version() {
 /// conflict copy again. The index had not recorded the move, and the next run published a tombstone for the copy.
 #[test]
 fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
-    for heard_after in (0..30).map(|number| 20 * number) {
+    for connect_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
         (1..3).for_each(|other| net.cut(0, other));
         net.save(0, "a", "zero");
@@ -119,7 +119,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
         net.save(0, "a", "two"); // rate limiting delays this change
         net.peers[0].told.clear();
         for moment in (0..2000).step_by(20) {
-            if moment == heard_after {
+            if moment == connect_after {
                 net.connect(0, 1);
             }
             net.save(2, &format!("{moment}"), "text"); // keeps the index of peer 0 dirty
@@ -132,7 +132,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
         net.connect_all();
         net.run(LONG);
         let all = net.agreed();
-        assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{heard_after}: {all:?}");
+        assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{connect_after}: {all:?}");
     }
 }
 
@@ -343,12 +343,12 @@ fn published_restore_completes_after_a_kill() {
         engine.restore(path("a"), past.at(&path("a")).unwrap().entry.clone()).unwrap();
         net.peers[0].disk.stop_after(calls);
         net.run(SHORT);
-        let is_told = net.peers[1].engine.as_ref().unwrap().history().events().count() == 3;
+        let is_published = net.peers[1].engine.as_ref().unwrap().history().events().count() == 3;
         net.stop(0, false);
         net.start(0);
         net.connect(0, 1);
         net.run(LONG);
-        if is_told {
+        if is_published {
             assert_eq!(net.agreed(), files(&[("a", "text")]), "{calls} {is_there}");
         }
         assert_eq!(net.waiting(), Vec::<String>::new(), "{calls} {is_there}");
@@ -444,8 +444,8 @@ fn replacing_file_with_directory_after_kill_deletes_the_file() {
     net.run(SHORT);
     net.remove(0, "a");
     net.connect(0, 1);
-    let has_heard = |net: &Net| net.peers[0].engine.as_ref().unwrap().history().tree().at(&path("a/b")).is_some();
-    assert!(net.run_until(LONG, has_heard));
+    let has_received = |net: &Net| net.peers[0].engine.as_ref().unwrap().history().tree().at(&path("a/b")).is_some();
+    assert!(net.run_until(LONG, has_received));
     net.stop(0, false);
     net.save(0, "a/c", "mine");
     net.start(0);

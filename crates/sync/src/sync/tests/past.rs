@@ -30,7 +30,7 @@ fn deleted_or_overwritten_file_is_restored_from_a_peer() {
     net.run(SHORT);
     let all = net.agreed();
     assert_eq!((all["a"].as_str(), all.len()), ("old", 3), "{all:?}");
-    assert_eq!(net.peers[0].told.iter().filter(|told| matches!(told, Notice::Restored { .. })).count(), 2);
+    assert_eq!(net.peers[0].told.iter().filter(|notice| matches!(notice, Notice::Restored { .. })).count(), 2);
 }
 
 #[test]
@@ -125,14 +125,14 @@ fn restore_fails_if_no_peer_has_the_version() {
     let keep = Keep { age: Duration::ZERO, bytes: 0 };
     (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
     net.run(SHORT);
-    let cleaned = |told: &Notice| matches!(told, Notice::Cleaned { contents: 1, bytes: 3, left: 0, .. });
+    let cleaned = |notice: &Notice| matches!(notice, Notice::Cleaned { contents: 1, bytes: 3, left: 0, .. });
     assert!(net.peers[1].told.iter().any(cleaned), "{:?}", net.peers[1].told);
     let engine = net.peers[0].engine.as_mut().unwrap();
     let at = path("a");
     let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
     engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
     net.run(SHORT);
-    assert!(net.peers[0].told.iter().any(|told| matches!(told, Notice::NotRestored { .. })));
+    assert!(net.peers[0].told.iter().any(|notice| matches!(notice, Notice::NotRestored { .. })));
     assert_eq!(net.agreed(), files(&[]));
 }
 

@@ -68,12 +68,12 @@ fn too_many_rejected_event_chains_are_a_protocol_error() {
     let device = DeviceId(key.verifying_key().to_bytes());
     let entry = Some(Entry::Directory { mode: 0o755 });
     let change = Change { path: path("a"), entry, replaces: Vec::new(), moved_from: None, forgets: false };
-    let taken = (0..2000).take_while(|&incarnation| {
+    let accepted = (0..2000).take_while(|&incarnation| {
         let author = Author { device, incarnation };
         let (_, text) = Batch::write(&key, author, None, WallTime(1), vec![change.clone()]);
         engine.receive(id(1), Message::Batch { text: text.into(), contents_follow: false }).unwrap().is_ok()
     });
-    assert_eq!(taken.count(), 1000);
+    assert_eq!(accepted.count(), 1000);
 }
 
 /// Regression: after a peer with write access edited a file from a read-only peer, all its later changes were silently rejected.
@@ -126,10 +126,10 @@ fn fetch_switches_peer_after_a_stall_or_corrupt_data() {
             }
             net.connect_all();
             net.run(Duration::from_secs(60));
-            let there = net.tree(2);
+            let fetched = net.tree(2);
             assert!(
-                there.len() == 2 && there["large"] == net.tree(1 - still)["large"],
-                "damaged: {is_damaged}, {still}: {there:?}"
+                fetched.len() == 2 && fetched["large"] == net.tree(1 - still)["large"],
+                "damaged: {is_damaged}, {still}: {fetched:?}"
             );
         }
     }
@@ -148,7 +148,7 @@ fn unavailable_content_is_reported_and_does_not_block() {
     net.run(LONG);
     let engine = |peer: usize| net.peers[peer].engine.as_ref().unwrap();
     assert!(engine(1).is_settled() && engine(2).is_settled(), "{:?}", net.state());
-    assert!(net.troubles().iter().all(|(trouble, _)| trouble.contains("no connected peer has its content")));
+    assert!(net.troubles().iter().all(|(message, _)| message.contains("no connected peer has its content")));
     assert_eq!(net.troubles().len(), 2);
     net.start(0);
     net.connect_all();

@@ -25,8 +25,8 @@ enum Edit {
     Conflict,
 }
 
-pub(super) fn large(what: &str) -> String {
-    (0..20_000).map(|number: u32| number.to_string()).collect::<String>() + what
+pub(super) fn large(suffix: &str) -> String {
+    (0..20_000).map(|number: u32| number.to_string()).collect::<String>() + suffix
 }
 
 /// Creates two disconnected peers, and makes the change on peer 0. Peer 1 receives the change when they reconnect.
@@ -73,11 +73,11 @@ struct Outcome {
 
 /// Kills peer 1 after `calls` disk operations, and then overwrites the file as the user of peer 1. If `again` is set, kills the restarted
 /// peer after `again` disk operations and overwrites the file a second time.
-fn replace_after_kill(deed: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
-    let mut net = edit_while_disconnected(deed, quirks);
+fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
+    let mut net = edit_while_disconnected(edit, quirks);
     let new = net.tree(0)["a"].clone();
     let mut texts = BTreeSet::from([new.clone()]);
-    if matches!(deed, Edit::Conflict) {
+    if matches!(edit, Edit::Conflict) {
         texts.insert(net.tree(1)["a"].clone());
     }
     net.peers[1].disk.stop_after(calls);
@@ -101,11 +101,11 @@ fn replace_after_kill(deed: Edit, quirks: Quirks, calls: u64, again: Option<u64>
     net.run(LONG);
     let (all, waiting) = (net.agreed(), net.waiting());
     let has_all = texts.iter().all(|text| all.values().any(|other| other == text));
-    let may_have_copy = matches!(deed, Edit::Conflict) && seen.as_ref() != Some(&new);
+    let may_have_copy = matches!(edit, Edit::Conflict) && seen.as_ref() != Some(&new);
     let is_right = has_all && (may_have_copy || all.len() == texts.len()) && waiting.is_empty();
     let wrong = || {
         format!(
-            "{deed:?}, {quirks:?}, killed after {calls}, {again:?}: {seen:?} was replaced, and there is {all:?}, {waiting:?}"
+            "{edit:?}, {quirks:?}, killed after {calls}, {again:?}: {seen:?} was replaced, and there is {all:?}, {waiting:?}"
         )
     };
     Outcome { failure: (!is_right).then(wrong), has_finished, has_replaced: seen == Some(new) }
@@ -113,11 +113,11 @@ fn replace_after_kill(deed: Edit, quirks: Quirks, calls: u64, again: Option<u64>
 
 /// Kills peer 1 after 0, 1, 2, ... disk operations, until it finishes its work before the kill.
 #[track_caller]
-fn kill_at_every_moment(deeds: &[Edit], quirks: Quirks) {
+fn kill_at_every_moment(edits: &[Edit], quirks: Quirks) {
     let mut wrong = Vec::new();
-    for deed in deeds {
+    for edit in edits {
         for calls in 0.. {
-            let outcome = replace_after_kill(*deed, quirks, calls, None);
+            let outcome = replace_after_kill(*edit, quirks, calls, None);
             wrong.extend(outcome.failure);
             if outcome.has_finished {
                 break;
@@ -156,8 +156,8 @@ fn kill_during_non_atomic_install_causes_no_extra_copy() {
 #[test]
 fn file_overwritten_between_two_kills_gets_no_conflict_copy() {
     let mut wrong = Vec::new();
-    for deed in [Edit::Create, Edit::Replace, Edit::RenameOver, Edit::Conflict] {
-        let run = |calls, again| replace_after_kill(deed, Quirks::default(), calls, again);
+    for edit in [Edit::Create, Edit::Replace, Edit::RenameOver, Edit::Conflict] {
+        let run = |calls, again| replace_after_kill(edit, Quirks::default(), calls, again);
         let first = (0..).find(|calls| run(*calls, None).has_replaced).expect("it gets the text");
         let mut is_over = false;
         for run in (0..)

@@ -533,8 +533,8 @@ fn replacing_a_file_with_a_directory_deletes_the_file() {
         net.run(Duration::from_secs(10));
         let all = net.agreed();
         assert_eq!(all["d/b"], "2", "{steps} steps: {all:?}");
-        let waits = |peer: usize| net.peers[peer].engine.as_ref().unwrap().waiting().count();
-        assert_eq!((waits(0), waits(1)), (0, 0), "{steps} steps");
+        let waiting_count = |peer: usize| net.peers[peer].engine.as_ref().unwrap().waiting().count();
+        assert_eq!((waiting_count(0), waiting_count(1)), (0, 0), "{steps} steps");
     }
 }
 

@@ -84,11 +84,11 @@ fn change(nodes: &mut Nodes<RaftScript>, change: Change) -> Result<Answer, Strin
     Ok(Answer::Told(position_facts(nodes.machine(leader).expect("it is up").log().configuration_position())))
 }
 
-fn ticket(nodes: &mut Nodes<RaftScript>, node: usize, asked: RequestKind) -> Ticket {
+fn ticket(nodes: &mut Nodes<RaftScript>, node: usize, kind: RequestKind) -> Ticket {
     nodes.own.latest_ticket += 1;
     let ticket = Ticket(nodes.own.latest_ticket);
     if let Some(up) = nodes.up_mut(node) {
-        up.application.pending.insert(ticket, asked);
+        up.application.pending.insert(ticket, kind);
     }
     ticket
 }

@@ -133,9 +133,9 @@ fn lost_segment_is_not_mistaken_for_compaction() {
     }
     restore(&five.dir, &whole);
     let place = five.compact_to(2, 2);
-    let begun = snapshot(&five.dir);
+    let compacted = snapshot(&five.dir);
     for lost in 2..=4 {
-        let mut files = begun.clone();
+        let mut files = compacted.clone();
         files.remove(&five.file(lost));
         restore(&five.dir, &files);
         assert_eq!(
@@ -147,11 +147,11 @@ fn lost_segment_is_not_mistaken_for_compaction() {
     restore(&five.dir, &BTreeMap::from([(five.mark(place), vec![])]));
     let error = open(&five.dir, five.options).unwrap_err().to_string();
     assert!(error.contains(five.file(2).to_str().unwrap()) && error.contains("restore"), "{error}");
-    let mut files = begun.clone();
+    let mut files = compacted.clone();
     files.remove(&five.mark(place));
     restore(&five.dir, &files);
     assert_eq!(error_position(&five.dir, five.options), Some((1, 0)), "without its mark a log begins with segment 1");
-    let mut files = begun;
+    let mut files = compacted;
     files.insert(five.mark(LogOffset { offset: place.offset + 8, ..place }), vec![]);
     restore(&five.dir, &files);
     assert_eq!(error_position(&five.dir, five.options), Some((2, place.offset + 8)), "no batch begins there");

@@ -264,8 +264,8 @@ mod tests {
         drop(open(&original).unwrap());
         fs::create_dir(&copy).unwrap();
         fs::copy(original.join(IDENTITY), copy.join(IDENTITY)).unwrap();
-        let said = open(&copy).unwrap_err().to_string();
-        assert!(said.contains(copy.to_str().unwrap()), "{said}");
+        let message = open(&copy).unwrap_err().to_string();
+        assert!(message.contains(copy.to_str().unwrap()), "{message}");
         drop(open_as(&copy, "n1", true).expect("it was moved"));
         drop(open(&copy).expect("once is enough"));
         drop(open(&original).expect("the original is what it was"));

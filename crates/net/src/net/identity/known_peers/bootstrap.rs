@@ -107,7 +107,7 @@ impl Bootstrap {
         };
         let known = |peer: &String| file.peers.get(peer).map(|known| known.incarnation.0);
         let needed = self.peers.iter().filter(|peer| !self.is_exempt(peer));
-        let has_data = self.statuses.values().any(|heard| matches!(heard, PeerStatus::HasData(_)));
+        let has_data = self.statuses.values().any(|status| matches!(status, PeerStatus::HasData(_)));
         !has_data && self.unnamed.is_empty() && founding::may_begin(needed.map(|peer| (known(peer), vouched(peer))))
     }
 
@@ -122,11 +122,11 @@ impl Bootstrap {
             PeerStatus::Unreachable | PeerStatus::OldVersion | PeerStatus::NotYet | PeerStatus::Vouched(_) => None,
         });
         if let Some((peer, cluster)) = with_data {
-            let said = refusals.received().get(peer).cloned();
+            let rejection = refusals.received().get(peer).cloned();
             let why = || PeerRejected::Emptied { me: peer.clone(), peer: me.to_owned(), cluster }.to_string();
-            return format!("refused by {peer}: {}", said.unwrap_or_else(why));
+            return format!("refused by {peer}: {}", rejection.unwrap_or_else(why));
         }
-        let mut is_mistaken = false;
+        let mut is_rejected = false;
         let missing = peers.iter().filter_map(|peer| {
             let what = match statuses.get(peer) {
                 Some(PeerStatus::Vouched(_)) => return None,
@@ -134,7 +134,7 @@ impl Bootstrap {
                 Some(PeerStatus::OldVersion) => "has an older version, which cannot confirm that it is new".to_owned(),
                 Some(PeerStatus::Unreachable | PeerStatus::HasData(_)) | None => match refusals.received().get(peer) {
                     Some(why) => {
-                        is_mistaken = true;
+                        is_rejected = true;
                         format!("answers: {why}")
                     }
                     None => "does not answer".to_owned(),
@@ -144,12 +144,12 @@ impl Bootstrap {
         });
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
-        let waits = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
+        let message = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
         // If a peer rejects this node, the configuration needs fixing, so omit the advice on starting without that peer.
-        if is_mistaken {
-            waits
+        if is_rejected {
+            message
         } else {
-            format!("{waits}. Start these nodes; if that is impossible, see docs/nodes.md, 'The first start'")
+            format!("{message}. Start these nodes; if that is impossible, see docs/nodes.md, 'The first start'")
         }
     }
 }

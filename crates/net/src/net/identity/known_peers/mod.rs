@@ -95,13 +95,13 @@ impl KnownPeers {
 
     /// Returns the message to send to a rejected peer.
     pub fn rejection_message(&self, why: &PeerRejected) -> String {
-        let said = self.membership.rejection_message(why);
+        let message = self.membership.rejection_message(why);
         let begins_anew = matches!(why, PeerRejected::OtherIncarnation { .. } | PeerRejected::Emptied { .. });
         match self.term.load(Ordering::Relaxed) {
             term @ 1.. if self.membership == Membership::Fixed && begins_anew => {
-                format!("{said}. The highest term that {} knows is {term}", self.me)
+                format!("{message}. The highest term that {} knows is {term}", self.me)
             }
-            _ => said,
+            _ => message,
         }
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
@@ -148,7 +148,7 @@ impl KnownPeers {
     }
 
     /// Builds the hello for `peer`. `boot_to_prove` is the number of an old boot whose id the peer needs as proof.
-    pub fn hello(&self, peer: &str, asked: Option<u64>) -> Hello {
+    pub fn hello(&self, peer: &str, boot_to_prove: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
         let starts = lock(&self.starts);
@@ -156,7 +156,7 @@ impl KnownPeers {
             cluster: file.cluster,
             incarnation: self.incarnation,
             starts: starts.recent(),
-            proof: asked.and_then(|number| starts.of(number)),
+            proof: boot_to_prove.and_then(|number| starts.of(number)),
             has_begun: Some(!self.is_new()),
             knows: known
                 .map(|known| Known { incarnation: known.incarnation, start: known.start.map(|start| start.number) }),
@@ -200,10 +200,11 @@ impl KnownPeers {
         let start = Some(hello.starts.latest());
         let is_known = same.is_some_and(|known| known.start == start);
         let met_early = member.is_none() && same.is_none_or(|known| known.met_early);
-        let met = Peer { incarnation: hello.incarnation, start, removed: false, met_early };
+        let entry = Peer { incarnation: hello.incarnation, start, removed: false, met_early };
         let remembered = known.filter(|known| !known.removed).map(|known| known.incarnation.0);
-        let said = hello.introduction();
-        let is_taken = founding::accepts_peer(!self.is_new(), remembered, file.awaited.contains(peer), &said);
+        let introduction = hello.introduction();
+        let is_accepted =
+            founding::accepts_peer(!self.is_new(), remembered, file.awaited.contains(peer), &introduction);
         match (member, known) {
             (None, Some(known)) if known.removed && known.incarnation == hello.incarnation => {
                 Err(PeerRejected::Removed { me, peer: name })
@@ -217,31 +218,31 @@ impl KnownPeers {
                 if file.peers.len() >= MAX_KNOWN_PEERS {
                     return Err(PeerRejected::NotAMember { me, peer: name });
                 }
-                self.remember(&mut file, name, met)
+                self.remember(&mut file, name, entry)
             }
             (None, _) => Err(PeerRejected::NotAMember { me, peer: name }),
             (Some(MemberAddr { incarnation: Some(wanted), .. }), _) if *wanted == hello.incarnation && !is_known => {
-                self.remember(&mut file, name, met)
+                self.remember(&mut file, name, entry)
             }
             (Some(MemberAddr { incarnation, .. }), _)
-                if incarnation.is_some_and(|it| it != hello.incarnation) || !is_taken =>
+                if incarnation.is_some_and(|it| it != hello.incarnation) || !is_accepted =>
             {
-                Err(if said.has_begun {
+                Err(if introduction.has_begun {
                     PeerRejected::OtherIncarnation { me, peer: name }
                 } else {
                     PeerRejected::Emptied { me, peer: name, cluster: file.cluster }
                 })
             }
             (Some(_), Some(_)) if is_known => Ok(()),
-            (Some(_), _) => self.remember(&mut file, name, met),
+            (Some(_), _) => self.remember(&mut file, name, entry),
         }
     }
 
     /// Records which boot of this node `peer` remembers, and deletes boot ids that no member needs any more.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
-        let Some(said) = remembered.get_mut(peer) else { return };
-        *said = match hello.knows {
+        let Some(known_boot) = remembered.get_mut(peer) else { return };
+        *known_boot = match hello.knows {
             Some(known) if known.incarnation == self.incarnation => known.start,
             Some(_) | None => None,
         };
@@ -254,15 +255,15 @@ impl KnownPeers {
         }
     }
 
-    fn remember(&self, file: &mut PeersFile, peer: String, met: Peer) -> Result<(), PeerRejected> {
+    fn remember(&self, file: &mut PeersFile, peer: String, entry: Peer) -> Result<(), PeerRejected> {
         let kept = self.persist(file, &peer, |file| {
             file.awaited.remove(&peer);
-            file.peers.insert(peer.clone(), met.clone());
+            file.peers.insert(peer.clone(), entry.clone());
         });
         match (kept, file.peers.get(&peer)) {
-            (Err(why), Some(known)) if known.incarnation == met.incarnation && known.removed == met.removed => {
+            (Err(why), Some(known)) if known.incarnation == entry.incarnation && known.removed == entry.removed => {
                 tracing::warn!("{why}. After a restart, this node could not recognise a copy of its disk");
-                file.peers.insert(peer, met);
+                file.peers.insert(peer, entry);
                 Ok(())
             }
             (kept, _) => kept,
@@ -341,9 +342,9 @@ impl KnownPeers {
     /// Makes a new node wait until `peers` confirm that they are new too. If `peers_have_no_data` is true, the operator confirms this for
     /// unreachable peers.
     #[must_use]
-    pub fn waiting_for(self, peers: BTreeSet<String>, they_have_no_data: bool) -> Self {
+    pub fn waiting_for(self, peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
-        *lock(&self.bootstrap) = Some(Bootstrap::new(peers, they_have_no_data));
+        *lock(&self.bootstrap) = Some(Bootstrap::new(peers, peers_have_no_data));
         self
     }
 

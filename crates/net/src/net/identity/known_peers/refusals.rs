@@ -93,15 +93,16 @@ mod tests {
 
     #[test]
     fn repeats_are_not_logged_and_number_of_names_is_limited() {
-        let mut said = BTreeMap::new();
+        let mut logged = BTreeMap::new();
         assert!(
-            record_if_new(&mut said, "n2", "no")
-                && !record_if_new(&mut said, "n2", "no")
-                && record_if_new(&mut said, "n2", "never")
+            record_if_new(&mut logged, "n2", "no")
+                && !record_if_new(&mut logged, "n2", "no")
+                && record_if_new(&mut logged, "n2", "never")
         );
-        let told =
-            (0..2 * MAX_REJECTED_NAMES).filter(|number| record_if_new(&mut said, &format!("x{number}"), "no")).count();
-        assert_eq!((told, said.len()), (MAX_REJECTED_NAMES - 1, MAX_REJECTED_NAMES));
-        assert!(record_if_new(&mut said, "n2", "no"), "a name that is known is told of all the same");
+        let new_names = (0..2 * MAX_REJECTED_NAMES)
+            .filter(|number| record_if_new(&mut logged, &format!("x{number}"), "no"))
+            .count();
+        assert_eq!((new_names, logged.len()), (MAX_REJECTED_NAMES - 1, MAX_REJECTED_NAMES));
+        assert!(record_if_new(&mut logged, "n2", "no"), "a name that is known is told of all the same");
     }
 }

@@ -39,14 +39,14 @@ fn peer_must_keep_incarnation_of_first_contact() {
     open(dir.path()).meet("n2", &hello(None, 7), ANY).unwrap();
     let again = open(dir.path());
     again.meet("n2", &hello(None, 7), ANY).unwrap();
-    let refused = again.meet("n2", &hello(None, 8), ANY).unwrap_err();
-    assert!(matches!(refused, PeerRejected::OtherIncarnation { .. }));
+    let error = again.meet("n2", &hello(None, 8), ANY).unwrap_err();
+    assert!(matches!(error, PeerRejected::OtherIncarnation { .. }));
     assert!(
         again.may_take_name("n2", RandomId(7))
             && !again.may_take_name("n2", RandomId(8))
             && again.may_take_name("n3", RandomId(8))
     );
-    assert!(refused.to_string().contains("docs/nodes.md, 'A lost data directory'"), "{refused}");
+    assert!(error.to_string().contains("docs/nodes.md, 'A lost data directory'"), "{error}");
 }
 
 #[test]
@@ -61,9 +61,9 @@ fn outdated_or_diverged_copy_of_known_peer_is_rejected() {
     let copies = [of(1, &[1]), of(3, &[3, 2, 1]), of(4, &[14, 3, 2, 1]), of(5, &[15, 14, 3, 2, 1])];
     for copy in &copies {
         for member in [ANY, None] {
-            let refused = known.meet("n2", copy, member).unwrap_err();
-            assert!(matches!(refused, PeerRejected::OtherPast { start: 4, .. }), "{refused}");
-            assert!(refused.to_string().contains("Stop this copy"), "{refused}");
+            let error = known.meet("n2", copy, member).unwrap_err();
+            assert!(matches!(error, PeerRejected::OtherPast { start: 4, .. }), "{error}");
+            assert!(error.to_string().contains("Stop this copy"), "{error}");
         }
     }
     known.meet("n2", &of(4, &[4, 3, 2, 1]), ANY).unwrap();
@@ -199,16 +199,16 @@ fn new_node_hello(incarnation: u64, knows: Option<u64>) -> Hello {
     Hello { has_begun: Some(false), knows, ..hello(None, incarnation) }
 }
 
-fn waiting(dir: &Path, they_have_no_data: bool) -> KnownPeers {
+fn waiting(dir: &Path, peers_have_no_data: bool) -> KnownPeers {
     let peers = BTreeSet::from(["n2".to_owned(), "n3".to_owned()]);
     let known = open(dir);
-    if known.has_waited() { known } else { known.waiting_for(peers, they_have_no_data) }
+    if known.has_waited() { known } else { known.waiting_for(peers, peers_have_no_data) }
 }
 
 fn receive_hello(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), PeerRejected> {
-    let met = known.meet(peer, hello, ANY);
+    let result = known.meet(peer, hello, ANY);
     known.record_hello(peer, hello);
-    met
+    result
 }
 
 #[test]
@@ -229,13 +229,13 @@ fn founding_completes_durably_once_all_peers_vouch() {
     let known = waiting(dir.path(), false);
     assert!(!known.is_new(), "it has begun for ever");
     for (peer, incarnation) in [("n2", 17), ("n3", 18)] {
-        let refused = receive_hello(&known, peer, &new_node_hello(incarnation, None)).unwrap_err();
-        assert!(matches!(refused, PeerRejected::Emptied { .. }), "{refused}");
-        let said = format!(
+        let error = receive_hello(&known, peer, &new_node_hello(incarnation, None)).unwrap_err();
+        assert!(matches!(error, PeerRejected::Emptied { .. }), "{error}");
+        let expected = format!(
             "{peer} has a new, empty data directory, and n1 has data. Keep the data directory of n1, and see docs/nodes.md, 'A \
              lost data directory'"
         );
-        assert_eq!(refused.to_string(), said);
+        assert_eq!(error.to_string(), expected);
     }
     receive_hello(&known, "n2", &new_node_hello(7, None)).expect("it may have crashed before it had begun");
 }
@@ -306,11 +306,11 @@ fn boot_of_any_age_is_proved_on_request() {
     let n2 = KnownPeers::open(mine.path(), "n2", RandomId(7), latest.unwrap()).unwrap();
     let unasked = n2.hello("n1", None);
     assert!(matches!(known.meet("n2", &unasked, ANY), Err(PeerRejected::OtherPast { start: 1, .. })));
-    let asked = n2.boot_to_prove(&known.hello("n2", None));
-    assert_eq!(asked, Some(1));
+    let boot_to_prove = n2.boot_to_prove(&known.hello("n2", None));
+    assert_eq!(boot_to_prove, Some(1));
     let copy = Hello { proof: Some(Boot { number: 1, id: RandomId(5) }), ..unasked };
     assert!(known.meet("n2", &copy, ANY).is_err());
-    known.meet("n2", &n2.hello("n1", asked), ANY).unwrap();
+    known.meet("n2", &n2.hello("n1", boot_to_prove), ANY).unwrap();
     assert_eq!(n2.boot_to_prove(&known.hello("n2", None)), None, "the latest is known now");
 }
 
