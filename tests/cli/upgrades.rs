@@ -91,7 +91,7 @@ fn file_from_newer_version_is_reported_as_newer_not_damaged() {
         stopped.assert_rejects(name, |path| fs::write(path, "").unwrap());
     }
     stopped.assert_rejects("log/00000000000000000001-0000000064.first", |path| {
-        fs::write(path, "more than a name").unwrap()
+        fs::write(path, "more than a name").unwrap();
     });
 
     // Put an unknown record type, an unknown command type and an unknown snapshot format into the log.

@@ -220,7 +220,7 @@ fn describe(figures: &Figures) -> String {
     let Figures { gets, found, gone, .. } = figures;
     let mut text = format!("tables   {} nodes in each\n", mean(&figures.table));
     let mut row = |name: &str, description: String| {
-        writeln!(text, "{name:<8} {description}").expect("writing to a string cannot fail")
+        writeln!(text, "{name:<8} {description}").expect("writing to a string cannot fail");
     };
     if let Some((messages, bytes)) = figures.idle_messages.zip(figures.idle_bytes) {
         row("idle", format!("each node sends {messages:.2} messages and {bytes:.0} bytes per second"));

@@ -103,7 +103,7 @@ impl Bully {
         let outranks_sender = !self.is_better(from);
         match self.role {
             Role::Leader { .. } if outranks_sender || self.config.sticky => {
-                self.send(from, self.heartbeat_body(now), out)
+                self.send(from, self.heartbeat_body(now), out);
             }
             Role::Leader { .. } => {
                 if self.decide_to_yield(now) {
@@ -123,7 +123,7 @@ impl Bully {
             }
             Role::Follower { reason: Reason::Start, .. } if outranks_sender => {} // this node starts an election after its initial wait
             Role::Candidate { .. } | Role::AwaitingVotes { .. } if outranks_sender => {
-                self.send(from, Body::Answer, out)
+                self.send(from, Body::Answer, out);
             }
             Role::Follower { .. } | Role::Candidate { .. } | Role::AwaitingVotes { .. } => {
                 if outranks_sender || self.config.quorum {

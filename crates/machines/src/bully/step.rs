@@ -61,7 +61,7 @@ impl Bully {
                 self.on_coordinator(now, from, term, sent, reason, out);
             }
             Body::Coordinator { reason, .. } => {
-                self.on_classic_coordinator(now, from, previous_term, term, reason, out)
+                self.on_classic_coordinator(now, from, previous_term, term, reason, out);
             }
             Body::Following { sent } => self.on_following(now, from, term, sent, out),
             Body::Alive => {}

@@ -142,7 +142,7 @@ impl Recovery {
                     Some(PendingSnapshot { log: Log::new(base), restorer: Restorer::default(), error: None });
             }
             Record::SnapshotTail(entries) => {
-                drop(self.pending_snapshot.take_if(|snapshot| !snapshot.log.replay(&entries)))
+                drop(self.pending_snapshot.take_if(|snapshot| !snapshot.log.replay(&entries)));
             }
             Record::SnapshotChunk(data) => {
                 if let Some(snapshot) = &mut self.pending_snapshot

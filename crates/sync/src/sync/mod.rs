@@ -30,6 +30,7 @@ mod index;
 mod install;
 mod keep_copies;
 mod late;
+mod leftovers;
 mod log;
 mod message;
 mod notice;

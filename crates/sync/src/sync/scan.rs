@@ -12,12 +12,12 @@ use std::io;
 use std::time::Duration;
 
 use super::index::{IndexEntry, Stamp};
+use super::leftovers::crash_leftover;
 use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use super::{Engine, Message, Notice};
 use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Stat, is_absent};
 use crate::merge::{Entry, OnDisk, PRIVATE, RelPath, WallTime};
-use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
@@ -673,36 +673,4 @@ impl<F: FileSystem> Engine<F> {
 fn missing_sync_dir_error() -> io::Error {
     let why = "its .sync is missing: the directory was removed, or another file system is mounted there";
     io::Error::new(io::ErrorKind::NotFound, why)
-}
-
-/// Returns the state to index if the scanned entry is left over from a crash. Returns `None` if the entry is a local change.
-fn crash_leftover<F: FileSystem>(
-    shared: &Shared<F>,
-    path: &RelPath,
-    known: Option<&IndexEntry>,
-    entry: &Entry,
-    stamp: &Stamp,
-) -> Option<OnDisk> {
-    let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
-    // The previous run installed this version, or a power failure reverted the file to it.
-    if (shared.lost_power || known.is_none())
-        && let Some(had) = shared.recovery.old_paths.get(path)
-        && let Some(event) = shared.history.find(path, entry)
-        && !shared.history.seen_with(had).contains(&event)
-    {
-        return Some(OnDisk { entry: entry.clone(), base: vec![event] });
-    }
-    // A power failure can leave a recently written file empty or filled with zeros.
-    let had_bytes = known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { size: 1.., .. }));
-    let is_hollow = || matches!(entry, Entry::File { size: 0, .. }) || has_only_zeros(shared, path, stamp);
-    let is_undone = shared.lost_power && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
-    is_undone.then(|| OnDisk { entry: entry.clone(), base: base.to_vec() })
-}
-
-fn has_only_zeros<F: FileSystem>(shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> bool {
-    let (Ok(file), mut piece) = (shared.disk.open(path), vec![0; 64 * 1024]) else { return false };
-    let mut pieces = (0..stamp.size).step_by(piece.len());
-    pieces.all(|at| {
-        shared.disk.read_at(&file, &mut piece, at).is_ok_and(|read| piece[..read].iter().all(|byte| *byte == 0))
-    })
 }

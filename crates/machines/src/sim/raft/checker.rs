@@ -66,7 +66,7 @@ impl Checker {
                     disk.pending_snapshot = Some(LogPositions { base: checkpoint.last, after: Vec::new() });
                 }
                 Record::SnapshotTail(entries) => {
-                    drop(disk.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)))
+                    drop(disk.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)));
                 }
                 Record::SnapshotEnd => {
                     let Some(snapshot_log) = disk.pending_snapshot.take() else { continue };

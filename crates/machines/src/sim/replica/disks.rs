@@ -50,7 +50,7 @@ impl Disk {
                 self.pending_snapshot = Some(LogPositions::after(base));
             }
             Record::SnapshotTail(entries) => {
-                drop(self.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)))
+                drop(self.pending_snapshot.take_if(|snapshot_log| !snapshot_log.append(entries)));
             }
             Record::SnapshotEnd => {
                 if let Some(snapshot_log) = self.pending_snapshot.take() {

@@ -346,10 +346,8 @@ impl Chaos {
         // The write is applied although no memory is left for its response. The response must not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
         let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
-        self.requests.insert(
-            TestWrite::Set(number),
-            RequestLog { method, path, body, idempotency_key: None, responses: responses },
-        );
+        self.requests
+            .insert(TestWrite::Set(number), RequestLog { method, path, body, idempotency_key: None, responses });
         self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;
         drop(answers);
         self.send_untracked(0, "/kv", &set("other", json!({ "if_value": null }))).await;

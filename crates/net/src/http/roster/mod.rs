@@ -15,7 +15,6 @@
 //! and also their names once both sides know all names.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::fmt::Debug;
 use std::marker::PhantomData;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -27,8 +26,10 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+mod protocol;
 mod settings;
 
+pub use self::protocol::{RosterProtocol, Speech};
 use self::settings::NAMES;
 pub use self::settings::{CHANGES, Settings};
 use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, duplicate_in, rejection_in};
@@ -58,21 +59,6 @@ const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks whether the outgoing connection to a peer is up.
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
-
-/// The peer protocol that the nodes of a roster use.
-pub trait RosterProtocol: Send + Sync + 'static {
-    const PROTOCOL: PeerProtocol;
-
-    /// The protocol's type for peer ids.
-    type Peer: Copy + Ord + Debug + Send + 'static;
-
-    /// Converts the name of a node on the roster into the protocol's peer id.
-    fn peer(name: NodeId) -> Self::Peer;
-}
-
-/// Deprecated: renamed to [`RosterProtocol`].
-#[doc(hidden)]
-pub use RosterProtocol as Speech;
 
 /// The peers of a node, and the links to them.
 #[derive(Debug)]
