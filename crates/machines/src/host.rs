@@ -123,7 +123,7 @@ impl<P: Protocol> Host<P> {
         self.timers.remove(&timer).is_some()
     }
 
-    /// Returns the next records to write, in order. The batch ends as soon as its size reaches [`MAX_BATCH_BYTES`]. Returns `None` if there
+    /// Returns the next records to write, in order. The batch ends as soon as its size reaches `MAX_BATCH_BYTES`. Returns `None` if there
     /// are no records, or if the previous batch is not yet durable.
     pub fn take_batch(&mut self, now: Time) -> Option<Vec<P::Record>> {
         if self.taken > self.durable || self.records.is_empty() {

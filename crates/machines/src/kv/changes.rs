@@ -26,7 +26,7 @@ impl Change {
     }
 }
 
-/// The latest changes, limited to [`MAX_CHANGES`] changes and [`MAX_CHANGES_BYTES`] bytes. The newest change is always kept.
+/// The latest changes, limited to `MAX_CHANGES` changes and `MAX_CHANGES_BYTES` bytes. The newest change is always kept.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
     /// One change per version, without gaps.

@@ -7,7 +7,7 @@
 //! version. If `since` is not below the current version, the client cannot choose a later one, so the name is handled like a plain name.
 //!
 //! A plain name is stored as a fingerprint: 64 bits of its SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The
-//! latest [`FORGOTTEN_GENERATION`] times [`FORGOTTEN_GENERATIONS`] names are stored, plus up to one more generation. Older names are
+//! latest `FORGOTTEN_GENERATION` times `FORGOTTEN_GENERATIONS` names are stored, plus up to one more generation. Older names are
 //! discarded. A name takes 8 bytes, or about three times as much in the youngest generation. The total is at most 16 MiB in memory and 10
 //! MiB in a snapshot.
 

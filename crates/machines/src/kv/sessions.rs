@@ -1,14 +1,14 @@
 //! Client sessions for exactly-once semantics (Raft thesis §6.3). The outcomes of requests with an id are stored, so that a retry gets the
 //! stored outcome and is not applied again. Sessions are part of the replicated state, so they survive failovers and snapshots.
 //!
-//! At most [`SESSION_WINDOW`] outcomes per client and [`MAX_CLIENTS`] clients are stored. Eviction depends only on the order of log
+//! At most `SESSION_WINDOW` outcomes per client and `MAX_CLIENTS` clients are stored. Eviction depends only on the order of log
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
 //! Older versions of netbelt apply the requests of evicted clients again, so old and new nodes would diverge. In a cluster that an older
 //! version initialised, names are therefore recorded only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with
 //! `keep_forgotten` set. An older node stops when it applies this entry. No client is evicted before a cluster is initialised, because
-//! fewer than [`MAX_CLIENTS`] writes are accepted until then.
+//! fewer than `MAX_CLIENTS` writes are accepted until then.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ pub(super) const MAX_CLIENTS: usize = 10_000;
 /// The sessions of the most recently active clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
-    /// Always [`MAX_CLIENTS`], except in simulations.
+    /// Always `MAX_CLIENTS`, except in simulations.
     max_clients: usize,
     clients: BTreeMap<Bytes, Client>,
     /// Client names by `last_used`, so the least recently used client comes first.

@@ -60,7 +60,7 @@ impl Queue {
 }
 
 impl Outbox {
-    /// Queues a message. Drops the message if the link is down or [`LINK_QUEUE_BYTES`] are already queued.
+    /// Queues a message. Drops the message if the link is down or `LINK_QUEUE_BYTES` are already queued.
     pub fn put(&self, message: &impl Wire) {
         let Queue { stream, session, frames } = &mut *self.queue();
         if stream.is_some() && frames.len() < LINK_QUEUE_BYTES {

@@ -14,7 +14,7 @@
 //! | `install` | executes these steps without overwriting unscanned local changes |
 //! | `fetch`, `serve` | download content from peers, and send content to peers |
 //! | `deletes` | holds a mass deletion until the user confirms it |
-//! | `recovery` | distinguishes local changes from unfinished installs after a crash |
+//! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!

@@ -7,7 +7,7 @@
 //! ```
 //!
 //! The data is the same as the node's output with `--json`. A new stream starts with the next event. A client resumes an interrupted stream
-//! with `Last-Event-ID` or `?after=`. The node keeps the latest [`FEED_EVENTS`] events. If a client requests older events or falls too far
+//! with `Last-Event-ID` or `?after=`. The node keeps the latest `FEED_EVENTS` events. If a client requests older events or falls too far
 //! behind, the stream ends with `event: gone`. The client should then read `/status` before it reconnects.
 
 use std::collections::VecDeque;

@@ -53,7 +53,7 @@ impl FromStr for Boot {
     }
 }
 
-/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most [`MAX_BOOTS`] ids.
+/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most `MAX_BOOTS` ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootHistory {
     number: u64,
@@ -111,7 +111,7 @@ impl BootHistory {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// Returns the latest [`MAX_BOOTS`] boots, which a node sends in every hello.
+    /// Returns the latest `MAX_BOOTS` boots, which a node sends in every hello.
     #[must_use]
     pub fn recent(&self) -> Self {
         Self { number: self.number, ids: self.ids.iter().take(MAX_BOOTS).copied().collect() }
@@ -136,7 +136,7 @@ impl BootHistory {
     }
 
     /// Deletes the ids of the boots before `number`, if that at least halves the history. Every member must know boot `number` or a later
-    /// one. The latest [`MAX_BOOTS`] ids are always kept, because older versions need them.
+    /// one. The latest `MAX_BOOTS` ids are always kept, because older versions need them.
     ///
     /// # Errors
     /// If the write fails. The history is then unchanged.
