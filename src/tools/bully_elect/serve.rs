@@ -20,7 +20,7 @@ use crate::http::bully::{Api, BullyProtocol, NodeInfo, PROTOCOL, name_of};
 use crate::http::roster::Roster;
 use crate::net::advertise::ServerAddress;
 use crate::net::disk::{self, Log, Options};
-use crate::net::driver::Driver;
+use crate::net::driver::{Driver, Handle};
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::identity::boot_history::BootHistory;
 use crate::net::identity::data_dir::{Claim, DataDir, DataDirError};
@@ -100,26 +100,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         let (handle, stop, timeout) = (handle.clone(), stop.clone(), args.timeout.min(CONNECT_TIMEOUT));
         let ready_file = args.ready_file.clone();
         async move {
-            let start_up = async {
-                roster.may_start(timeout).await?;
-                if let Some(known) = known {
-                    wait_for_founding(&known).await;
-                }
-                roster.start();
-                let _ = handle.start().await; // fails only if the driver has stopped
-                Ok(())
-            };
-            // Two nodes with the same ID that start together may be detected only later. Keep checking, so that they do not both lead.
-            let why = tokio::select! {
-                biased;
-                why = roster.until_duplicate() => why,
-                why = async {
-                    match start_up.await {
-                        Ok(()) => future::pending().await,
-                        Err(why) => why,
-                    }
-                } => why,
-            };
+            let why = run_until_rejected(&roster, known.as_deref(), &handle, timeout).await;
             ready::forget(ready_file.as_deref());
             let _ = rejection_sender.send(why); // read at the end of this function
             stop.cancel();
@@ -168,6 +149,32 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     match exit_receiver.try_recv().ok().flatten() {
         Some(code) if code != 0 => Err(Failure::new(Kind::Command { code }, "")),
         Some(_) | None => Ok(()),
+    }
+}
+
+/// Starts the machine once the peers accept this node. Returns only if the peers reject this node, with the reason.
+async fn run_until_rejected(
+    roster: &Arc<Roster<BullyProtocol>>,
+    known: Option<&KnownPeers>,
+    handle: &Handle<Bully>,
+    timeout: Duration,
+) -> String {
+    let start_up = async {
+        if let Err(why) = roster.may_start(timeout).await {
+            return why;
+        }
+        if let Some(known) = known {
+            wait_for_founding(known).await;
+        }
+        roster.start();
+        let _ = handle.start().await; // fails only if the driver has stopped
+        future::pending().await
+    };
+    // Two nodes with the same ID that start together may be detected only later. Keep checking, so that they do not both lead.
+    tokio::select! {
+        biased;
+        why = roster.until_duplicate() => why,
+        why = start_up => why,
     }
 }
 
