@@ -2,7 +2,7 @@
 //!
 //! - `options` parses the command line, with `workers` for `--workers` and `halt` for `--halt`;
 //! - `run` connects the reader, the pool, the printer and the signal handlers;
-//! - `reader` submits jobs, `intake` counts them, and `sizing` fits the pool to the system's limits;
+//! - `reader` submits jobs, `intake` counts them, and `sizing` limits the pool to the available files and processes;
 //! - `job` runs one job with its retries, and `ending` holds the result of an attempt;
 //! - `report` prints results, using `text`, `event` (JSON) and `bar` (progress);
 //! - `control` and `signals` handle signals;

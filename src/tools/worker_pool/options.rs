@@ -1,4 +1,4 @@
-//! Command-line options, and their conversion into the settings of a run.
+//! Defines the command-line options, and converts them into settings for the pool.
 
 use std::ffi::{OsStr, OsString};
 use std::io;
@@ -150,12 +150,12 @@ fn replace(text: &str) -> Result<OsString, String> {
     if text.is_empty() { Err("it must not be empty".to_owned()) } else { Ok(text.into()) }
 }
 
-/// The command template and the inputs of a run.
+/// The command template, and the inputs from which the jobs are built.
 pub(super) struct Plan {
     pub(super) template: Template,
     pub(super) inputs: Inputs,
     pub(super) reads_stdin: bool,
-    /// True if a job can have several values.
+    /// True if a job can have several input values, such as the columns of a line.
     pub(super) has_multiple_values: bool,
     /// Hint to print if there are no jobs.
     pub(super) no_jobs_hint: Option<String>,
@@ -286,7 +286,7 @@ impl Options {
         if self.null { Separator::Nul } else { Separator::Newline }
     }
 
-    /// Returns which logged commands to skip, or `None` if the run is not resumed.
+    /// Returns which commands from the job log to skip, or `None` without `--resume` and `--resume-failed`.
     pub(super) const fn skip(&self) -> Option<Skip> {
         match (self.resume, self.resume_failed) {
             (true, _) => Some(Skip::Finished),
@@ -312,7 +312,7 @@ fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
     Failure::local(format!("--workdir {}: {error}", dir.display()))
 }
 
-/// Returns a hint if the command line has a mistake that probably results in no jobs.
+/// Returns a hint if a mistake on the command line probably leaves the pool without jobs.
 fn no_jobs_hint(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
     if has_separator_in_command {
         return Some(

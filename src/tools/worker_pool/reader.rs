@@ -1,4 +1,4 @@
-//! Reads and submits jobs, and counts them in advance where possible.
+//! Reads jobs from the input and submits them to the pool. Also counts the jobs in advance where possible.
 
 use std::fs;
 use std::io;
@@ -27,7 +27,7 @@ pub(super) struct Reader {
     pub(super) intake: Arc<Intake>,
     pub(super) bar: ProgressBar,
     pub(super) runtime: Handle,
-    /// True if a job that ends with a carriage return causes a warning. Reset after the first warning.
+    /// Whether to warn about an input value that ends with a carriage return. Set to false after the first warning.
     pub(super) warns_of_returns: bool,
 }
 
@@ -75,7 +75,7 @@ impl Reader {
     }
 }
 
-/// Returns true if the job log contains the command of a job, in the form of worker-pool or of GNU parallel.
+/// Returns true if the job log already contains this job's command, as written by either `worker-pool` or GNU parallel.
 pub(super) fn is_logged(seen: &mut Seen, template: &Template, values: &[Vec<u8>], number: u64) -> bool {
     template.identity(values, number).is_ok_and(|command| seen.take(&quote::line(&command)))
         || template.inlined(values, number).is_some_and(|script| seen.take(&script))

@@ -40,7 +40,7 @@ pub(super) struct Printer {
     pub(super) output: Output,
     pub(super) quiet: bool,
     pub(super) format: TextFormat,
-    /// True if a job can have several values.
+    /// True if a job can have several input values, such as the columns of a line.
     pub(super) has_multiple_values: bool,
     /// Output lines of running jobs, with `--line-buffer`.
     pub(super) lines: mpsc::Receiver<Lines>,
@@ -60,13 +60,13 @@ pub(super) struct Printer {
 /// Numbers of finished jobs by status.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Tally {
-    /// Total of all statuses.
+    /// Number of finished jobs, whatever their status.
     jobs: u64,
     ok: u64,
     failed: u64,
     timeout: u64,
     cancelled: u64,
-    /// Counted only with `-S`.
+    /// Jobs whose connection failed before their result arrived. `None` without remote hosts (`-S`).
     #[serde(skip_serializing_if = "Option::is_none")]
     lost: Option<u64>,
 }
@@ -132,7 +132,8 @@ impl Printer {
         })
     }
 
-    /// Prints a job's result before logging it. If the pool is killed in between, a resumed run repeats the job and no output is lost.
+    /// Prints a job's result, then adds it to the job log. With this order, a crash between the two steps loses no output, because
+    /// `--resume` repeats the job.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
         self.tally.add(job.ending.status);
         if job.ending.status == Status::Lost && self.lost.len() < MAX_LISTED_LOST {
@@ -140,8 +141,8 @@ impl Printer {
         }
         let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
-        // Add missing newlines, because the bar would overwrite an incomplete line.
-        // Call `is_hidden` here, because it would deadlock inside `suspend`.
+        // End each output with a newline, because the progress bar would overwrite an incomplete line. Call `is_hidden` before `suspend`,
+        // because a call inside `suspend` would deadlock.
         let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {
@@ -197,7 +198,7 @@ impl Printer {
 
     fn print_json(&self, job: &Finished, printed: Option<(Capture, Capture)>) -> Result<(), Failure> {
         self.output.result(&JobEvent::new(job, printed.as_ref(), self.has_multiple_values), String::new)?;
-        // Keep the temporary files only after the JSON line with their names was printed.
+        // The JSON line has named the temporary output files, so they must not be deleted.
         for capture in printed.into_iter().flat_map(|(stdout, stderr)| [stdout, stderr]) {
             if let Some(Spilled::Named(file)) = capture.into_file() {
                 file.keep().map_err(|error| Failure::local(format!("cannot keep a job's output: {error}")))?;
@@ -206,7 +207,7 @@ impl Printer {
         Ok(())
     }
 
-    /// Returns the job log entry for `job`. A cancelled job gets no entry, so that a resumed run repeats it.
+    /// Returns the job log entry for `job`. A cancelled job gets no entry, so that `--resume` repeats it.
     fn entry(&self, job: &Finished, printed: Option<&(Capture, Capture)>) -> Option<Entry<Vec<u8>>> {
         let command = self.work.template.identity(&job.values, job.number).ok()?;
         let (exit, signal) = match job.ending.status {
@@ -278,12 +279,12 @@ impl Printer {
         text
     }
 
-    /// Returns true if no job finished or was skipped.
+    /// Returns true if the pool has neither finished nor skipped any job.
     pub(super) fn saw_no_jobs(&self) -> bool {
         self.tally.jobs == 0 && self.intake.skipped.load(Ordering::Relaxed) == 0
     }
 
-    /// Prints the summary, and returns the result that sets the exit code. A local error takes precedence over a signal.
+    /// Prints the summary, and returns the result that sets the exit code. An error of the pool itself takes precedence over a signal.
     pub(super) fn conclude(&self, outcome: Result<(), Failure>, signal: Option<u8>) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct Summary {

@@ -1,4 +1,4 @@
-//! Connects the reader, the pool, the printer and the signal handlers.
+//! Sets up the input reader, the pool, the result printer and the signal handlers, and runs all jobs.
 //!
 //! The reader, the workers and the printer run on their own threads. The main thread can therefore handle signals even if stdin, the job
 //! queue or stdout is blocked.
@@ -170,7 +170,8 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     printer.conclude(outcome, control.signal)
 }
 
-/// Connects to the hosts of `-S`. Installs the signal handlers first, because the ssh processes ignore signals and must be killed.
+/// Connects to the hosts of `-S`. Installs the signal handlers first, because on a signal this process must kill its ssh children, which
+/// ignore signals.
 async fn connect(
     options: &Options,
     print_notice: impl Fn(&str),

@@ -1,4 +1,4 @@
-//! Handles terminal signals on behalf of the jobs, which do not receive them because each job has its own process group.
+//! Handles terminal signals for the jobs. The terminal does not signal the jobs directly, because each job has its own process group.
 
 use std::time::Duration;
 use std::{fs, future};
@@ -76,16 +76,17 @@ impl PauseSignals {
     /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
     pub(super) async fn suspend(&mut self, jobs: &Groups) {
         let Some((stop, resume)) = &mut self.signals else { return };
-        // Use /proc, because the system calls return ID 0 for a group or session outside the container, which rustix cannot handle.
+        // Read the process group and session from `/proc`. The system calls return 0 for IDs outside the container, and rustix cannot
+        // handle 0.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
-            return; // no shell could resume an orphaned group, so the kernel would also ignore Ctrl-Z
+            return; // ignore Ctrl-Z as the kernel would, because no shell could resume an orphaned process group
         }
         let since = Instant::now();
         // Wait for jobs that are starting, so that they pause, too. The wait is limited, because a disk can hang.
         while !jobs.pause() && since.elapsed() < Duration::from_secs(1) {
             sleep(Duration::from_millis(2)).await;
         }
-        tokio::task::yield_now().await; // let the connections forward the pause to the hosts
+        tokio::task::yield_now().await; // let the connection tasks send the pause request to the remote hosts
         discard_pending(resume).await;
         if kill_process(getpid(), Signal::STOP).is_ok() {
             resume.recv().await;

@@ -1,4 +1,4 @@
-//! Fits the pool's workers, threads and window to the limits of open files and processes.
+//! Limits the numbers of workers, threads and unprinted results, so that the pool stays within its limits of open files and processes.
 
 use std::num::NonZeroUsize;
 
@@ -57,8 +57,8 @@ const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
 /// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Fits the pool to the limit of open files, and also returns the number of threads that fit. A finished job needs file descriptors until
-/// it is printed, because long output stays in temporary files.
+/// Shrinks the pool to fit the limit of open files. Returns the pool and its number of threads. Finished jobs count until they are printed,
+/// because long output stays in temporary files.
 fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
@@ -75,7 +75,7 @@ fn fit_to_file_limit(
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // Raise the limit only if the pool's own files fit below the original limit, which applies again while a job is spawned.
+    // The original file limit is restored while a job is spawned. So raise the limit only if the pool's own files fit within the original.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }
@@ -97,7 +97,7 @@ fn fit_to_file_limit(
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// With `--workers FILE`, the window is sized for at least this many workers, because the number can increase later.
+/// With `--workers FILE`, the reorder window of `--keep-order` is sized for at least this many workers, because the pool can grow later.
 const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 const RESIZABLE_WORKERS: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

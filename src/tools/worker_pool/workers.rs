@@ -98,7 +98,7 @@ pub(super) struct WorkersFile {
 impl WorkersFile {
     /// Reads the file, and also returns the initial number of workers.
     pub(super) fn new(path: &Path) -> Result<(Self, NonZeroUsize), String> {
-        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // --workdir changes the directory
+        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // `--workdir` changes the current directory later
         let contents = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let workers =
             number(&contents).map_err(|wrong| format!("the value in {} is invalid: {wrong}", path.display()))?;

@@ -1,4 +1,4 @@
-//! `worker-pool --remote`: runs the jobs that arrive on stdin, and reports them on stdout.
+//! The agent (`worker-pool --remote`) runs on a remote host. It reads jobs from stdin, and writes their results to stdout.
 //!
 //! If the connection closes or times out, the agent terminates its jobs and their descendants. It sends no results for these jobs, so the
 //! pool counts them as lost.
@@ -31,10 +31,10 @@ use crate::tools::worker_pool::job::START_TIMEOUT;
 use crate::tools::worker_pool::signals::UrgentSignals;
 use crate::tools::worker_pool::workers::processors;
 
-/// Maximum number of output pieces from running jobs that wait to be printed. Jobs block while this queue is full.
+/// Maximum number of output chunks that can wait to be printed. Running jobs block while this queue is full.
 pub(crate) const OUTPUT_QUEUE: usize = 64;
 
-/// Serves one pool until its connection ends.
+/// Runs the jobs that a pool sends, until the connection to that pool ends.
 pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
     let (mut signals, mut urgent) = (Signals::patient()?, UrgentSignals::new()?);
     let closed = CancellationToken::new();
@@ -58,7 +58,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
             }
             // A paused pool sends no heartbeats, so do not count them as missed.
             _ = heartbeat.tick(), if agent.has_heartbeats && agent.paused_at.is_none() => {
-                // If the queue is full, the queued events serve as heartbeats.
+                // Skip the heartbeat if the queue is full, because the queued events also show that the agent is alive.
                 let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat));
                 missed += 1;
                 if agent.max_missed_heartbeats.is_some_and(|max_missed| missed > max_missed) {
@@ -83,7 +83,7 @@ struct Agent {
     jobs: JoinSet<()>,
     /// Number of missed heartbeats after which the agent terminates its jobs, from [`Setup::patience`].
     max_missed_heartbeats: Option<u64>,
-    /// True after the first heartbeat. The pool sends none while it connects to other hosts.
+    /// True once the pool's first heartbeat has arrived. The pool sends no heartbeats until it has connected to all hosts.
     has_heartbeats: bool,
     paused_at: Option<Instant>,
 }
@@ -112,7 +112,7 @@ impl Agent {
         files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
         (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
         (self.runner.is_live, self.max_missed_heartbeats) = (setup.is_live, Some(setup.patience));
-        let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // the queue is empty before the first job
+        let _ = self.runner.events.try_send(messages::line(&Event::Accepted)); // cannot fail, because the queue is empty before the first job
         Ok(())
     }
 
@@ -121,7 +121,7 @@ impl Agent {
         match order {
             Order::Heartbeat => self.has_heartbeats = true,
             Order::Pause => {
-                groups.pause(); // always succeeds, because jobs are spawned on this same thread
+                groups.pause(); // no job can be in the middle of starting, because this thread spawns all jobs
                 self.paused_at.get_or_insert_with(Instant::now);
             }
             Order::Continue => self.paused_at.take().into_iter().for_each(|since| groups.go_on(since.elapsed())),
@@ -140,7 +140,7 @@ struct Runner {
     events: mpsc::Sender<Vec<u8>>,
     /// Cancelled when the connection has ended.
     closed: CancellationToken,
-    /// See [`Setup::is_live`]. Output is buffered by default, because a slow link would block the jobs and could make them time out.
+    /// True to send output line by line. Off by default, because a slow link would block the jobs and could make them time out.
     is_live: bool,
 }
 
@@ -192,7 +192,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Spawns a command, retrying while the system is out of resources. Fails if the shortage persists while no other job is running.
+    /// Spawns a command, and retries while the system is out of resources. Stops retrying after `START_TIMEOUT` without any running job.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {

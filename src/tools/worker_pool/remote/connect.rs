@@ -89,7 +89,8 @@ impl Connector {
         let interval = number("serveraliveinterval ");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
-        // The agent times out one interval before ssh disconnects, so its jobs get SIGTERM before another host retries them.
+        // The agent must time out one keepalive interval before ssh does. Its jobs then get SIGTERM before they are retried on another
+        // host.
         let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
         Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
     }
@@ -108,7 +109,7 @@ impl Connector {
         }
         .map_err(|exit| self.no_agent(exit))?;
         let setup = setup(processors);
-        // A write error shows up as a missing response.
+        // Ignore a write error, because reading the response below then fails too.
         let _ = ssh.input.write_all(&messages::line(&Request::Setup { setup: setup.clone() })).await;
         match next_event(&mut ssh).await {
             Ok(Event::Accepted) => Ok((ssh, setup)),
@@ -137,7 +138,7 @@ impl Connector {
         let mut ssh = self.ssh(&binary.install_command())?;
         for part in binary.bytes.chunks(64 << 10) {
             if !matches!(timeout(Duration::from_secs(LOGIN_TIMEOUT), ssh.input.write_all(part)).await, Ok(Ok(()))) {
-                break; // the exit code shows the failure
+                break; // the exit code of ssh is checked below
             }
         }
         match ssh.finish(LOGIN_TIMEOUT).await {

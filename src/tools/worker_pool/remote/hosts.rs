@@ -30,11 +30,11 @@ use crate::tools::worker_pool::workers::{Concurrency, processors};
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
 const ATTEMPTS_UNTIL_DOWN: usize = 3;
-/// Only a login that fails within this time is retried with a password prompt. A slower failure is a timeout.
+/// If a login fails within this time, it is retried with a password prompt. A slower failure counts as a timeout.
 const MAX_REJECTION_TIME: Duration = Duration::from_secs(9);
 /// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
-/// Extra heartbeat intervals that the pool waits beyond the agent's timeout, so that the agent can terminate its jobs first.
+/// The pool's timeout exceeds the agent's by this many heartbeat intervals, so that the agent terminates its jobs first.
 const EXTRA_HEARTBEATS: u64 = 5;
 
 /// Held while ssh may prompt on the terminal.
@@ -186,12 +186,12 @@ impl HostOptions {
 }
 
 impl Hosts {
-    /// Returns the total number of slots on all hosts.
+    /// Returns how many jobs all hosts together can run at once.
     pub(crate) fn slots(&self) -> usize {
         self.all.borrow().iter().map(|host| host.slots).sum()
     }
 
-    /// Returns the names of the hosts that could not be reached at some time.
+    /// Returns the names of the hosts that were unreachable at least once.
     pub(crate) fn lost(&self) -> BTreeSet<String> {
         self.all.borrow().iter().filter(|host| host.was_lost).map(|host| host.name.to_string()).collect()
     }
@@ -200,7 +200,7 @@ impl Hosts {
     ///
     /// A retry avoids `last`, the host of its previous attempt, if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
-        // A retry bypasses the queue. At the head of the queue, it would keep other jobs from using the host that it avoids.
+        // A retried job skips the queue. Otherwise it could block the queue while the only free slots are on the host that it avoids.
         let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {

@@ -24,7 +24,7 @@ pub(crate) struct Link(mpsc::Sender<Submission>);
 /// Sends the jobs of a connection to ssh, and receives their results. Dropping it marks the connection's running jobs as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
-    /// Dropped first, so that the retry of a lost job cannot choose this connection.
+    /// This field is dropped first, so that the connection is already closed when its lost jobs are retried.
     queue: mpsc::Receiver<Submission>,
     running: RefCell<HashMap<u64, mpsc::Sender<Event>>>,
 }
@@ -36,7 +36,7 @@ struct Submission {
     events: mpsc::Sender<Event>,
 }
 
-/// Creates both halves of a connection that runs at most `jobs` jobs at a time.
+/// Creates the `Link` and the `Carrier` for a connection that runs at most `jobs` jobs at a time.
 pub(super) fn open(jobs: usize) -> (Link, Carrier) {
     let (link, queue) = mpsc::channel(jobs);
     (Link(link), Carrier { queue, running: RefCell::default() })

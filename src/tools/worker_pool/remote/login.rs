@@ -50,7 +50,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn login_parser_accepts_hosts_and_rejects_ssh_options() {
+    fn parser_accepts_only_valid_host_arguments() {
         for (text, name, jobs) in [
             ("web1", "web1", 0),
             ("a@b/8", "a@b", 8),

@@ -1,4 +1,4 @@
-//! The messages between a pool and its agent, sent as one JSON object per line.
+//! The messages between a pool and its agent (the process that runs jobs on a remote host). Each message is one line of JSON.
 //!
 //! The agent sends `ready`. The pool checks the version and sends `setup`, which the agent confirms. When all hosts are ready, the pool
 //! sends its first heartbeat. Both sides then send one heartbeat per second, because a network partition cannot be detected otherwise.
@@ -37,7 +37,7 @@ pub(super) enum Order {
     Kill,
 }
 
-/// The options that the agent applies itself.
+/// The settings that the pool sends to the agent before the first job.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct Setup {
     /// Maximum number of concurrent jobs.

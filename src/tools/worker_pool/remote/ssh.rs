@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::messages::{HEARTBEAT, MAX_LINE};
 use crate::pool::files;
 
-/// Shell script that starts ssh with terminal and termination signals ignored. ssh installs no handlers for ignored signals.
+/// Shell script that ignores terminal and termination signals and then starts ssh. ssh keeps ignoring these signals.
 ///
 /// ssh shares the pool's process group so that it can prompt for a password. It must survive signals to that group, because the pool still
 /// needs the results of the running jobs.
@@ -98,8 +98,8 @@ impl Ssh {
 }
 
 impl Output {
-    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. Each interval has its own timer, so a suspension of
-    /// this process (Ctrl-Z) counts as only one interval.
+    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. The time that this process spends suspended (Ctrl-Z)
+    /// counts as only one interval.
     pub(super) async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
@@ -132,7 +132,7 @@ impl Process {
             }
         };
         if code != Some(0) {
-            // A master process of ssh (ControlPersist) can keep stderr open.
+            // Limit the wait, because a background ssh process (`ControlPersist`) can keep stderr open.
             let _ = timeout(Duration::from_millis(100), &mut self.stderr_reader).await;
         }
         let stderr = String::from_utf8_lossy(&self.stderr.lock().unwrap_or_else(PoisonError::into_inner)).into_owned();
