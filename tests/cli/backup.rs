@@ -56,7 +56,7 @@ fn backup_is_restored_into_empty_cluster() {
 }
 
 #[test]
-fn empty_backup_overwrites_non_empty_one_only_with_force() {
+fn overwriting_backup_with_empty_one_needs_force_option() {
     let (_node, _dir, file) = backed_up(3);
     let (empty, _empty_dir) = alone();
     let original = fs::read(&file).unwrap();
@@ -95,7 +95,7 @@ fn restore_reads_backup_from_pipe() {
 }
 
 #[test]
-fn restore_from_stdin_rejects_terminal_and_stops_on_sigint() {
+fn restore_from_stdin_does_not_hang_on_terminal_or_sigint() {
     let (node, _dir) = alone();
     let terminal = fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
     let output = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
@@ -204,7 +204,7 @@ fn backup_is_consistent_during_concurrent_writes() {
     let filler = "x".repeat(20_000);
     let mut connection = Http::connect(addr).unwrap();
     for number in 0..100 {
-        set(&mut connection, &format!("m/{number}"), &filler); // puts `a` and `z` in different chunks
+        set(&mut connection, &format!("m/{number}"), &filler); // these filler keys put `a` and `z` in different chunks of the backup
     }
     std::thread::scope(|scope| {
         let writer = scope.spawn(|| {
@@ -237,7 +237,7 @@ fn numbers_in(file: &Path) -> (u64, u64) {
 }
 
 #[test]
-fn backup_overwrites_old_backup_but_not_unrelated_file() {
+fn backup_does_not_overwrite_unrelated_file() {
     let (node, dir) = alone();
     node.set("k", "v");
     let file = dir.path().join("file");
@@ -252,7 +252,7 @@ fn backup_overwrites_old_backup_but_not_unrelated_file() {
 }
 
 #[test]
-fn interrupted_restore_reports_progress_and_can_be_rerun() {
+fn interrupted_restore_can_be_rerun() {
     let (node, dir) = alone();
     let value = "v".repeat(30_000);
     for number in 0..300 {
@@ -262,8 +262,8 @@ fn interrupted_restore_reports_progress_and_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has counted at least one write. This is certain once the node has more than `RESTORE_WRITERS` keys, because at
-    // most that many writes are in flight.
+    // Wait until `raft-ctl` has received at least one response. At most `RESTORE_WRITERS` writes are in flight, so any higher key count
+    // proves this.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),
@@ -281,7 +281,7 @@ fn interrupted_restore_reports_progress_and_can_be_rerun() {
 }
 
 #[test]
-fn node_writes_snapshot_on_request_and_restarts_from_it() {
+fn node_restarts_from_manually_requested_snapshot() {
     let (mut node, dir) = alone();
     for number in 0..50 {
         node.set("k", &number.to_string());
@@ -306,7 +306,7 @@ fn dump(arguments: &[&str], data_dir: &Path) -> Command {
 #[test]
 fn offline_dump_equals_backup_from_running_node() {
     let (mut node, dir, file) = backed_up(299);
-    node.request("POST", "/snapshot", "").expect(200); // the log starts with this snapshot
+    node.request("POST", "/snapshot", "").expect(200); // the Raft log on disk then starts with this snapshot
     node.set("later", "than the snapshot");
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     node.process.kill();
@@ -337,7 +337,7 @@ fn offline_dump_equals_backup_from_running_node() {
 }
 
 #[test]
-fn dump_ignores_node_env_vars_but_rejects_node_options() {
+fn dump_subcommand_ignores_server_environment_variables() {
     let (mut node, _dir, _) = backed_up(1);
     node.process.kill();
     let data = _dir.path().join("n1");
@@ -350,7 +350,7 @@ fn dump_ignores_node_env_vars_but_rejects_node_options() {
 }
 
 #[test]
-fn force_new_cluster_rejects_invalid_uses() {
+fn misuse_of_force_new_cluster_option_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let force = |id: &str, more: &[&str]| {
         let mut command = node_in(dir.path(), id);

@@ -17,7 +17,7 @@ fn elect(arguments: &[&str]) -> ProcessResult {
     run(command)
 }
 
-/// Returns the command for an elector without peers, with its data in `dir`.
+/// Returns the command for a `bully-elect` node without peers, with its data in `dir`.
 fn alone_in(dir: &Path, flags: &[&str]) -> Command {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).args(flags).current_dir(dir);
@@ -78,7 +78,7 @@ fn invalid_options_are_rejected_with_advice() {
 }
 
 #[test]
-fn env_vars_set_options_and_are_named_in_errors() {
+fn environment_variables_set_options() {
     let mut command = bully_elect();
     command.env("NODE_ID", "x");
     run(command).expect(2).expect_stderr(&["NODE_ID", "'x' is not an ID"]);
@@ -97,14 +97,14 @@ fn env_vars_set_options_and_are_named_in_errors() {
 }
 
 #[test]
-fn port_in_use_is_named_in_error() {
+fn error_names_port_if_it_is_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     elect(&["--id", "1", "--listen", &addr]).expect(6).expect_stderr(&["cannot listen on", &addr, "--listen"]);
 }
 
 #[test]
-fn foreign_data_directory_is_rejected_and_left_unchanged() {
+fn node_rejects_data_directory_that_is_not_its_own() {
     let dir = tempfile::tempdir().unwrap();
     let start = |flags: &[&str]| run(alone_in(dir.path(), &[&["--quorum"][..], flags].concat()));
     let thesis = dir.path().join("thesis");
@@ -141,7 +141,7 @@ fn foreign_data_directory_is_rejected_and_left_unchanged() {
 }
 
 #[test]
-fn term_increases_across_restarts_with_quorum() {
+fn term_increases_after_each_restart_in_quorum_mode() {
     let dir = tempfile::tempdir().unwrap();
     let mut last = 0;
     for _ in 0..3 {
@@ -154,9 +154,9 @@ fn term_increases_across_restarts_with_quorum() {
 }
 
 #[test]
-fn first_term_option_raises_term_but_never_lowers_it() {
+fn first_term_option_can_only_raise_term() {
     let dir = tempfile::tempdir().unwrap();
-    // This new node never starts an election, because peer 1 is not running and cannot confirm that it is new too.
+    // A node with an empty data directory starts no election until its peers confirm that they are empty too. Peer 1 never runs.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let start_without_peer = |flags: &[&str]| {
@@ -199,7 +199,7 @@ fn http_endpoints_respond_as_documented() {
         let refused = send_request(node.addr, "DELETE", path, &[]).expect(405);
         assert_eq!(refused.header("allow"), Some("GET, HEAD"));
     }
-    // The node rejects cross-origin requests from browsers and, on loopback, unknown host names.
+    // The node rejects cross-origin requests from browsers. A node that listens on loopback also rejects an unknown `Host` header.
     for path in ["/status", "/leader", "/nothing"] {
         send_request(node.addr, "GET", path, &["sec-fetch-site: cross-site"]).expect(403);
         send_request(node.addr, "GET", path, &["origin: http://evil.example"]).expect(403);
@@ -229,7 +229,7 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
     assert!(strange.error().contains("02 is none of the peers of 1"), "{strange:?}");
     let differs = dial(&[&peer_headers[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
     assert!(differs.error().contains("rule is highest here and unknown there"), "{differs:?}");
-    // A raft-node that connects to an elector logs the rejection, and the electors keep their leader.
+    // If a `raft-node` connects by mistake, it logs that it was rejected. The `bully-elect` nodes keep their leader.
     let dir = tempfile::tempdir().unwrap();
     let mut raft = node_in(dir.path(), "2");
     raft.args(["--peer", &format!("1={addr}")]);
@@ -239,7 +239,7 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
 }
 
 #[test]
-fn status_prints_table_or_json_and_fails_if_no_node_responds() {
+fn status_subcommand_prints_one_row_per_node() {
     let (node, _dir) = alone();
     let (addr, unreachable_addr) = (node.addr.to_string(), "127.0.0.1:1");
     let table = elect(&["status", unreachable_addr, &addr]).expect(0).stdout;
@@ -271,7 +271,7 @@ fn status_prints_table_or_json_and_fails_if_no_node_responds() {
 }
 
 #[test]
-fn wait_prints_leader_or_exits_124_on_timeout() {
+fn wait_subcommand_prints_leader_or_times_out() {
     let (node, _dir) = alone();
     let addr = node.addr.to_string();
     assert_eq!(elect(&["wait", &addr, "--leader", "7"]).expect(0).stdout, "7\n");
@@ -309,7 +309,7 @@ fn leader_is_elected_despite_loss_and_delay() {
 }
 
 #[test]
-fn elector_writes_ready_file_and_exits_0_on_sigterm() {
+fn node_writes_ready_file_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ready");
     let mut server = Server::start(alone_in(dir.path(), &["--ready-file", file.to_str().unwrap()]));

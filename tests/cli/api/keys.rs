@@ -42,7 +42,7 @@ fn listing_is_sorted_and_paginated() {
 }
 
 #[test]
-fn write_with_if_value_requires_matching_value() {
+fn conditional_write_fails_if_value_differs() {
     let (node, _dir) = alone();
     let absent = json!({ "key": "a", "value": "1", "if_value": null });
     post(&node, &absent).expect(200);
@@ -56,7 +56,7 @@ fn write_with_if_value_requires_matching_value() {
 }
 
 #[test]
-fn if_match_and_if_none_match_apply_to_writes_and_deletes() {
+fn writes_and_deletes_honour_precondition_headers() {
     let (node, _dir) = alone();
     let body = json!({ "key": "a", "value": "v" });
     send_request(&node, "POST", "/kv", &["if-none-match: *"], &body).expect(200);
@@ -105,7 +105,7 @@ fn request_with_idempotency_key_is_applied_once() {
 }
 
 #[test]
-fn failed_condition_fails_again_with_same_idempotency_key() {
+fn idempotent_retry_of_failed_write_fails_again() {
     let (node, _dir) = alone();
     let only_if_red = || {
         let body = json!({ "key": "a", "value": "blue", "if_value": "red" });
@@ -120,7 +120,7 @@ fn failed_condition_fails_again_with_same_idempotency_key() {
 }
 
 #[test]
-fn malformed_idempotency_key_gets_400_with_expected_format() {
+fn malformed_idempotency_key_gets_400() {
     let (node, _dir) = alone();
     let long = format!("{}:1", "c".repeat(129));
     for name in ["", "c", "c:", ":1", "c:one", "c:-1", "c:18446744073709551616", "\u{e4}:1", &long] {

@@ -6,7 +6,7 @@ use super::{alone, without_leader};
 use crate::common::{TestNode, node_in};
 
 #[test]
-fn only_member_is_listed_and_cannot_be_removed() {
+fn last_member_cannot_be_removed() {
     let (node, _dir) = alone();
     let members = node.get("/members").expect(200).json();
     let member = &members["members"][0];
@@ -33,7 +33,7 @@ fn leaderless_node_lists_members_only_for_stale_reads() {
 }
 
 #[test]
-fn node_outside_cluster_rejects_member_requests_at_once() {
+fn node_rejects_membership_requests_before_it_has_joined() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
     command.args(["--join", "127.0.0.1:1"]);
@@ -53,7 +53,7 @@ fn node_outside_cluster_rejects_member_requests_at_once() {
 }
 
 #[test]
-fn add_member_rejects_used_address_and_moving_live_member() {
+fn adding_member_fails_if_its_id_or_address_is_in_use() {
     let (node, _dir) = alone();
     let own = node.addr.to_string();
     let add = |id: &str, addr: &str| node.request("POST", "/members", &json!({ "id": id, "addr": addr }).to_string());
@@ -74,7 +74,7 @@ fn add_member_rejects_used_address_and_moving_live_member() {
 }
 
 #[test]
-fn invalid_member_request_is_rejected_and_changes_nothing() {
+fn invalid_membership_request_is_rejected() {
     let (node, _dir) = alone();
     for (body, why) in [
         ("", "bad JSON"),

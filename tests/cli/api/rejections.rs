@@ -6,7 +6,7 @@ use super::{MIB, alone, post, send_request};
 use crate::common::http::{Http, set_body};
 
 #[test]
-fn unknown_path_gets_404_and_wrong_method_gets_405() {
+fn wrong_path_or_method_is_rejected() {
     let (node, _dir) = alone();
     for path in ["/", "/kvs", "/status/", "/KV", "/favicon.ico", "/kv%2Fa"] {
         assert_eq!(node.get(path).expect(404).error(), "not found", "{path}");
@@ -75,7 +75,7 @@ fn invalid_body_gets_400_with_reason() {
 }
 
 #[test]
-fn key_of_invalid_length_gets_400_with_limit() {
+fn key_of_invalid_length_gets_400() {
     let (node, _dir) = alone();
     let (longest, too_long) = ("k".repeat(1024), "k".repeat(1025));
     node.set(&longest, "v");
@@ -142,7 +142,7 @@ fn json_array_as_body_gets_400() {
 }
 
 #[test]
-fn value_above_one_mib_gets_413_with_limit() {
+fn value_above_one_mib_gets_413() {
     let (node, _dir) = alone();
     let largest = "v".repeat(MIB);
     node.set("large", &largest);
@@ -174,7 +174,7 @@ fn huge_body_is_rejected_before_it_is_fully_sent() {
         assert!(error.contains(&format!("has {length} bytes")) && error.contains("at most 6298624"), "{error}");
     }
     for length in ["18446744073709551615", "18446744073709551616", "-1", "1x", "1, 2"] {
-        let status = announce(length).status; // hyper responds: 431 if the number is too large, 400 if it is not a number
+        let status = announce(length).status; // hyper itself rejects the length: 431 if it is too large, 400 if it is not a number
         assert!(matches!(status, 400 | 431), "{length}: {status}");
     }
     let mut endless = Http::connect(node.addr).unwrap();
@@ -190,7 +190,7 @@ fn huge_body_is_rejected_before_it_is_fully_sent() {
 }
 
 #[test]
-fn invalid_parameter_gets_400_with_valid_values() {
+fn invalid_query_parameter_gets_400() {
     let (node, _dir) = alone();
     let rows = [
         ("/kv?limit=0", "from 1 to 1000"),

@@ -33,7 +33,7 @@ fn status_contains_all_documented_fields() {
     let term = status.as_object_mut().unwrap().remove("term").and_then(|term| term.as_u64());
     assert!(term.is_some_and(|term| term >= 1));
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
-    // The log has four entries: the leader's first entry, the cluster ID and two writes.
+    // The Raft log has four entries: the leader's first entry, the cluster ID and two writes.
     let expected = json!({
         "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 4, "firstIndex": 1,
         "lastIndex": 4, "commitIndex": 4, "lastApplied": 4, "snapshotIndex": 0, "members": members, "health": "ok",
@@ -46,7 +46,7 @@ fn status_contains_all_documented_fields() {
 }
 
 #[test]
-fn leaderless_node_is_live_but_not_ready_and_warns() {
+fn leaderless_node_fails_readiness_check_but_not_liveness_check() {
     let (node, _dir) = without_leader();
     assert_eq!(node.get("/livez").expect(200).json(), json!({ "status": "ok" }), "a restart would not help");
     assert_eq!(node.get("/readyz").expect(503).json(), json!({ "status": "no leader" }));
@@ -55,7 +55,7 @@ fn leaderless_node_is_live_but_not_ready_and_warns() {
 }
 
 #[test]
-fn rejected_member_causes_warnings_until_it_is_accepted() {
+fn status_shows_warning_while_member_is_rejected() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::of_three();
     let (leader, victim) = (cluster.leader(), (cluster.leader() + 1) % 3);
@@ -129,7 +129,7 @@ fn metrics_use_prometheus_text_format() {
 }
 
 #[test]
-fn leaderless_node_returns_503_but_still_serves_status() {
+fn leaderless_node_returns_503_for_key_requests() {
     let (node, _dir) = without_leader();
     let body = set_body("a", "1");
     for response in [
@@ -155,7 +155,7 @@ fn leaderless_node_returns_503_but_still_serves_status() {
 }
 
 #[test]
-fn short_timeout_expires_while_longer_request_is_pending() {
+fn pending_request_does_not_delay_timeout_of_another() {
     let (node, _dir) = without_leader();
     let mut patient = Http::connect(node.addr).unwrap();
     patient.send(request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();

@@ -1,4 +1,4 @@
-//! Tests that `bully-elect` runs its command only on the leader, even if electors or guards fail.
+//! Tests that `bully-elect` runs its command only on the leader, even if a node or the command's supervisor process (the guard) fails.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Writes the test command into `dir` and returns its path.
 ///
-/// Each instance logs `begin` with its node and term. It also logs `clash` if another instance, or a child of one, still holds the lock
-/// file. In even terms, the instance starts a child that leaves the process group and ignores SIGTERM.
+/// Each instance of the command appends `begin`, its node and its term to the file `log`. It also appends `clash` if another instance, or a
+/// child of one, is still running. In even terms, the instance starts a child that leaves the process group and ignores SIGTERM.
 fn write_command(dir: &Path) -> PathBuf {
     let path = dir.join("command.sh");
     let text = format!(
@@ -118,7 +118,7 @@ impl Dice {
         (self.0 >> 33) % sides
     }
 
-    /// Returns `count` items by concatenating shuffles of `of`, so that all items occur about equally often.
+    /// Returns `count` items by repeatedly shuffling the slice `of`, so that all items occur about equally often.
     fn shuffled_cycles<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
         let mut all = Vec::new();
         while all.len() < count {
@@ -206,7 +206,7 @@ fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)]))
             Fault::Cut => electors.cut(best, &others),
             Fault::End => assert_eq!(electors.stop(best), Some(0), "{name}"),
             Fault::KillCommand => {
-                // The elector exits with the exit status of its command.
+                // `bully-elect` exits with the exit status of its command.
                 signal(u32::try_from(pid).unwrap(), "KILL");
                 assert_eq!(electors.node_mut(best).process.wait_for_exit().code(), Some(128 + 9), "{name}");
                 electors.kill(best);
@@ -252,16 +252,16 @@ fn commands_never_overlap_in_quorum_mode() {
     never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
 }
 
-/// Fencing tokens (terms) are not checked, because without `--quorum` they may repeat after a node is killed.
+/// This test does not check that terms are unique, because without `--quorum` a term may repeat after a node is killed.
 #[test]
-fn commands_never_overlap_in_classic_mode_without_partition() {
+fn commands_never_overlap_without_quorum_if_network_is_intact() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
     never_two_at_once(&[], &faults, |_| {});
 }
 
 #[test]
-fn killed_elector_leaves_no_command_processes() {
+fn all_command_processes_exit_if_node_is_killed() {
     let electors = Electors::of(1, &[&SHORT_TIMES[..], &["--quorum"]].concat());
     let command = write_command(electors.dir());
     let mut electors = electors.with_command(&[command.to_str().unwrap()]).started();
@@ -284,7 +284,7 @@ fn single_elector(command: &[&str]) -> std::process::Command {
 }
 
 #[test]
-fn elector_passes_on_exit_code_and_output_of_command() {
+fn node_forwards_exit_code_and_output_of_command() {
     let script = "echo \"$NETBELT_ID $NETBELT_LEADER $NETBELT_TERM\"; exit 42";
     let result = run(single_elector(&["sh", "-c", script])).expect(42);
     assert_eq!(result.stdout, "7 7 1\n");
@@ -307,7 +307,7 @@ fn elector_passes_on_exit_code_and_output_of_command() {
 }
 
 #[test]
-fn orphans_of_command_are_killed_before_elector_exits() {
+fn node_kills_orphaned_processes_before_it_exits() {
     let dir = tempfile::tempdir().unwrap();
     let marker = dir.path().join("marker");
     let script = format!("(setsid sh -c 'trap \"\" TERM; sleep 1000 # {}' &) ; exit 3", marker.display());
@@ -389,7 +389,7 @@ fn json_option_redirects_command_output_to_stderr() {
 }
 
 #[test]
-fn leader_steps_down_if_its_guard_is_killed() {
+fn leader_steps_down_if_command_supervisor_is_killed() {
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json"]).args(SHORT_TIMES).args(["--", "sleep", "1000"]);
     let mut process = Process::start(command);
@@ -400,7 +400,7 @@ fn leader_steps_down_if_its_guard_is_killed() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// A firewall can allow connections from a node but block connections to it. If the leader yielded to such a node, the command would start
+/// A firewall can let a node send requests but not receive connections. If the leader handed over to such a node, the command would start
 /// and stop in an endless loop.
 #[test]
 fn leader_does_not_yield_to_unreachable_node() {
@@ -415,7 +415,7 @@ fn leader_does_not_yield_to_unreachable_node() {
     let before = log();
     let anywhere = ([127, 0, 0, 1], 0).into();
     let _unreachable = Server::start(electors.invocation_at(3, anywhere));
-    // Until the leader logs this line, node 3 requests the leadership with every heartbeat.
+    // Node 3 asks to become the leader with every heartbeat, until the leader logs that it ignores node 3.
     eventually("that the leader ignores the node", || {
         let log = electors.node(2).process.err.text();
         if log.contains("so it ignores the messages of 3") { Ok(()) } else { Err(log) }

@@ -93,7 +93,7 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     assert!(committed["keys"].as_u64() <= Some(before.len() as u64), "{committed}");
     assert_eq!(read_files(&dir), untouched, "a dump only reads");
 
-    // The survivor becomes a new cluster of one node.
+    // The surviving node becomes a new single-node cluster.
     let report = force_new_cluster(cluster.command(survivor)).expect(0).json();
     assert_eq!((&report["oldCluster"], &report["through"]), (&old_cluster, &all["last"]));
     assert_eq!(report["lostMembers"].as_array().map(Vec::len), Some(2));
@@ -111,8 +111,8 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     assert_holds(&listed, &acknowledged);
     assert!(before.iter().all(|(key, held)| listed.get(key) == Some(held)), "versions stay what they were");
 
-    // The old cluster may have used the next versions for lost writes. New writes skip those versions, and a watch from an old version
-    // fails.
+    // The new cluster skips many version numbers, because the old cluster may have used them for writes that were lost. A watch that starts
+    // at an old version therefore fails.
     let newest = listed.values().map(|(_, version)| *version).max().unwrap();
     node.set("after", "the disaster");
     let listed = http::listing(node.addr, "").unwrap();
@@ -154,7 +154,7 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
 }
 
 #[test]
-fn force_new_cluster_fails_if_peer_has_newer_data() {
+fn forcing_new_cluster_fails_if_peer_has_newer_data() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (behind, third) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -55,7 +55,7 @@ fn acknowledged_writes_survive_random_kills() {
 }
 
 #[test]
-fn node_restarted_alone_serves_stale_reads_of_committed_data() {
+fn restarted_node_serves_stale_reads_while_peers_are_down() {
     let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "known", 2);
     writers.wait_for_more(50);

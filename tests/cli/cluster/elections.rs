@@ -1,4 +1,4 @@
-//! Tests of `bully-elect` elections while electors start, stop or are partitioned.
+//! Tests of `bully-elect` elections while nodes start, stop or are partitioned.
 
 use std::time::{Duration, Instant};
 
@@ -23,7 +23,7 @@ fn wait_for_leader_event(electors: &Electors, id: u64, leader: u64) -> Value {
 }
 
 #[test]
-fn highest_live_id_is_leader_and_takes_over_after_restart() {
+fn running_node_with_highest_id_becomes_leader() {
     let mut electors = Electors::of(3, &TIMES).started();
     let first = electors.wait_for(3);
     electors.kill(3);
@@ -44,7 +44,7 @@ fn highest_live_id_is_leader_and_takes_over_after_restart() {
 }
 
 #[test]
-fn rule_lowest_elects_lowest_live_id() {
+fn lowest_id_becomes_leader_if_rule_option_is_lowest() {
     let mut electors = Electors::of(3, &flags(&["--rule", "lowest"])).started();
     electors.wait_for(1);
     electors.kill(1);
@@ -55,7 +55,7 @@ fn rule_lowest_elects_lowest_live_id() {
 }
 
 #[test]
-fn sticky_leader_stays_when_former_leader_restarts() {
+fn sticky_option_keeps_leader_when_former_leader_restarts() {
     for more in [&["--sticky"][..], &["--sticky", "--quorum"]] {
         let mut electors = Electors::of(3, &flags(more)).started();
         let (first, _) = electors.leader_among(&[1, 2, 3]);
@@ -118,7 +118,7 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
 }
 
 #[test]
-fn both_sides_of_partition_elect_leader_in_classic_mode() {
+fn partition_causes_two_leaders_without_quorum_option() {
     let electors = Electors::of(3, &TIMES).started();
     electors.wait_for(3);
     electors.cut(1, &[3]);
@@ -133,7 +133,7 @@ fn both_sides_of_partition_elect_leader_in_classic_mode() {
 }
 
 #[test]
-fn lone_leader_steps_down_and_term_grows_after_full_restart() {
+fn term_increases_after_all_nodes_restart() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let before = electors.wait_for(3);
     electors.kill(1);
@@ -173,7 +173,7 @@ fn hands_over_before_time_out() -> bool {
 }
 
 #[test]
-fn wiped_node_does_not_vote_and_reports_reason() {
+fn wiped_node_does_not_vote() {
     let mut electors = Electors::of(3, &flags(&["--quorum"])).started();
     let term = electors.wait_for(3);
     electors.kill(1);
@@ -197,13 +197,13 @@ fn wiped_node_does_not_vote_and_reports_reason() {
 }
 
 #[test]
-fn node_with_wrong_settings_or_id_is_rejected_with_reason() {
+fn misconfigured_node_is_rejected_with_reason() {
     for more in [&[][..], &["--quorum"]] {
         assert_rejects_newcomers(&flags(more));
     }
 }
 
-/// Checks that a cluster started with `flags` rejects misconfigured new nodes, which have not voted yet.
+/// Starts a cluster with `flags`, and checks that it rejects new nodes with a wrong ID or wrong settings.
 fn assert_rejects_newcomers(flags: &[&str]) {
     let electors = Electors::of(3, flags).started();
     electors.wait_for(3);
@@ -248,7 +248,7 @@ fn assert_rejects_newcomers(flags: &[&str]) {
 }
 
 #[test]
-fn node_with_duplicate_id_at_wrong_address_exits() {
+fn node_exits_if_its_id_belongs_to_another_node() {
     let mut electors = Electors::of(2, &TIMES).with_command(&["sleep", "1000"]);
     electors.start(1);
     let mut twin = bully_elect();

@@ -33,7 +33,7 @@ fn no_acknowledged_write_is_lost_when_the_leader_is_killed() {
     }
 }
 
-/// The client retries with the same sequence number through other nodes, after a snapshot, a restart and a leader change.
+/// The client repeats a write with the same idempotency key on other nodes, after a snapshot, a restart and a leader change.
 #[test]
 fn retried_command_is_applied_once() {
     let mut cluster = Cluster::of_three();
@@ -52,7 +52,7 @@ fn retried_command_is_applied_once() {
     let response = append(cluster.addr(first), 1, "first");
     let between = append(cluster.addr(leader), 2, "second");
     for number in 0..3 {
-        // A follower may not have applied the second write yet. Only the first write must be compacted out of every log.
+        // Each snapshot must cover the first write. It need not cover the second, which a follower may not have applied yet.
         let taken = cluster.node(number).request("POST", "/snapshot", "").expect(200).json();
         assert!(taken["snapshotIndex"].as_u64() > Some(2), "{taken}");
     }
@@ -101,7 +101,7 @@ fn watch_resumes_on_next_node_without_gaps_or_duplicates() {
 }
 
 #[test]
-fn leader_shutdown_is_clean_and_another_node_takes_over() {
+fn another_node_takes_over_after_leader_shuts_down() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let writers = Writers::start(&others(leader).map(|number| cluster.addr(number)), "graceful", 2);
@@ -115,7 +115,7 @@ fn leader_shutdown_is_clean_and_another_node_takes_over() {
 }
 
 #[test]
-fn writes_fail_without_majority_and_resume_when_it_returns() {
+fn writes_fail_only_while_majority_is_down() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     cluster.node(leader).set("before", "1");
@@ -160,7 +160,7 @@ fn paused_leader_never_serves_stale_read() {
         let leader = cluster.leader();
         let (old, new) = (format!("old {round}"), format!("new {round}"));
         cluster.node(leader).set("k", &old);
-        // Open the connections before the pause. After the new leader acknowledges the new value, they send reads to the old leader, some
+        // Open connections to the old leader before pausing it. They send reads after the new leader has acknowledged a new value, some
         // during the pause and some after it.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
@@ -290,9 +290,9 @@ fn role_changes_are_printed_as_events() {
     cluster.node(next).get("/health").expect(200);
 }
 
-/// Heartbeats do not wait for the disk, so a leader with a stalled disk would stay leader for ever unless it handed over.
+/// A leader with a stalled disk must give up the leadership itself. Its heartbeats continue, so no follower would start an election.
 #[test]
-fn leader_with_stalled_disk_hands_over() {
+fn leader_transfers_leadership_if_its_disk_stalls() {
     let cluster = Cluster::of_three();
     let old = cluster.leader();
     cluster.node(old).set("before", "1");
@@ -308,7 +308,8 @@ fn leader_with_stalled_disk_hands_over() {
     cluster.node(old).get("/health").expect(503);
 }
 
-/// Slow syncs must not cause elections. A faulty version had 23 terms in 13 s at 120 ms per sync, and no leader at 250 ms.
+/// Slow disk syncs must not cause elections. A faulty version went through 23 terms in 13 s with 120 ms syncs, and elected no leader with
+/// 250 ms syncs.
 #[test]
 fn cluster_keeps_leader_when_each_sync_takes_250_ms() {
     let cluster = Cluster::of_three();

@@ -61,7 +61,7 @@ fn wiped_majority_creates_no_cluster_if_a_member_has_data() {
 }
 
 #[test]
-fn first_start_waits_for_all_peers_unless_overridden() {
+fn new_cluster_waits_for_all_nodes_by_default() {
     let mut cluster = Cluster::of_three_not_started();
     cluster.restart(0);
     cluster.restart(1);
@@ -69,7 +69,7 @@ fn first_start_waits_for_all_peers_unless_overridden() {
         wait_for_health(&cluster, number, &["waits for n3 (does not answer)", "docs/nodes.md"]);
     }
     assert_no_leader(&cluster, &[0, 1]);
-    // A node that crashes after contacting a peer, but before the cluster is created, must not block the first start.
+    // The cluster must still form if a node crashes and restarts after its first contact with a peer.
     cluster.kill(0);
     cluster.restart(0);
     cluster.restart(2);
@@ -84,7 +84,7 @@ fn first_start_waits_for_all_peers_unless_overridden() {
     cluster.restart_with(1, &["--peers-have-no-data"]);
     let leader = cluster.leader_among(&[0, 1]);
     cluster.node(leader).set("a", "1");
-    // n3 is accepted when it starts late. After that, a wiped node with the same name is rejected.
+    // The cluster accepts n3 when it starts late, but rejects it once its data directory has been wiped.
     cluster.restart(2);
     cluster.leader();
     assert_eq!(cluster.node(2).value("a").as_deref(), Some("1"));
@@ -95,7 +95,7 @@ fn first_start_waits_for_all_peers_unless_overridden() {
 }
 
 #[test]
-fn peers_have_no_data_option_is_ignored_if_a_peer_has_data() {
+fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     let mut cluster = Cluster::of_three();
     let survivor = cluster.leader();
     let wiped = [(survivor + 1) % 3, (survivor + 2) % 3];
@@ -113,7 +113,7 @@ fn peers_have_no_data_option_is_ignored_if_a_peer_has_data() {
 
 /// A node that never became part of a cluster has no data, so it uses the members from its current command line.
 #[test]
-fn node_blocked_at_first_start_can_restart_with_join() {
+fn rejected_empty_node_can_restart_with_join_option() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;

@@ -49,7 +49,7 @@ fn wiped_data_directory_is_rejected_until_node_is_re_added() {
     cluster.leader_among(&[leader, other]);
     assert_eq!(cluster.node(other).value("kept").as_deref(), Some("by two"));
 
-    // `--join` alone is rejected too. The member must be removed from the cluster first.
+    // Adding `--join` is not enough. The wiped member must first be removed from the cluster.
     cluster.kill(victim);
     fs::remove_dir_all(&dir).unwrap();
     let join = |cluster: &Cluster| {
@@ -77,10 +77,10 @@ fn wiped_data_directory_is_rejected_until_node_is_re_added() {
     cluster.converged();
 }
 
-/// A joining node must remember the incarnations (data directory ids) of its peers, even before it learns that they are members. Otherwise
-/// its vote could elect a wiped member, and an acknowledged write would be lost.
+/// A joining node must remember the data directory ID of each peer, even before it knows the member list. Otherwise it could vote for a
+/// wiped member, and an acknowledged write would be lost.
 #[test]
-fn node_that_joined_later_also_rejects_wiped_member() {
+fn newly_joined_node_rejects_wiped_member() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (newcomer, victim) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -163,7 +163,7 @@ fn clone_disk(from: &Path, to: &Path) {
 }
 
 #[test]
-fn disk_clone_is_always_rejected_after_original_has_restarted() {
+fn cloned_disk_is_rejected_after_original_has_restarted() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -210,9 +210,10 @@ fn disk_clone_is_always_rejected_after_original_has_restarted() {
     cluster.converged();
 }
 
-/// A node must be accepted even if its peers missed more than 256 of its starts. Otherwise the cluster could never elect a leader again.
+/// Peers must accept a node even if it restarted more than 256 times without contacting them. Otherwise the cluster could never elect a
+/// leader again.
 #[test]
-fn cluster_elects_leader_after_storm_of_restarts() {
+fn cluster_elects_leader_after_hundreds_of_restarts() {
     const STARTS: usize = 260;
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
@@ -221,7 +222,7 @@ fn cluster_elects_leader_after_storm_of_restarts() {
     for number in 0..3 {
         cluster.kill(number);
     }
-    // Restart the nodes in parallel with wrong peer addresses, so that no node sees the starts of the others.
+    // Restart the nodes in parallel with wrong peer addresses, so that no node notices the restarts of the others.
     std::thread::scope(|scope| {
         for number in 0..3 {
             let cluster = &cluster;
@@ -253,7 +254,7 @@ fn cluster_elects_leader_after_storm_of_restarts() {
 
 /// Only the operator can know which of two copies of a disk is the right one. `raft-ctl members vouch` records that choice.
 #[test]
-fn vouch_command_admits_rejected_copy_without_leader() {
+fn operator_can_approve_cloned_disk_while_there_is_no_leader() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -320,7 +321,7 @@ fn repeated_connection_failures_are_logged_once() {
         connection.send([0xff; 64]).unwrap();
         drop(connection.until_closed());
     }
-    assert_no_leader(&cluster, &[victim]); // lasts for many connection attempts
+    assert_no_leader(&cluster, &[victim]); // this check takes long enough for many connection attempts
     for number in [leader, victim] {
         let log = cluster.node(number).process.err.text();
         let lines = |text: &str| log.lines().filter(|line| line.contains(text)).count();

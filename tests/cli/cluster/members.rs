@@ -40,7 +40,7 @@ fn ctl(nodes: SocketAddr, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn node_joins_under_load_and_stays_member_after_restart() {
+fn node_joins_cluster_during_writes() {
     let cluster = Cluster::of_three();
     let follower = (cluster.leader() + 1) % 3;
     let writers = Writers::start(&cluster.addrs(), "load", 2);
@@ -134,7 +134,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
 }
 
 #[test]
-fn leader_hands_over_on_transfer_shutdown_and_removal() {
+fn leadership_moves_on_request_shutdown_or_removal() {
     let mut cluster = Cluster::with_election_timeout("2s..4s"); // long enough that no node starts an election by itself
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -181,7 +181,7 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
             Err(std::io::Error::other(health))
         }
     });
-    // The removed node has no member list, so raft-ctl needs another address in `--nodes`.
+    // The removed node has no member list, so `raft-ctl` needs another address in `--nodes`.
     let out = cluster.addr(successor);
     let result = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
     result.expect_stderr(&[&format!("{removed} was removed from the cluster"), "--nodes"]);
@@ -189,7 +189,7 @@ fn leader_hands_over_on_transfer_shutdown_and_removal() {
     either.args(["members", "--nodes", &format!("{out},{left}")]);
     let table = run(either).expect(0).stdout;
     assert!(!table.contains(&removed) && names.iter().all(|name| table.contains(name)), "{table}");
-    // After a restart with its old data, the removed node logs why it is waiting and does not report that it joined.
+    // Restart the removed node with its old data. It must log that it is rejected, and must not print a `joined` event.
     assert_eq!(cluster.stop(successor).code(), Some(0));
     let mut command = cluster.joining(successor);
     command.args(["--join", &left.to_string()]);
@@ -222,7 +222,7 @@ fn member_removal_is_rejected_only_if_majority_would_be_lost() {
 }
 
 #[test]
-fn new_address_of_rejoined_member_overrides_peer_option() {
+fn peers_use_new_address_after_member_rejoins() {
     let mut cluster = Cluster::of_three();
     let victim = (cluster.leader() + 1) % 3;
     let here: Vec<_> = (0..3).filter(|number| *number != victim).map(|number| cluster.addr(number)).collect();
@@ -245,7 +245,7 @@ fn new_address_of_rejoined_member_overrides_peer_option() {
 }
 
 #[test]
-fn log_shows_why_entries_are_rejected() {
+fn follower_logs_reason_for_rejecting_entries() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (next, away) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -78,7 +78,7 @@ fn cluster_forms_and_grows_from_environment_variables() {
 }
 
 #[test]
-fn nodes_on_wildcard_address_advertise_reachable_address() {
+fn node_advertises_reachable_address_when_bound_to_wildcard() {
     let Some(net) = Net::of(3, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let start = |number: u8, arguments: &[&str]| {
@@ -104,7 +104,7 @@ fn nodes_on_wildcard_address_advertise_reachable_address() {
 }
 
 #[test]
-fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
+fn node_warns_about_remote_peers_if_it_listens_on_loopback() {
     let Some(net) = Net::of(2, &["n1", "n2"]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let first = container(dir.path(), "n1", &[("LISTEN", "n1:7001"), ("INSECURE", "yes")]);
@@ -121,14 +121,14 @@ fn node_on_loopback_reports_that_remote_peers_cannot_reach_it() {
     ]);
     assert!(!dir.path().join("n2").exists(), "nothing was begun");
 
-    // A container without INSECURE listens on loopback, but has a peer on another host.
+    // This node has a peer on another host, but listens on loopback because the variable `INSECURE` is not set.
     let third = container(dir.path(), "n3", &[("PORT", "7001"), ("PEER_IDS", "n1:7001")]);
     let third = Server::start(net.on(2, &third));
     assert!(third.addr.ip().is_loopback());
     let warning = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
-    // replica-node and bully-elect log the same warning. Replicas that cannot reach each other would all become leaders.
+    // `replica-node` and `bully-elect` log the same warning. Replicas that cannot reach each other would all become leaders.
     let other_tools =
         [("replica", replica_node(), ("PEERS", "http://n1:7001")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7001"))];
     for (name, mut command, (variable, peers)) in other_tools {

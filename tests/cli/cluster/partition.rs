@@ -100,7 +100,7 @@ impl CabledCluster {
 #[test]
 fn partitioned_leader_never_returns_stale_value() {
     let cluster = CabledCluster::new();
-    // n1 has the shortest election timeout, so it wins. It remains leader for 3 s without contact with the others.
+    // n1 has the shortest election timeout, so it becomes the leader. After a partition, it takes 3 s to step down.
     let n1 = cluster.start(0, "3s..3100ms");
     let slow = [1, 2].map(|number| cluster.start(number, "10s..11s"));
     cluster.wait_for_leader(&[0, 1, 2], &[0]);

@@ -7,7 +7,7 @@ use crate::common::http::{self, Http};
 use crate::common::replicas::Replicas;
 
 #[test]
-fn only_leader_accepts_writes_and_all_nodes_serve_reads() {
+fn followers_serve_reads_but_reject_writes() {
     let replicas = Replicas::of_three(&[]);
     let leader = replicas.leader();
     assert_eq!(leader, 0, "the lowest id leads");
@@ -60,7 +60,7 @@ fn read_waits_for_requested_offset_or_times_out() {
 }
 
 #[test]
-fn failover_with_vote_rule_and_semi_sync_loses_no_write() {
+fn failover_loses_no_write_with_voting_and_semi_sync() {
     let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     for number in 0..20 {
@@ -111,8 +111,7 @@ fn paused_leader_accepts_no_write_after_resuming() {
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
         let response = connection.read_response(false).unwrap();
-        // Stale messages from peers may make the old leader assume that it still has followers. The write is then not replicated and times
-        // out.
+        // The old leader may accept the write, because old messages suggest that it still has followers. The write then times out (504).
         assert!(matches!(response.status, 409 | 503 | 504), "{response:?}");
     }
     let fenced = eventually("that it follows", || {
@@ -125,7 +124,7 @@ fn paused_leader_accepts_no_write_after_resuming() {
 
 /// In `async` mode a leader acknowledges a write without waiting for followers, so it must detect by itself that it was replaced.
 #[test]
-fn paused_async_leader_loses_no_acknowledged_write_silently() {
+fn async_leader_reports_lost_writes_after_pause() {
     let replicas = Replicas::of_three(&["--rule", "vote"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
@@ -158,7 +157,7 @@ fn paused_async_leader_loses_no_acknowledged_write_silently() {
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
-    // The old leader may acknowledge some writes, because it may read stale peer messages from its sockets before it checks the clock.
+    // The old leader may acknowledge some writes, because old messages in its sockets can hide that it was replaced.
     assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {leader_id} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
@@ -179,7 +178,7 @@ fn step_down_and_promote_requests_change_leader() {
         let response = replicas.get(0, "/replica?lag=1MiB");
         if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
-    // Leadership is sticky: node-1 has the lowest id, but takes over only on request.
+    // node-1 has the lowest id, but replaces a working leader only on request.
     let promoted = replicas.request(0, "POST", "/promote?timeout=10s", "").expect(200).json();
     assert_eq!((&promoted["success"], &promoted["mayLose"]), (&json!(true), &json!(0)), "{promoted}");
     assert_eq!(replicas.leader(), 0);
@@ -187,7 +186,7 @@ fn step_down_and_promote_requests_change_leader() {
 }
 
 #[test]
-fn promoting_lagging_node_needs_force_and_reports_risk() {
+fn promotion_of_lagging_node_must_be_forced() {
     let replicas = Replicas::of_three(&["--cut"]);
     // Partition node-1 from node-3. Both stay connected to node-2.
     replicas.put(0, "a", "0");
@@ -210,7 +209,7 @@ fn promoting_lagging_node_needs_force_and_reports_risk() {
         if peers.as_array().unwrap().iter().any(is_gone) { Ok(()) } else { Err(peers.to_string()) }
     });
     let forced = replicas.request(2, "POST", "/promote?timeout=5s", r#"{"force":true}"#).expect(200).json();
-    // The node cannot report how many writes may be lost, because node-1 is unreachable and may have more entries than node-2 reported.
+    // `mayLose` is null, because the unreachable node-1 may have more writes than any reachable node.
     assert_eq!((&forced["mayLose"], &forced["unheard"]), (&Value::Null, &json!(["node-1"])), "{forced}");
 }
 
@@ -225,7 +224,7 @@ fn leader_hands_over_before_shutdown() {
     replicas.wait_same(); // the handover needs an up-to-date follower
     assert!(replicas.stop(0).success());
     let second = replicas.leader();
-    // On a busy machine the successor may time out and be replaced too, so only require exactly one handover.
+    // Count only handovers, because on a busy machine the new leader may also be replaced after a timeout.
     let by_hand = |event: &&Value| event["reason"] == "handed-over";
     let led = eventually("the successor to say that it leads", || {
         let led: Vec<_> = [1, 2].iter().flat_map(|number| reasons(&replicas, *number)).collect();
@@ -244,7 +243,7 @@ fn leader_hands_over_before_shutdown() {
 }
 
 #[test]
-fn take_over_option_makes_restarted_lowest_id_leader() {
+fn restarted_node_regains_leadership_with_take_over_option() {
     let mut replicas = Replicas::of_three(&["--take-over"]);
     replicas.put(0, "a", "1");
     replicas.kill(0);
@@ -268,7 +267,7 @@ fn data_survives_restart_of_all_nodes() {
 }
 
 #[test]
-fn wiped_node_receives_full_copy_without_vote_rule() {
+fn wiped_node_receives_all_data_in_default_mode() {
     let mut replicas = Replicas::of_three(&["--backlog", "1MiB"]);
     let value = format!("\"{}\"", "x".repeat(200_000));
     for number in 0..20 {
@@ -286,7 +285,7 @@ fn wiped_node_receives_full_copy_without_vote_rule() {
 }
 
 #[test]
-fn lone_leader_without_vote_rule_accepts_writes_and_warns() {
+fn leader_warns_if_all_peers_are_down() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     replicas.kill(1);
@@ -304,7 +303,7 @@ fn lone_leader_without_vote_rule_accepts_writes_and_warns() {
 }
 
 #[test]
-fn event_stream_is_live_and_resumes_after_last_event_id() {
+fn event_stream_resumes_after_last_event_id() {
     let replicas = Replicas::of_three(&[]);
     let mut stream = Http::connect(replicas.addr(1)).unwrap();
     stream.send(http::request("GET", "/events", &[], b"")).unwrap();

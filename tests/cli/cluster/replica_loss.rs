@@ -14,7 +14,7 @@ use crate::common::{eventually, replica_node, run};
 
 /// A partitioned leader keeps acknowledging writes, then reconnects to a cluster that has a new leader (Jepsen on Redis Sentinel, 2013).
 #[test]
-fn acknowledged_writes_are_kept_or_saved_to_rejected_file() {
+fn rolled_back_writes_are_saved_to_file() {
     let replicas = Replicas::of_three(&["--cut"]);
     let mut acknowledged = BTreeSet::new();
     let write = |number: usize, key: String, acknowledged: &mut BTreeSet<String>| {
@@ -76,9 +76,9 @@ fn acknowledged_writes_are_kept_or_saved_to_rejected_file() {
     assert!(table.lines().count() == 21 && table.contains("lost0") && table.contains("yes"), "{table}");
 }
 
-/// A node that cannot save the writes it must roll back keeps them in its log, reports the error and retries.
+/// A node must save writes to a file before it rolls them back. If saving fails, the node keeps the writes, reports the error and retries.
 #[test]
-fn rollback_waits_until_rejected_writes_are_saved() {
+fn rollback_waits_until_writes_are_saved_to_file() {
     let mut replicas = Replicas::of_three(&["--cut"]);
     replicas.put(0, "a", "1");
     replicas.wait_for(1, "a", Some("1"));
@@ -98,7 +98,7 @@ fn rollback_waits_until_rejected_writes_are_saved() {
     assert!(health.text().contains("rolls back nothing"), "{health:?}");
     assert_eq!(replicas.get(0, "/key/lost").expect(200).json()["value"], 2);
     replicas.node(0).process.out.event("not_saved");
-    // The unsaved write also survives a crash.
+    // The write that could not be saved to a file must also survive a crash.
     fs::remove_file(&rejected).unwrap();
     replicas.kill(0);
     replicas.start(0);
@@ -131,7 +131,7 @@ fn time_until_last_acknowledged_write() -> Duration {
     let of_first = [first];
     let mut cut = [&of_first[..]; 3];
     cut[first] = &others;
-    // Measure from the start of the partition, because the leader may have had contact with a follower just before it.
+    // Start the clock at the partition, which is the latest time at which the leader can have had contact with a follower.
     replicas.partition(&cut);
     let start = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
@@ -167,7 +167,7 @@ fn wiped_leader_does_not_erase_data_of_followers() {
 
 /// A follower that is killed soon after the first write has the data, but not yet the id of the cluster.
 #[test]
-fn wiped_leader_keeps_data_of_follower_without_cluster_id() {
+fn wiped_leader_erases_no_data_if_follower_lacks_cluster_id() {
     restart_with_a_wiped_leader(|replicas| drop(fs::remove_file(replicas.data_dir(1).join("cluster.json"))));
 }
 
@@ -205,7 +205,7 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
 /// The write is stored but not acknowledged, like a cancelled synchronous commit in PostgreSQL. Reads do not return the write until enough
 /// replicas have it.
 #[test]
-fn under_replicated_write_returns_504_and_is_not_yet_visible() {
+fn write_stays_invisible_until_enough_replicas_have_it() {
     let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);
     replicas.put(0, "a", "1");
     replicas.partition(&[&[2], &[], &[0]]);
@@ -240,7 +240,7 @@ fn flip(pid: u32, word: &str) {
 }
 
 #[test]
-fn bit_flip_in_follower_is_detected_within_one_hash_interval() {
+fn periodic_hash_check_detects_bit_flip_in_follower() {
     let replicas = Replicas::of_three(&["--hash-every", "50"]);
     let word = "a value that stands nowhere else";
     replicas.put(0, "k", &format!("{word:?}"));

@@ -10,7 +10,7 @@ use crate::common::replicas::{Replicas, TIMES, status};
 use crate::common::{ProcessResult, Server, eventually, node_in, replica_node, run};
 
 #[test]
-fn peer_names_are_learned_from_urls_and_own_url_is_skipped() {
+fn node_learns_peer_names_if_given_only_urls() {
     let mut replicas = Replicas::by_url(&[]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
@@ -38,7 +38,7 @@ fn peer_names_are_learned_from_urls_and_own_url_is_skipped() {
 }
 
 #[test]
-fn own_url_in_peer_list_does_not_raise_majority() {
+fn node_does_not_count_its_own_url_as_peer() {
     let mut replicas = Replicas::by_url(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
@@ -52,7 +52,7 @@ fn own_url_in_peer_list_does_not_raise_majority() {
 }
 
 #[test]
-fn vote_rule_elects_no_leader_until_all_peer_names_are_known() {
+fn voting_waits_until_all_peer_names_are_known() {
     let mut replicas = Replicas::not_started(3, &["--rule", "vote"], true);
     replicas.start(0);
     replicas.start(1);
@@ -73,7 +73,7 @@ fn vote_rule_elects_no_leader_until_all_peer_names_are_known() {
 }
 
 #[test]
-fn wiped_node_is_rejected_and_documented_recovery_works() {
+fn documented_steps_recover_wiped_node() {
     let vote = ["--rule", "vote", "--replication", "semi-sync"];
     let mut replicas = Replicas::of_three(&vote);
     let leader = replicas.leader();
@@ -127,7 +127,7 @@ fn wiped_node_is_rejected_and_documented_recovery_works() {
 }
 
 #[test]
-fn vote_rule_rejects_changed_node_list() {
+fn node_rejects_changed_peer_list_in_voting_mode() {
     let mut replicas = Replicas::of_three(&["--rule", "vote"]);
     let leader = replicas.leader();
     replicas.put(leader, "a", "1");
@@ -144,7 +144,7 @@ fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
 }
 
 #[test]
-fn settings_mismatch_error_names_setting_and_node() {
+fn error_names_setting_that_differs_between_nodes() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.kill(2);
     for (flags, expected) in [
@@ -196,7 +196,7 @@ fn duplicate_node_name_is_rejected() {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
     run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1"]);
-    // With URLs as peers, the duplicate connects directly to the real node-1.
+    // If the peers are given as URLs, the second node named node-1 connects directly to the first.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in 0..3 {

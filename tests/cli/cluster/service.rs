@@ -7,7 +7,7 @@ use crate::common::http::{self, set_body};
 use crate::common::{TestNode, node_in, raft_ctl, run};
 
 #[test]
-fn write_through_any_node_is_immediately_visible_on_all() {
+fn write_is_immediately_visible_on_all_nodes() {
     let cluster = Cluster::of_three();
     let leader = cluster.leader();
     for round in 0..20 {
@@ -92,7 +92,7 @@ fn all_nodes_report_same_leader_and_members() {
             );
         }
     }
-    // raft-ctl finds all nodes from a single address.
+    // `raft-ctl` finds all nodes from a single address.
     let ctl = |arguments: &[&str]| {
         let mut command = raft_ctl();
         command.args(["--nodes", &cluster.addr((leader + 1) % 3).to_string()]).args(arguments);
@@ -110,7 +110,7 @@ fn all_nodes_report_same_leader_and_members() {
 }
 
 #[test]
-fn node_with_wrong_member_list_is_rejected_and_logs_reason() {
+fn misconfigured_node_logs_why_it_cannot_connect() {
     let cluster = Cluster::of_three();
     let dir = tempfile::tempdir().unwrap();
     let start_misconfigured = |id: &str, peer: &str, addr: String| {

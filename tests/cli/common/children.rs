@@ -13,11 +13,11 @@ use std::thread;
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Name of the environment variable that holds the mark.
+/// Name of the environment variable that identifies the test that started a process. Its value is called the mark.
 pub(crate) const MARK: &str = "NETBELT_TEST";
 
-/// Shell script of the guard process. It reads marks from stdin and kills the processes that have each mark. When stdin closes, it kills
-/// all processes whose mark starts with `$1`.
+/// Shell script that kills leftover test processes. Each line on its stdin is a value of `NETBELT_TEST`, and the script kills the processes
+/// with that value. When stdin closes, it kills all processes whose value starts with `$1`.
 ///
 /// The script repeats its scan until two scans in a row find nothing, because a process can start a child during a scan. It stops after 100
 /// scans in case a process cannot be killed.
@@ -40,9 +40,9 @@ kill_marked "$1"
 
 /// State shared by all tests in this program. It is created when the first child is started.
 struct Program {
-    /// Prefix of the marks of all child processes. The prefix is random, so that test programs do not kill each other's children.
+    /// Prefix of `NETBELT_TEST` in all child processes. The prefix is random, so that test programs do not kill each other's children.
     mark: String,
-    /// The guard process. Its stdin closes when this program exits.
+    /// The process that kills leftover children when its stdin closes, which happens when this program exits.
     guard: Mutex<Child>,
 }
 
@@ -73,12 +73,12 @@ fn handle_ignored_signals() {
     }
 }
 
-/// Returns the mark for the processes of the current test. The mark contains the thread name, which is the name of the test.
+/// Returns the value of `NETBELT_TEST` for the current test's processes. The value contains the thread name, which is the test's name.
 pub(crate) fn mark() -> String {
     format!("{}{}/", PROGRAM.mark, thread::current().name().unwrap_or_default())
 }
 
-/// Adds the mark of the current test to a command, and gives the command its own process group.
+/// Sets `NETBELT_TEST` on a command so that its processes can be cleaned up, and gives the command its own process group.
 ///
 /// A separate group is needed because a closed terminal sends SIGHUP to the whole group of the test program. Under `nohup`, only the test
 /// program ignores that signal.
@@ -91,6 +91,6 @@ pub(crate) fn adopt(mut command: Command) -> Command {
 pub(crate) fn kill_all() {
     if thread::current().name().is_some() {
         let mut guard = PROGRAM.guard.lock().unwrap_or_else(PoisonError::into_inner);
-        let _ = writeln!(guard.stdin.as_mut().expect("it is piped"), "{}", mark()); // fails only if the guard has exited
+        let _ = writeln!(guard.stdin.as_mut().expect("it is piped"), "{}", mark()); // fails only if the clean-up process has exited
     }
 }

@@ -193,7 +193,7 @@ impl Cluster {
         })
     }
 
-    /// Waits until all nodes have committed the same log, asserts that their data is equal, and returns that data.
+    /// Waits until all nodes have committed the same Raft log, asserts that their data is equal, and returns that data.
     #[track_caller]
     pub(crate) fn converged(&self) -> BTreeMap<String, (String, u64)> {
         self.leader();
