@@ -81,7 +81,7 @@ fn key_can_be_set_read_changed_and_deleted() {
 }
 
 #[test]
-fn missing_key_exits_1() {
+fn exit_code_is_1_if_key_is_missing() {
     let fixture = Fixture::new();
     for arguments in [&["get", "k"][..], &["get", "k", "--stale"], &["del", "k"]] {
         let result = fixture.ctl(arguments).expect(1).expect_stderr(&["key not found: k"]);
@@ -92,7 +92,7 @@ fn missing_key_exits_1() {
 }
 
 #[test]
-fn failed_condition_exits_1_and_prints_current_value() {
+fn conditional_write_prints_current_value_if_it_fails() {
     let fixture = Fixture::new();
     fixture.ctl(&["cas", "k", "old", "new"]).expect(1).expect_stderr(&["k does not exist"]);
     fixture.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).expect_stderr(&["k does not exist"]);
@@ -126,7 +126,7 @@ fn json_output_has_one_object_per_line() {
 }
 
 #[test]
-fn leader_prints_node_id_and_status_prints_table() {
+fn leader_and_status_subcommands_show_current_leader() {
     let fixture = Fixture::new();
     assert_eq!(fixture.prints(&["leader"]), "n1\n");
     let table = fixture.prints(&["status"]);
@@ -137,7 +137,7 @@ fn leader_prints_node_id_and_status_prints_table() {
 }
 
 #[test]
-fn list_fetches_all_pages() {
+fn list_subcommand_fetches_all_pages() {
     let fixture = Fixture::new();
     let key = |number: usize| format!("page/{number:04}");
     set_many(&fixture.node, (0..1234).map(key), "v");
@@ -154,7 +154,7 @@ fn list_fetches_all_pages() {
 }
 
 #[test]
-fn list_exits_quietly_when_stdout_is_closed() {
+fn list_subcommand_exits_quietly_when_stdout_is_closed() {
     let fixture = Fixture::new();
     // The listing must exceed the pipe's capacity, so that `raft-ctl` writes to the closed pipe.
     set_many(&fixture.node, (0..500).map(|number| format!("key/{number}")), &"x".repeat(1000));
@@ -235,7 +235,7 @@ fn negative_number_is_parsed_as_value_not_flag() {
 }
 
 #[test]
-fn unreachable_and_no_leader_are_distinct_errors() {
+fn error_distinguishes_unreachable_node_from_missing_leader() {
     for arguments in
         [&["get", "k"][..], &["set", "k", "v"], &["del", "k"], &["list"], &["status"], &["leader"], &["bench"]]
     {
@@ -262,7 +262,7 @@ fn unreachable_and_no_leader_are_distinct_errors() {
 }
 
 #[test]
-fn unreachable_error_suggests_nodes_option() {
+fn error_suggests_nodes_option_if_no_node_is_reachable() {
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["list"], &["status"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", "127.0.0.1:1"]).args(arguments);
@@ -271,7 +271,7 @@ fn unreachable_error_suggests_nodes_option() {
 }
 
 #[test]
-fn members_command_skips_node_outside_cluster() {
+fn members_subcommand_skips_node_that_has_not_joined() {
     let fixture = Fixture::new();
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
@@ -291,7 +291,7 @@ fn members_command_skips_node_outside_cluster() {
 }
 
 #[test]
-fn members_add_prints_command_to_start_new_node() {
+fn adding_member_prints_its_start_command() {
     let fixture = Fixture::new();
     let at = fixture.node.addr.to_string();
     let start = format!("raft-node --id n2 --listen 127.0.0.1:1 --join {at}");
@@ -335,7 +335,7 @@ fn start_disconnecting_server() -> (std::net::SocketAddr, std::thread::JoinHandl
 #[test]
 fn write_is_retried_on_next_node_with_idempotency_key() {
     let fixture = Fixture::new();
-    fixture.prints(&["set", "before", "0"]); // the first write creates the client name for idempotency keys
+    fixture.prints(&["set", "before", "0"]); // on its first write, `raft-ctl` creates the client name that its idempotency keys contain
     let (addr, thread) = start_disconnecting_server();
     let nodes = format!("{addr},{}", fixture.node.addr);
     assert_eq!(fixture.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
@@ -379,7 +379,7 @@ fn start_failing_node() -> std::net::SocketAddr {
 }
 
 #[test]
-fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
+fn write_outcome_stays_unknown_if_retry_is_rejected() {
     let fixture = Fixture::new();
     fixture.prints(&["set", "k", "v"]);
     let backup = fixture.dir.path().join("a.backup").to_str().unwrap().to_owned();
@@ -405,7 +405,7 @@ fn lost_write_has_unknown_outcome_even_if_retry_is_rejected() {
 }
 
 #[test]
-fn write_without_leader_reports_that_nothing_was_done() {
+fn write_is_reported_as_not_applied_if_there_is_no_leader() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -418,7 +418,7 @@ fn write_without_leader_reports_that_nothing_was_done() {
 }
 
 #[test]
-fn client_session_is_reused_unless_another_call_holds_it() {
+fn client_session_is_reused_unless_it_is_locked() {
     let fixture = Fixture::new();
     let names = || {
         let metrics = fixture.node.get("/metrics").text();
@@ -430,7 +430,7 @@ fn client_session_is_reused_unless_another_call_holds_it() {
         fixture.prints(&["set", "k", value]); // an identical command counts as a separate write
     }
     assert_eq!((names(), fixture.prints(&["--json", "get", "k"]).contains(r#""version":8"#)), (1, true));
-    // Lock the stored client name, as a concurrent `raft-ctl` would.
+    // Lock the file that stores the session's client name, as a concurrent `raft-ctl` would.
     let name_file = std::fs::File::open(fixture.dir.path().join("state/netbelt/raft-ctl/0")).unwrap();
     name_file.lock().unwrap();
     fixture.prints(&["set", "k", "5"]);
@@ -453,7 +453,7 @@ fn client_session_is_reused_unless_another_call_holds_it() {
 }
 
 #[test]
-fn retry_in_evicted_session_does_not_overwrite_newer_value() {
+fn retried_write_is_rejected_after_its_session_was_evicted() {
     let fixture = Fixture::new();
     let named = |name: &str, body: &str| {
         let mut connection = Http::connect(fixture.node.addr).unwrap();
@@ -484,7 +484,7 @@ fn retry_in_evicted_session_does_not_overwrite_newer_value() {
     // The session of `raft-ctl` was evicted too, so `raft-ctl` switches to a new client name.
     fixture.prints(&["set", "k", "newer"]);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
-    // The cluster rejects an unknown client name whose `since` version is old, because that name could belong to an evicted session.
+    // An unknown client that started at an old version (`since=1`) is rejected, because its session may have been evicted.
     named("never heard of;since=1:1", &old).expect(409);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
     let version = fixture.node.get("/status").json()["version"].clone();
@@ -525,7 +525,7 @@ fn control_characters_are_escaped_in_output() {
 }
 
 #[test]
-fn status_watch_survives_node_crash_and_ends_with_summary() {
+fn watching_status_continues_after_node_crashes() {
     let mut fixture = Fixture::new();
     let mut text = Process::start(fixture.command(&["status", "--watch", "--interval", "20ms"]));
     let mut json = Process::start(fixture.command(&["--json", "status", "--watch", "--interval", "20ms"]));
@@ -552,7 +552,7 @@ fn status_watch_survives_node_crash_and_ends_with_summary() {
 }
 
 #[test]
-fn status_watch_redraws_in_place_on_terminal() {
+fn watching_status_redraws_table_on_terminal() {
     let fixture = Fixture::new();
     let screen = Process::start(on_a_terminal(&fixture, &["status", "--watch", "--interval", "20ms"]));
     eventually("three drawings", || {
@@ -563,7 +563,7 @@ fn status_watch_redraws_in_place_on_terminal() {
 }
 
 #[test]
-fn status_times_out_quickly_on_paused_node() {
+fn status_subcommand_times_out_quickly_if_node_is_paused() {
     let cluster = Cluster::of_three();
     let paused = (cluster.leader() + 1) % 3;
     let stopped = Paused::new(cluster.node(paused));
@@ -608,7 +608,7 @@ impl Drop for Paused {
 }
 
 #[test]
-fn status_warns_about_disconnected_member() {
+fn status_subcommand_warns_about_disconnected_member() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -620,7 +620,7 @@ fn status_warns_about_disconnected_member() {
 }
 
 #[test]
-fn response_from_non_raft_server_exits_5() {
+fn exit_code_is_5_if_server_is_not_raft_node() {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     let greeter = std::thread::spawn(move || {
@@ -648,7 +648,8 @@ fn bench_prints_exactly_one_summary() {
     for kind in ["write", "read"] {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
-        // N responses divide the run into N + 1 gaps. The longest gap is at least the average gap and at most the whole run.
+        // The pause is the longest gap between responses. N responses leave N + 1 gaps, so the pause lies between the average gap and the
+        // benchmark's duration.
         let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");
@@ -674,7 +675,7 @@ fn interrupted_bench_still_prints_summary() {
 }
 
 #[test]
-fn bench_prints_interval_report_on_sigusr1() {
+fn bench_prints_progress_on_sigusr1() {
     let fixture = Fixture::new();
     let mut process =
         Process::start(fixture.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));
@@ -686,7 +687,7 @@ fn bench_prints_interval_report_on_sigusr1() {
 }
 
 #[test]
-fn waiting_command_exits_on_sigint() {
+fn sigint_interrupts_pending_request() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1", "--peers-have-no-data"]);

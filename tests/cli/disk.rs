@@ -90,11 +90,10 @@ fn stalled_disk_does_not_delay_requests_beyond_timeout() {
 }
 
 #[test]
-fn disk_error_stops_node_without_acknowledging_failed_write() {
-    // `at` is the number of the system call that fails, counted from when strace attaches.
+fn node_exits_without_acknowledging_write_after_disk_error() {
+    // The `at`-th such system call fails, counted from when strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // On a busy machine, the node may also write its commit index to disk. That extra system call triggers the fault too early, so
-        // retry.
+        // Retry if the fault comes too early. On a busy machine, an extra write of the commit index can trigger it.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {
@@ -106,8 +105,8 @@ fn disk_error_stops_node_without_acknowledging_failed_write() {
     }
 }
 
-/// Writes until the `at`-th `call` fails with `error`, then checks the node's error message and its data after a restart. Returns the
-/// number of acknowledged writes, or `None` if strace is unavailable.
+/// Writes keys until the system call `call` fails with `error` on its `at`-th use. Then checks the node's error message, and its data after
+/// a restart. Returns the number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::alone(dir.path());
@@ -197,7 +196,7 @@ impl Drop for Mount {
 }
 
 #[test]
-fn node_on_full_disk_rejects_writes_and_recovers() {
+fn node_rejects_writes_while_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
     // A log segment is 16 MiB, so only one segment fits on the disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
@@ -256,7 +255,7 @@ fn node_on_full_disk_rejects_writes_and_recovers() {
     assert_all_there(&node);
 }
 
-/// Summarises the snapshot records in a log: `{` for a begin record, `.` for a chunk and `}` for an end record.
+/// Summarises the snapshot records in a Raft log file: `{` for a snapshot's start, `.` for a chunk and `}` for its end.
 fn snapshots_in(log: &Path) -> String {
     let records = Log::open(log, Options::new(1)).unwrap();
     let signs = records.map(|record| match Record::decode(record.unwrap()).unwrap() {
@@ -271,7 +270,7 @@ fn snapshots_in(log: &Path) -> String {
 #[test]
 fn full_disk_during_snapshot_loses_no_acknowledged_write() {
     let dir = tempfile::tempdir().unwrap();
-    // 25 MiB of data need two segments of 16 MiB. A snapshot needs two more segments, but the disk holds only three.
+    // The 25 MiB of data need two log segments of 16 MiB, and a snapshot needs two more. The disk holds only three.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "56m") else { return };
     let mut node = TestNode::alone(&mount.0);
     let value = "x".repeat(1 << 20);
@@ -318,9 +317,9 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
 }
 
 #[test]
-fn node_on_full_disk_uses_reserve_to_compact_log() {
+fn node_compacts_log_in_reserved_space_if_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
-    // The disk has space for three segments of 16 MiB and for the reserve, which is the size of one segment.
+    // The disk holds three log segments of 16 MiB, plus the 16 MiB file that reserves space for compaction.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let mut command = node_in(&mount.0, "n1");
     command.args(["--snapshot-every", "1GiB"]); // prevents periodic snapshots

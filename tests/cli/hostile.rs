@@ -37,8 +37,8 @@ fn assert_serves(node: &TestNode) {
     assert_eq!(node.value("still").as_deref(), Some("serving"));
 }
 
-/// Sends `bytes` followed by a valid request, and returns all data received. Shuts down the write half only after a read times out, because
-/// a client that shuts down at once may get no response.
+/// Sends `bytes` followed by a valid request, and returns all data received. Keeps the write half open until a read times out, because the
+/// node may not respond after an immediate shutdown.
 fn send_raw_and_wait(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
     let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
@@ -82,7 +82,7 @@ fn non_http_input_is_rejected_or_disconnected() {
 }
 
 #[test]
-fn malformed_request_gets_400_after_earlier_responses() {
+fn malformed_request_does_not_discard_earlier_responses() {
     let (node, _dir) = alone();
     assert_eq!(status_of(&send_raw_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
     let mut connection = Http::connect(node.addr).unwrap();
@@ -166,7 +166,8 @@ fn connections_beyond_open_file_limit_get_503() {
 
 // Memory limits
 
-/// Returns true if the node lacks the memory to respond with the large value. Reads only the status code, because the body is slow to read.
+/// Returns true if the node has too little memory to return the value of the key `large`. Reads only the status code, because the body is
+/// slow to read.
 fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
     let mut status = [0; 12];
     let mut stream = TcpStream::connect(addr)?;
@@ -215,7 +216,7 @@ impl Drop for SlowReaders {
 }
 
 #[test]
-fn applied_write_is_never_reported_as_overloaded() {
+fn applied_write_never_gets_overload_error() {
     let (node, _dir) = alone();
     raise_priority(node.process.pid());
     let _readers = SlowReaders::of(&node);
@@ -265,7 +266,7 @@ fn unfinished_large_bodies_do_not_starve_small_requests() {
         node.set("size", &"v".repeat(size));
         assert_eq!(node.value("size").map(|value| value.len()), Some(size));
     }
-    // Requests that the node kept can still complete. The other requests were rejected as overloaded.
+    // The uploads that the node accepted can still complete. The node rejected the others because it was overloaded.
     let (mut finished, mut refused) = (0, 0);
     for connection in &mut unfinished {
         let _ = connection.send(end);
@@ -283,7 +284,7 @@ fn unfinished_large_bodies_do_not_starve_small_requests() {
 
 /// Idle clients that use up all connection slots must not prevent a peer from reconnecting.
 #[test]
-fn connection_limit_reserves_slots_for_peers_and_monitoring() {
+fn node_reserves_connections_for_peers_and_monitoring() {
     for files in [64, 128] {
         let dir = tempfile::tempdir().unwrap();
         let inner = node_in(dir.path(), "n1");
@@ -295,7 +296,8 @@ fn connection_limit_reserves_slots_for_peers_and_monitoring() {
             "--peers-have-no-data",
         ]);
         let node = TestNode::start(command);
-        // Open more connections than the node has slots for, including its spare slots. Half of them send an incomplete peer request.
+        // Open more connections than the node accepts, even counting those reserved for peers. Half of them send an incomplete peer
+        // request.
         let crowd = (0..files).map(|number| {
             let mut connection = Http::connect(node.addr).unwrap();
             if number % 2 == 0 {
@@ -390,7 +392,7 @@ fn invalid_peer_handshake_is_rejected_with_reason() {
 }
 
 #[test]
-fn invalid_frame_disconnects_peer_without_memory_growth() {
+fn node_disconnects_peer_after_invalid_frame() {
     let (node, _dir) = member();
     let before = node.peak_memory();
     let frame = |content: &[u8]| [&(content.len() as u32).to_be_bytes(), content].concat();
@@ -412,7 +414,7 @@ fn invalid_frame_disconnects_peer_without_memory_growth() {
         assert_eq!(connection.until_closed().expect("it hangs up"), b"", "{bytes:?}");
         node.get("/status").expect(200);
     }
-    // Repeatedly send an invalid frame in the same packet as the upgrade request.
+    // Repeatedly send an invalid frame in the same packet as the HTTP upgrade request.
     for _ in 0..100 {
         let headers = [UPGRADE[0], UPGRADE[1], UPGRADE[2], UPGRADE[3], "netbelt-from: n2", "netbelt-to: n1"];
         let mut connection = Http::connect(node.addr).unwrap();

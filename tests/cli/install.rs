@@ -37,7 +37,7 @@ fn help(tool: &Path, subcommand: &[String]) -> String {
     run(command).expect(0).stdout
 }
 
-/// Returns the subcommand path `call` and, recursively, the paths of all subcommands that its help lists.
+/// Returns `call` (a list of subcommand names) and all subcommands nested below it, as found in the `--help` output.
 fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
     let help = help(tool, &call);
     let listed = help.split("Commands:\n").nth(1).unwrap_or_default();
@@ -233,7 +233,7 @@ fn tree(dir: &Path) -> BTreeSet<PathBuf> {
 }
 
 #[test]
-fn uninstall_removes_only_what_install_created() {
+fn uninstall_removes_only_installed_files() {
     let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
     let prefix = home.path().join("my programs");
@@ -262,7 +262,7 @@ fn uninstall_removes_only_what_install_created() {
 }
 
 #[test]
-fn uninstall_removes_a_prefix_that_install_created() {
+fn uninstall_removes_prefix_directory_if_installer_created_it() {
     let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
     let prefix = home.path().join("netbelt");
@@ -293,7 +293,7 @@ fn failed_install_reports_cause() {
 }
 
 #[test]
-fn install_without_cargo_points_to_rustup() {
+fn installer_suggests_rustup_if_cargo_is_missing() {
     let dir = tempfile::tempdir().unwrap();
     std::os::unix::fs::symlink("/usr/bin/dirname", dir.path().join("dirname")).unwrap();
     let mut script = Command::new("/bin/sh");

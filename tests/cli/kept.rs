@@ -72,8 +72,8 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     assert!(peers.contains(r#""removed":true"#), "{peers}");
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "n2 came and went");
 
-    // Retry requests from both stored client sessions, and expect the original responses. The requests include a write in the snapshot, a
-    // failed write and a write after the snapshot.
+    // Repeat requests that the earlier build processed, with the same idempotency keys, and expect the original responses. They include a
+    // write before the snapshot, a failed write and a write after the snapshot.
     let order = r#"{"key":"order","value":"first"}"#;
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;
@@ -98,7 +98,7 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     connection.request("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
     assert_eq!(listing(node.addr, "").unwrap(), list(), "nothing was carried out again");
 
-    // A watch can replay the changes after the snapshot, but not the changes that the snapshot covers.
+    // `GET /watch` can replay only the changes that were made after the snapshot.
     let watch = |after: u64| {
         let mut watch = Http::connect(node.addr).unwrap();
         watch.send(format!("GET /watch?after={after} HTTP/1.0\r\n\r\n")).unwrap();

@@ -17,7 +17,7 @@ fn tools() -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap().to_owned()
 }
 
-/// Returns a shell command that runs in `dir`, with the tools in `PATH` and with ports that concurrent runs do not share.
+/// Returns a shell command that runs in `dir`, with the tools in `PATH`. Its ports differ from those of concurrent tests.
 fn shell(dir: &Path) -> Command {
     let mut command = Command::new("sh");
     let path = std::env::var("PATH").unwrap_or_default();
@@ -48,7 +48,7 @@ fn temp_project_root() -> tempfile::TempDir {
     dir
 }
 
-/// Returns each command in a page, with the output that the page shows for it.
+/// Returns each command in a documentation page, with the output that the page shows for it.
 fn transcript(page: &str) -> Vec<(String, String)> {
     let mut commands: Vec<(String, String)> = Vec::new();
     for line in page.lines() {
@@ -116,7 +116,7 @@ fn raft_tutorial_commands_print_documented_output() {
 }
 
 #[test]
-fn netsim_help_examples_draw_election_and_crash() {
+fn examples_in_netsim_help_produce_pictures() {
     let place = tempfile::tempdir().unwrap();
     let mut seen = 0;
     for arguments in [&["--help"][..], &["raft", "--help"], &["draw", "--help"]] {
@@ -210,7 +210,7 @@ fn exercise_scripts_ask_question_before_showing_answer() {
 }
 
 #[test]
-fn pre_vote_is_logged_as_pre_vote_not_as_candidacy() {
+fn node_logs_pre_vote_and_election_separately() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _stopped = StopOnDrop(dir.path(), port);

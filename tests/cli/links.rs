@@ -12,7 +12,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn link_local_address_needs_interface_in_every_tool() {
+fn all_tools_require_interface_for_link_local_address() {
     let Some(net) = Net::of(2, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let serve = |inner: Command| Server::start(net.on(1, &inner));
@@ -70,7 +70,7 @@ fn localhost_is_ipv4_even_if_resolver_prefers_ipv6() {
 }
 
 #[test]
-fn absent_host_is_reported_as_unreachable_not_as_timeout() {
+fn nonexistent_host_is_reported_as_unreachable() {
     let Some(net) = Net::of(2, &[]) else { return };
     // A host that exists but does not reply causes a timeout.
     let silent = Server::start(net.on(2, &with(udp_listen(), &["--json", "--listen", "10.99.0.2:0"])));

@@ -1,7 +1,7 @@
 //! Helpers that start real processes, capture their output, send HTTP requests to them, and kill them when the test ends.
 //!
-//! The helpers do not sleep for a fixed time. A wait checks its condition whenever a child prints a line, or after a few milliseconds. At
-//! the deadline, the wait panics with the last error.
+//! The helpers never sleep for a fixed time. They check a condition whenever a child prints a line, and every few milliseconds. On a
+//! timeout, they panic with the last error.
 
 #![allow(dead_code, reason = "each test crate uses its part of this")]
 #![expect(clippy::disallowed_methods, reason = "deadlines of real processes need a real clock")]
@@ -223,7 +223,7 @@ pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: imp
     }
 }
 
-/// Counter that is incremented whenever a child prints a line or closes its output, and the condition variable to wait for that.
+/// Counts how often any child has printed a line or closed its output. The condition variable signals each increase.
 static OUTPUT_EVENTS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
 
 fn notify_output() {
@@ -394,17 +394,17 @@ pub(crate) fn signal(pid: u32, name: &str) {
     assert!(sent.success(), "cannot send {name} to {pid}");
 }
 
-/// A server process that has printed its ready line. The process is killed on drop.
+/// A server process that has reported on stdout that it is ready. The process is killed on drop.
 #[derive(Debug)]
 pub(crate) struct Server {
     pub(crate) process: Process,
     pub(crate) addr: SocketAddr,
-    /// The server's ready line, parsed as JSON.
+    /// The JSON line with which the server reported that it is ready.
     pub(crate) ready: Value,
 }
 
 impl Server {
-    /// Starts a server and waits for its ready line. The command must include `--json`.
+    /// Starts a server and waits until it reports that it is ready. The command must include `--json`.
     #[track_caller]
     pub(crate) fn start(command: Command) -> Self {
         Self::try_start(command).unwrap_or_else(|stderr| panic!("the server did not start:\n{stderr}"))
@@ -473,7 +473,7 @@ impl TestNode {
         node
     }
 
-    /// Starts a `raft-node` and waits for its ready line. The command must include `--json`.
+    /// Starts a `raft-node` and waits until it reports that it is ready. The command must include `--json`.
     #[track_caller]
     pub(crate) fn start(command: Command) -> Self {
         Self::try_start(command).unwrap_or_else(|stderr| panic!("the node did not start:\n{stderr}"))

@@ -43,7 +43,7 @@ impl Net {
             net.ip(0, &format!("link add to{number} type veth peer name eth0 netns {}", net.name(number)));
             net.ip(0, &format!("link set to{number} master hub up"));
             net.ip(number, "link set lo up");
-            net.ip(number, "link set eth0 addrgenmode none"); // the only link-local address is the one below
+            net.ip(number, "link set eth0 addrgenmode none"); // do not generate a link-local address; a fixed one is added below
             net.ip(number, "link set eth0 up");
             net.ip(number, &format!("addr add {}/24 dev eth0", Self::addr(number)));
             net.ip(number, &format!("addr add fe80::{number}/64 dev eth0 nodad"));

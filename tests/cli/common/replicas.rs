@@ -28,7 +28,7 @@ pub(crate) struct Replicas {
 }
 
 impl Replicas {
-    /// Starts three nodes with `flags` and waits for a leader. The leader is node-1, unless `flags` selects the rule `vote`.
+    /// Starts three nodes with `flags` and waits for a leader. The leader is node-1, unless `flags` contains `--rule vote`.
     #[track_caller]
     pub(crate) fn of_three(flags: &[&str]) -> Self {
         let replicas = Self::started(3, flags, false);
@@ -211,7 +211,7 @@ impl Replicas {
         })
     }
 
-    /// Waits until `POST /verify` at the leader reports that all nodes have the same state hash.
+    /// Waits until all nodes have the same data, according to the hash comparison of `POST /verify`.
     #[track_caller]
     pub(crate) fn wait_same(&self) {
         eventually("equal states", || {

@@ -34,7 +34,7 @@ fn node_with_item(item: Item) -> SocketAddr {
 }
 
 #[test]
-fn unreachable_network_exits_with_3() {
+fn exit_code_is_3_if_network_is_unreachable() {
     let closed = UdpSocket::bind("127.0.0.1:0").unwrap().local_addr().unwrap();
     let words = [&format!("no node answers at {closed}")[..], "start one with dht-node"];
     get(closed, &["x", "--public", "--timeout", "500ms"]).expect(3).expect_stderr(&words);
@@ -46,7 +46,7 @@ fn unreachable_network_exits_with_3() {
 }
 
 #[test]
-fn missing_value_exits_with_1_and_forged_value_with_5() {
+fn exit_code_distinguishes_missing_from_forged_value() {
     let network = Network::start(2);
     network
         .get(&["--public", "nothing"])
@@ -62,7 +62,7 @@ fn missing_value_exits_with_1_and_forged_value_with_5() {
 }
 
 #[test]
-fn timeout_exits_with_124() {
+fn exit_code_is_124_after_timeout() {
     // Build a chain of slow nodes in which each node returns one closer node, so that the lookup cannot finish in time.
     let mut next = None;
     for distance in 0..40_u8 {
@@ -105,7 +105,7 @@ fn put_exits_with_1_if_a_node_has_newer_value() {
 }
 
 #[test]
-fn put_exits_with_5_if_rejected_and_1_if_too_few_copies() {
+fn exit_code_distinguishes_rejection_from_too_few_copies() {
     for (code, words) in [(203, "invalid token"), (206, "invalid signature"), (999, "unknown reason")] {
         let expected = [&format!("rejected by 1 ({code}")[..], words, "no node accepted it"];
         put(fake::rejecting_node(code), &["x", "1"]).expect(5).expect_stderr(&expected);
@@ -121,7 +121,7 @@ fn put_exits_with_5_if_rejected_and_1_if_too_few_copies() {
 }
 
 #[test]
-fn interrupt_exits_with_130() {
+fn exit_code_is_130_after_sigint() {
     let silent = UdpSocket::bind("127.0.0.1:0").unwrap();
     let home = tempfile::tempdir().unwrap();
     let mut get = Process::start(configure(dht_get(), silent.local_addr().unwrap(), home.path(), &["--public", "x"]));

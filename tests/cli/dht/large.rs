@@ -1,4 +1,4 @@
-//! Tests of values that are too large for one item, and of items that a node renews for their owner.
+//! Tests of values that are too large for one DHT item, and of nodes that republish saved items (`--keep`).
 
 use std::fs;
 
@@ -36,7 +36,7 @@ fn get_exits_quietly_when_stdout_is_closed() {
 }
 
 #[test]
-fn keep_republishes_records_and_get_reports_missing_chunks() {
+fn keep_option_republishes_saved_records() {
     let network = Network::start(1);
     let path = |name: &str| network.home.path().join(name).to_str().unwrap().to_owned();
     let (kept, value) = (path("kept.jsonl"), path("value"));
@@ -47,7 +47,7 @@ fn keep_republishes_records_and_get_reports_missing_chunks() {
     let records = fs::read_to_string(&kept).unwrap();
     assert_eq!(records.lines().count(), 4 + 1 + 2, "three chunks and a rest, their index, and both greetings");
 
-    // Starts a new one-node network that has only `records`, and renews them without the owner's key.
+    // Starts a new one-node network that republishes `records`. The node does not need the owner's private key.
     let renewed_by = |records: &str| {
         let file = path("some.jsonl");
         fs::write(&file, records).unwrap();
@@ -70,7 +70,7 @@ fn keep_republishes_records_and_get_reports_missing_chunks() {
 }
 
 #[test]
-fn records_saved_by_get_can_be_republished() {
+fn downloaded_records_can_be_republished() {
     let network = Network::start(2);
     let saved = network.home.path().join("saved.jsonl");
     network.put(&["greeting", "hello"]).expect(0);
@@ -81,7 +81,7 @@ fn records_saved_by_get_can_be_republished() {
 }
 
 #[test]
-fn put_enforces_size_limit_and_lower_limit_on_mainline() {
+fn put_rejects_oversized_value() {
     let network = Network::start(1);
     run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).expect_stderr(&["at most 2 MiB"]);
     let result = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);

@@ -126,7 +126,7 @@ fn values_move_to_nodes_that_join_later() {
 }
 
 #[test]
-fn keep_option_renews_only_newest_version_and_its_chunks() {
+fn keep_option_republishes_only_newest_version() {
     let network = Network::start(1);
     let (home, kept) = (network.home.path(), file(network.home.path(), "kept"));
     let text = |letter: char| (0..1000).map(|number| format!("{letter}{number}")).collect::<String>();
@@ -168,7 +168,7 @@ fn start_holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
 }
 
 #[test]
-fn get_waits_for_a_slow_holder_of_the_newest_version() {
+fn get_waits_for_slow_node_with_newest_version() {
     let home = tempfile::tempdir().unwrap();
     let (entrance, key, target) = start_holders(Some(Duration::from_millis(250)));
     for wanted in [key, target.to_string()] {
@@ -177,7 +177,7 @@ fn get_waits_for_a_slow_holder_of_the_newest_version() {
 }
 
 #[test]
-fn get_warns_if_a_close_node_does_not_answer() {
+fn get_warns_if_node_near_target_does_not_respond() {
     let home = tempfile::tempdir().unwrap();
     let (entrance, key, _) = start_holders(None);
     let found = get(entrance, home.path(), &[&key, "--json"])
@@ -197,7 +197,7 @@ fn put_counts_only_copies_that_can_be_read_back() {
 }
 
 #[test]
-fn node_on_ipv4_and_ipv6_counts_as_one_copy() {
+fn dual_stack_node_counts_as_one_copy() {
     if !has_ipv6() {
         return;
     }
@@ -215,7 +215,7 @@ fn node_on_ipv4_and_ipv6_counts_as_one_copy() {
 }
 
 #[test]
-fn update_of_a_long_value_over_ipv6_reaches_all_holders() {
+fn large_update_reaches_all_nodes_over_ipv6() {
     if !has_ipv6() {
         return;
     }
@@ -229,12 +229,12 @@ fn update_of_a_long_value_over_ipv6_reaches_all_holders() {
 }
 
 #[test]
-fn put_skips_close_nodes_that_store_nothing() {
+fn put_skips_nodes_that_do_not_store_values() {
     let network = Network::start(3);
     let target = Item::immutable(Bytes::from_static(b"5:hello")).target();
     let real = network.nodes.iter().map(|node| (node.ready["id"].as_str().unwrap().parse().unwrap(), node.addr));
     let mut nodes: Vec<_> = real.collect();
-    // The twelve closest nodes give no token, reject `get`, or reject `put`.
+    // Each of the twelve closest nodes is unusable: it returns no write token, rejects `get`, or rejects `put`.
     for number in 1..=12_u8 {
         let mut id = target;
         id.0[19] ^= number;
@@ -256,7 +256,7 @@ fn put_skips_close_nodes_that_store_nothing() {
 }
 
 #[test]
-fn remembered_nodes_replace_a_dead_bootstrap_node() {
+fn client_uses_cached_nodes_if_bootstrap_node_is_down() {
     let mut network = Network::start(3);
     network.put(&["greeting", "hello"]).expect(0);
     let (dead, home) = (network.addr(), network.home.path());
@@ -270,7 +270,7 @@ fn remembered_nodes_replace_a_dead_bootstrap_node() {
 }
 
 #[test]
-fn node_killed_soon_after_start_rejoins_from_state_file() {
+fn node_rejoins_from_state_file_after_early_crash() {
     let network = Network::start(1);
     let (state, other) = (file(network.home.path(), "state"), network.addr().to_string());
     let mut node = Server::start(node_command(&["--state", &state, "--bootstrap", &other]));

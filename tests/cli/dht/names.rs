@@ -6,7 +6,7 @@ use super::{Network, configure};
 use crate::common::{dht_get, dht_put, run, run_with};
 
 #[test]
-fn networks_of_one_to_three_nodes_store_a_value() {
+fn value_can_be_stored_in_tiny_network() {
     for count in 1..=3 {
         let network = Network::start(count);
         let put = network.put(&["greeting", "hello"]).expect(0);
@@ -37,7 +37,7 @@ fn put_and_get_print_results_as_json() {
 }
 
 #[test]
-fn only_owner_can_write_a_name_unless_it_is_public() {
+fn only_owner_can_change_non_public_value() {
     let network = Network::start(3);
     let address = network.put(&["greeting", "hello"]).expect(0).stdout;
     let address = address.trim();
@@ -65,7 +65,7 @@ fn only_owner_can_write_a_name_unless_it_is_public() {
 }
 
 #[test]
-fn key_file_is_private_and_checked_on_use() {
+fn key_file_is_validated_on_each_use() {
     use std::os::unix::fs::PermissionsExt;
     let network = Network::start(1);
     let first = network.put(&["a", "1"]).expect(0).stdout;
@@ -94,7 +94,7 @@ fn later_value_replaces_earlier_value() {
 }
 
 #[test]
-fn cas_put_succeeds_only_with_expected_seq() {
+fn compare_and_swap_requires_expected_sequence_number() {
     let network = Network::start(3);
     network.put(&["x", "0", "--cas", "7"]).expect(1).expect_stderr(&["there is no value with seq 7"]);
     let seq = network.put(&["x", "1", "--json"]).expect(0).json()["seq"].to_string();
@@ -108,7 +108,7 @@ fn cas_put_succeeds_only_with_expected_seq() {
 }
 
 #[test]
-fn bep_44_items_are_addressed_by_id_key_and_salt() {
+fn bep_44_items_are_found_by_hash_or_public_key() {
     let network = Network::start(2);
     let target = network.put(&["--immutable", "Hello World!"]).expect(0).stdout;
     assert_eq!(target, "e5f96f6f38320f0f33959cb4d3d656452117aadb\n", "the immutable example of BEP 44");

@@ -43,7 +43,7 @@ fn bootstrap_list_may_contain_own_address() {
 }
 
 #[test]
-fn restarted_node_keeps_id_and_needs_no_bootstrap_address() {
+fn node_keeps_id_and_contacts_after_restart() {
     let network = Network::start(2);
     let file = network.home.path().join("state.json");
     let (state, bootstrap) = (file.to_str().unwrap(), network.addr().to_string());

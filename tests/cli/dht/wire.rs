@@ -40,7 +40,7 @@ fn node_responds_from_address_that_received_query() {
 
 /// libtorrent bans an address after 50 datagrams within ten seconds.
 #[test]
-fn queries_to_other_programs_are_rate_limited_on_private_ips() {
+fn queries_to_third_party_nodes_are_rate_limited_even_on_lan() {
     let ((sender, times), mut items) = (mpsc::channel(), Vec::new());
     let node = fake::node(move |query| {
         sender.send(Instant::now()).unwrap();
@@ -58,7 +58,7 @@ fn queries_to_other_programs_are_rate_limited_on_private_ips() {
 }
 
 #[test]
-fn large_value_works_in_small_network_with_public_addresses() {
+fn large_value_round_trips_if_nodes_have_public_addresses() {
     let in_namespace = |script: &str| {
         let mut command = Command::new("unshare");
         let network = "ip link set lo up && ip address add 203.0.113.1/24 dev lo";
@@ -103,7 +103,7 @@ fn announce_with_implied_port_also_sends_source_port() {
 }
 
 #[test]
-fn malformed_datagrams_are_counted_in_interval_and_summary() {
+fn node_counts_malformed_datagrams() {
     let (mut node, socket) = (Server::start(node_command(&[])), socket());
     for datagram in [&b"no bencode"[..], b"d1:ade1:q4:ping1:t2:aa1:y1:qe", PING] {
         socket.send_to(datagram, node.addr).unwrap();
@@ -125,7 +125,7 @@ fn magnet_links_and_z_base_32_keys_are_accepted() {
     for arguments in [&[torrent][..], &["--peers", "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401"]] {
         assert_eq!(network.get(arguments).expect(0).stdout, "127.0.0.1:6999\n");
     }
-    // The seed and the public key of test 1 in RFC 8032.
+    // The private key (seed) is from test 1 in RFC 8032. `z_base_32` below is the matching public key.
     let seed = network.home.path().join("seed");
     std::fs::write(&seed, "9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60").unwrap();
     let key = network.put(&["--key", seed.to_str().unwrap(), "--salt", "", "plain"]).expect(0).stdout;

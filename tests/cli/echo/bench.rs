@@ -127,7 +127,7 @@ fn rate_option_limits_message_count() {
         let summary = bench(&server, &["--rate", "1000", "--conns", "4", "--duration", "500ms"]);
         assert_eq!(summary["rate"], 1000.0);
         let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
-        // Each counted message was scheduled during the measurement, or at most `max_us` before its start.
+        // A counted message may have been scheduled before the measurement began, but by no more than the maximum latency (`max_us`).
         let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
         assert!(messages <= (seconds + due_before) * 1000.0 + 5.0, "{summary}");
         if messages > 300.0 { Ok(()) } else { Err(summary) }
@@ -135,7 +135,7 @@ fn rate_option_limits_message_count() {
 }
 
 #[test]
-fn one_second_server_stall_shows_in_latency() {
+fn latency_includes_one_second_server_stall() {
     let server = serving(&[]);
     let mut bench = bench_command(server.addr, &["--conns", "2", "--rate", "1000", "--duration", "2s"]);
     bench.arg("--json");
@@ -155,7 +155,7 @@ fn one_second_server_stall_shows_in_latency() {
 }
 
 #[test]
-fn server_stall_until_end_shows_as_unanswered_time() {
+fn summary_reports_waiting_time_if_server_never_resumes() {
     for load_flags in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
         let server = serving(&[]);
         let mut bench =
@@ -175,7 +175,7 @@ fn server_stall_until_end_shows_as_unanswered_time() {
 }
 
 #[test]
-fn wrong_reply_counts_as_error_and_is_not_measured() {
+fn wrong_reply_counts_as_error() {
     let addr = fake_server(|bytes| bytes.fill(b'z'));
     let mut command = bench_command(addr, &["--json", "--conns", "3", "--duration", "200ms"]);
     command.args(["--workers", "1"]);
@@ -234,7 +234,7 @@ fn summary_has_time_of_last_reply_after_server_crash() {
             number("last_reply_s") > 0.1 && number("last_reply_s") <= killed + 0.001,
             "killed before {killed} s: {summary}"
         );
-        // Messages without a reply count as waiting until the end of the run.
+        // An unanswered message counts as waiting until the benchmark ends.
         assert!(
             number("unanswered_us") > (number("seconds") - killed) * 1e6 * 0.9,
             "at {killed} s, {load_flags:?}: {summary}"
@@ -246,7 +246,7 @@ fn summary_has_time_of_last_reply_after_server_crash() {
 }
 
 #[test]
-fn missed_rate_is_reported() {
+fn summary_shows_whether_target_rate_was_reached() {
     let server = serving(&[]);
     // A busy machine may miss even this low rate, so retry until the rate is reached.
     let kept = eventually("a rate that is kept", || {
@@ -281,7 +281,7 @@ fn missing_measurements_are_not_reported_as_zero() {
 }
 
 #[test]
-fn unreachable_server_is_reported_and_not_measured() {
+fn bench_fails_if_server_is_unreachable() {
     let refused = echo(&["bench", "127.0.0.1:1", "--json"]).expect(3).expect_stderr(&["connection refused"]);
     assert_eq!(refused.json()["kind"], "refused");
     let unknown = echo(&["bench", "nosuchhost.invalid:1", "--json"]).expect(3);
@@ -307,7 +307,7 @@ fn interrupted_bench_prints_partial_summary() {
 }
 
 #[test]
-fn text_output_has_histogram_and_live_line_on_terminal() {
+fn progress_line_appears_only_on_terminal() {
     let server = serving(&[]);
     let process_result = run(bench_command(server.addr, &["--conns", "2", "--duration", "150ms"])).expect(0);
     for part in ["2 connections, messages of 64 bytes", "messages/s", "0 errors", "p50 ", "p999 ", "max ", " %  █"] {

@@ -33,7 +33,7 @@ fn delays_of_replies_do_not_add_up() {
 }
 
 #[test]
-fn dropped_messages_are_the_same_for_the_same_seed() {
+fn same_seed_drops_same_messages() {
     let drops = |seed: &str| {
         let server = serving(&["--frame", "lines", "--drop", "20%", "--seed", seed]);
         let connections = [echoed_numbers(&server, 1000), echoed_numbers(&server, 1000)];
@@ -49,7 +49,7 @@ fn dropped_messages_are_the_same_for_the_same_seed() {
 }
 
 #[test]
-fn random_seed_is_logged_and_reproduces_drops() {
+fn logged_seed_reproduces_message_drops() {
     let first = serving(&["--frame", "lines", "--drop", "50%"]);
     let line = first.process.err.line_with("--seed ");
     let seed = line.split("--seed ").nth(1).unwrap().split(' ').next().unwrap();
@@ -58,7 +58,7 @@ fn random_seed_is_logged_and_reproduces_drops() {
 }
 
 #[test]
-fn reset_option_sends_tcp_reset_and_spares_idle_connection() {
+fn reset_option_resets_only_active_connections() {
     let server = serving(&["--frame", "lines", "--reset", "100%"]);
     let silent = dial(server.addr);
     for _ in 0..20 {
@@ -77,7 +77,7 @@ fn reset_option_sends_tcp_reset_and_spares_idle_connection() {
 }
 
 #[test]
-fn send_and_bench_report_injected_faults() {
+fn client_subcommands_report_injected_faults() {
     let server = serving(&["--drop", "100%"]);
     let addr = server.addr.to_string();
     let twice = ["send", &addr, "hello", "--count", "2", "--timeout", "200ms"];
@@ -92,7 +92,7 @@ fn send_and_bench_report_injected_faults() {
 }
 
 #[test]
-fn sigterm_waits_for_delayed_replies() {
+fn server_sends_delayed_replies_after_sigterm() {
     let mut server = serving(&["--frame", "lines", "--delay", "500ms"]);
     let mut client = dial(server.addr);
     client.write_all(b"late\n").unwrap();
@@ -104,7 +104,7 @@ fn sigterm_waits_for_delayed_replies() {
 }
 
 #[test]
-fn client_that_never_reads_delayed_replies_times_out() {
+fn client_is_disconnected_if_it_never_reads_delayed_replies() {
     let server = serving(&["--delay", "1ms", "--idle-timeout", "1s"]);
     let mut client = dial(server.addr);
     while client.write_all(&[b'x'; 1 << 16]).is_ok() {} // until the server has closed the connection

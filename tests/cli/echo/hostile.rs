@@ -43,7 +43,7 @@ fn huge_length_prefix_is_rejected_without_allocating() {
 }
 
 #[test]
-fn oversized_frame_is_rejected_and_earlier_frames_are_echoed() {
+fn server_stops_echoing_at_oversized_frame() {
     let line = |len| [vec![b'x'; len], b"\n".to_vec()].concat();
     let framed = |len| with_length(&vec![b'x'; len]);
     let why = |len| format!("tcp-echo: a frame of {len} bytes exceeds the limit of 64");
@@ -126,7 +126,7 @@ fn thousand_simultaneous_connections_are_all_served() {
 }
 
 #[test]
-fn server_at_file_limit_neither_exits_nor_spins() {
+fn server_waits_without_spinning_at_open_file_limit() {
     let server = serving_with_file_limit(40, &[]);
     let served = dial(server.addr);
     assert_echoes(&served, b"before");
@@ -216,7 +216,7 @@ fn act() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Opens a new connection, or performs `act` on the open connection that `on` selects. Write errors are ignored.
+/// Performs `act`: opens a new connection, or uses the connection at index `on` (modulo the length of `open`). Ignores write errors.
 fn perform(act: Action, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
     if let Action::Connect = act {
         open.push(dial(server.addr));

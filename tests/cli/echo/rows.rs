@@ -1,4 +1,4 @@
-//! Tests the interval rows, the histogram export and the one-way modes of `tcp-echo bench`.
+//! Tests of `tcp-echo bench`: the periodic reports (`--interval`), the histogram export, and one-way traffic.
 
 use base64::Engine as _;
 use base64::prelude::BASE64_STANDARD;
@@ -19,7 +19,7 @@ fn events(result: &ProcessResult) -> Vec<Value> {
     result.stdout.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
 }
 
-/// Decodes a histogram of an exported log: HdrHistogram's encoding V2 in a zlib stream of stored blocks.
+/// Decodes one histogram from an `--export` file. The format is HdrHistogram's V2 encoding inside an uncompressed zlib stream.
 fn decode_histogram(text: &str) -> Histogram<u64> {
     let bytes = BASE64_STANDARD.decode(text).unwrap();
     let mut stream = &bytes[..];
@@ -61,7 +61,7 @@ fn decode_histogram(text: &str) -> Histogram<u64> {
 }
 
 #[test]
-fn interval_rows_add_up_to_summary() {
+fn periodic_reports_add_up_to_summary() {
     let server = serving(&[]);
     let mut events = events(&bench(&server, &["--interval", "100ms", "--json"]).expect(0));
     let summary = events.pop().unwrap();
@@ -95,7 +95,7 @@ fn bench_with_intervals_exits_quietly_when_stdout_is_closed() {
 }
 
 #[test]
-fn exported_histograms_match_interval_rows() {
+fn exported_histograms_match_periodic_reports() {
     let server = serving(&[]);
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("latency.hlog");
@@ -155,7 +155,7 @@ fn one_way_mode_reports_throughput_and_tcp_statistics() {
 }
 
 #[test]
-fn mismatch_of_one_way_and_discard_is_reported() {
+fn bench_reports_mode_mismatch_with_server() {
     let server = serving(&[]);
     bench(&server, &["--one-way"]).expect_stderr(&["the server sent a reply", "tcp-echo serve --discard"]);
     let mute = serving(&["--discard"]);
@@ -198,7 +198,7 @@ fn reverse_mode_counts_data_sent_by_server() {
 }
 
 #[test]
-fn server_result_reports_bytes_received_by_server() {
+fn server_result_option_reports_bytes_that_arrived() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["--one-way", "--server-result", "--json"]).expect(0).json();
     let reported = summary["server_bytes"].as_u64().unwrap();

@@ -55,7 +55,7 @@ fn arguments_are_joined_by_spaces_in_every_framing() {
 }
 
 #[test]
-fn json_has_round_trip_time_per_reply_and_one_summary() {
+fn json_output_has_round_trip_time_of_each_reply() {
     let server = serving(&["--frame", "lines"]);
     let result = send(&server, &["--frame", "lines", "--count", "3", "--json", "ping"]).expect(0);
     let events = lines(&result);
@@ -114,7 +114,7 @@ fn oversized_message_is_rejected_before_sending() {
 }
 
 #[test]
-fn rejected_frame_fails_with_message_from_server() {
+fn client_prints_reason_if_server_rejects_frame() {
     let server = serving(&["--frame", "lines", "--max-frame", "10"]);
     let result = send(&server, &["--frame", "lines", "--check", "longer than ten"]).expect(5);
     result.expect_stderr(&["rejected the request: a frame of 15 bytes exceeds the limit of 10"]);
@@ -189,7 +189,7 @@ fn send_times_out_if_server_never_replies() {
 }
 
 #[test]
-fn early_close_or_reset_is_reported_with_byte_count() {
+fn client_reports_byte_count_if_server_disconnects_early() {
     let (addr, _) = fake_server(|mut stream| {
         read_bytes(&stream, 5);
         stream.write_all(b"hel").unwrap();
@@ -228,7 +228,7 @@ fn send_fails_if_server_closes_before_stdin_is_sent() {
 }
 
 #[test]
-fn greeting_followed_by_close_is_printed_without_error() {
+fn client_succeeds_if_server_closes_after_greeting() {
     let server = serving(&["--greet", "Hello from server", "--hangup"]);
     let result = send_stdin(&server, &[], "").expect(0);
     assert_eq!(result.stdout, "Hello from server");
@@ -253,7 +253,7 @@ fn check_option_fails_if_reply_differs() {
 }
 
 #[test]
-fn retries_reach_server_that_starts_later() {
+fn client_retries_until_server_starts() {
     let reserved = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = reserved.local_addr().unwrap();
     drop(reserved);
@@ -271,7 +271,7 @@ fn retries_reach_server_that_starts_later() {
 }
 
 #[test]
-fn signal_stops_send_with_summary_and_signal_exit_code() {
+fn client_prints_summary_when_stopped_by_signal() {
     let server = serving(&[]);
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = tcp_echo();
@@ -290,7 +290,7 @@ fn signal_stops_send_with_summary_and_signal_exit_code() {
 }
 
 #[test]
-fn closed_stdio_is_ignored_but_io_errors_are_reported() {
+fn client_reports_stdio_errors_except_closed_streams() {
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "-n", "1000000", "hello"]);

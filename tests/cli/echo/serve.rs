@@ -100,7 +100,7 @@ fn partial_frame_at_end_of_stream_is_reported_to_client() {
 }
 
 #[test]
-fn connection_over_limit_is_rejected_until_another_closes() {
+fn server_rejects_clients_while_at_connection_limit() {
     const WHY: &str = "tcp-echo: too many connections (limit 2): try again later";
     for (framing, hello, refusal) in [
         ("raw", b"hello".to_vec(), format!("{WHY}\n").into_bytes()),
@@ -112,7 +112,7 @@ fn connection_over_limit_is_rejected_until_another_closes() {
         assert_echoes(&first, &hello);
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
-        third.write_all(&hello).unwrap(); // unread data at the server must not cause a reset that discards the rejection message
+        third.write_all(&hello).unwrap(); // the server leaves this data unread, but must still deliver its rejection instead of a TCP reset
         assert_eq!(read_until_closed(&third).unwrap(), refusal);
         let reject = server.process.out.event("reject");
         assert_eq!(
@@ -182,7 +182,7 @@ fn slow_reader_gets_backpressure_and_loses_no_data() {
 }
 
 #[test]
-fn sigterm_echoes_pending_data_and_exits_0() {
+fn server_echoes_pending_data_after_sigterm() {
     let mut server = serving(&[]);
     let sent: Vec<_> = (0..40).map(|seed| random_bytes(seed, 30_000)).collect();
     let clients: Vec<_> = sent.iter().map(|_| dial(server.addr)).collect();
@@ -205,7 +205,7 @@ fn sigterm_echoes_pending_data_and_exits_0() {
 }
 
 #[test]
-fn sigterm_serves_connections_in_accept_queue() {
+fn server_drains_accept_queue_after_sigterm() {
     let mut server = serving(&["--workers", "1"]);
     server.process.signal("STOP");
     let clients: Vec<_> = (0..300).map(|_| dial(server.addr)).collect();
@@ -283,7 +283,7 @@ fn server_listens_on_ipv6_dual_stack_and_localhost() {
 }
 
 #[test]
-fn greeting_is_sent_first_and_not_lost_with_hangup_option() {
+fn greeting_arrives_even_if_server_closes_immediately() {
     let server = serving(&["--greet", "Hello from server"]);
     let connection = dial(server.addr);
     assert_eq!(read_bytes(&connection, 17), b"Hello from server");
@@ -374,7 +374,7 @@ fn server_writes_ready_file_and_notifies_systemd() {
 }
 
 #[test]
-fn server_prints_ready_line_and_totals_on_sigusr1_and_exit() {
+fn server_prints_totals_on_sigusr1_and_at_exit() {
     let mut command = tcp_echo();
     command.args(["serve", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start(command);
@@ -422,7 +422,7 @@ fn idle_server_exits_when_stdout_is_closed() {
 }
 
 #[test]
-fn client_sending_during_sigterm_receives_all_echoed_bytes() {
+fn shutdown_loses_no_echoed_bytes_if_client_keeps_sending() {
     let mut server = serving(&[]);
     let connection = dial(server.addr);
     let numbers = || (0u32..).flat_map(u32::to_be_bytes);
@@ -450,7 +450,7 @@ fn client_sending_during_sigterm_receives_all_echoed_bytes() {
 
 #[test]
 fn blocked_stdout_does_not_stall_clients() {
-    // The server's stdout is a pipe from which the test reads only the ready line.
+    // The server's stdout is a pipe, and the test reads only the first line from it.
     let (reader, writer) = std::io::pipe().unwrap();
     let mut command = tcp_echo();
     command.args(["serve", "--json", "--listen", "127.0.0.1:0"]).stdout(writer);
@@ -462,7 +462,7 @@ fn blocked_stdout_does_not_stall_clients() {
     let ready: serde_json::Value = serde_json::from_str(&line).unwrap();
     let addr: SocketAddr = ready["addr"].as_str().unwrap().parse().unwrap();
     for _ in 0..1000 {
-        drop(dial(addr)); // each connection causes two events, and together they fill the pipe
+        drop(dial(addr)); // the server prints two events per connection, which eventually fill the pipe
     }
     let mut client = dial(addr);
     client.write_all(b"still there?").unwrap();
@@ -478,7 +478,7 @@ fn blocked_stdout_does_not_stall_clients() {
 }
 
 #[test]
-fn failure_to_start_threads_is_reported_instead_of_ready() {
+fn startup_fails_if_threads_cannot_be_created() {
     let mut command = with_file_limit(60);
     command.args(["serve", "--listen", "127.0.0.1:0", "--workers", "100"]);
     let result = run(command).expect(6).expect_stderr(&["cannot start 100 threads", "--workers", "ulimit -n"]);

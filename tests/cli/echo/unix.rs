@@ -40,7 +40,7 @@ fn round_trip(path: &Path, sent: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
+fn all_subcommands_work_over_unix_socket() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut server = serving_at(&path, &["--workers", "2"]);
@@ -72,7 +72,7 @@ fn unix_socket_works_like_tcp_and_is_removed_at_exit() {
 }
 
 #[test]
-fn stale_socket_is_replaced_but_live_socket_is_not() {
+fn server_replaces_socket_file_only_if_it_is_stale() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     let mut first = serving_at(&path, &[]);

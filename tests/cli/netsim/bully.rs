@@ -1,4 +1,4 @@
-//! Tests the seeded runs, scripts and pictures of `netsim bully`.
+//! Tests the random simulations, scripts and pictures of `netsim bully`.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
-fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
+fn simulation_injects_every_kind_of_fault() {
     let result = sim(&[
         "bully",
         "--seeds",
@@ -39,7 +39,7 @@ fn quorum_sweep_reports_counts_and_injects_every_fault_kind() {
 }
 
 #[test]
-fn split_brain_without_quorum_is_counted_but_allowed() {
+fn split_brain_is_allowed_without_quorum_option() {
     let result =
         sim(&["bully", "--seeds", "0..10", "--until", "10s", "--quorum=off", "--faults", "partition", "--json"])
             .expect(0);
@@ -70,7 +70,7 @@ fn state_command_prints_every_field() {
 }
 
 #[test]
-fn successor_is_elected_after_resigned_leaders_command_ends() {
+fn successor_is_elected_after_old_leader_stops_its_command() {
     let all = script(
         "nodes 3 quorum=on\ndeliver all\nelapse 500\ndeliver all\nexpect 3 state=leader\nresign 2\nended 3\nresign 3\n\
          expect 3 state=leaving\nended 3\ndeliver all\nexpect 1 leader=n2\nexpect 2 state=leader term=2\ncrash 2\nresign 2\n",
@@ -90,7 +90,7 @@ fn successor_is_elected_after_resigned_leaders_command_ends() {
 }
 
 #[test]
-fn unsynced_vote_is_not_sent_and_is_lost_in_crash() {
+fn vote_is_not_sent_before_it_is_on_disk() {
     let text = "nodes 3 quorum=on\nhold-disk 1\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\n\
         expect 1 term=1 promised=3 durable=0\ndeliver 1 3 promise\nexpect 3 state=candidate\ncrash 1\nrestart 1\n\
         expect 1 term=0 promised=none durable=all\n";
@@ -98,7 +98,7 @@ fn unsynced_vote_is_not_sent_and_is_lost_in_crash() {
 }
 
 #[test]
-fn wiped_node_voting_twice_in_one_term_causes_violation() {
+fn simulator_detects_two_leaders_if_wiped_node_votes_again() {
     let text = "nodes 3 quorum=on\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\ndeliver 1 3 promise\n\
         expect 3 state=leader term=1\nwipe 1\nelapse 500 2\ndeliver 2 1 election\ndeliver 1 2 willing\nfire 2 silence\n\
         deliver 2 1 claim\ndeliver 1 2 promise\n";

@@ -1,4 +1,4 @@
-//! Tests the network measurements, seeded runs and scripts of `netsim dht`.
+//! Tests the network measurements, random simulations and scripts of `netsim dht`.
 
 use serde_json::{Value, json};
 
@@ -29,7 +29,7 @@ fn network_measurement_is_deterministic() {
 }
 
 #[test]
-fn properties_hold_in_small_networks_with_faults() {
+fn small_network_passes_all_checks_despite_faults() {
     let result = sim(&["dht", "--seeds", "0..3", "--until", "20s"]).expect(0);
     assert!(
         result.stdout.starts_with("3 seeds: every property held") && result.stdout.contains("items stored"),
@@ -39,7 +39,7 @@ fn properties_hold_in_small_networks_with_faults() {
 }
 
 #[test]
-fn too_few_working_nodes_or_too_many_nodes_are_rejected() {
+fn unusable_node_count_is_rejected() {
     sim(&["dht", "--nodes", "4", "--dead", "0.9", "--liars", "0.9"])
         .expect(2)
         .expect_stderr(&["no working node is left"]);

@@ -36,7 +36,7 @@ fn picture_shows_script_lines_roles_and_messages() {
 }
 
 #[test]
-fn from_option_selects_script_part_by_line_number() {
+fn picture_can_start_at_given_script_line() {
     let dir = tempfile::tempdir().unwrap();
     let path = trace(dir.path(), "nodes 3\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\n");
     let svg = sim(&["draw", &path, "--from", "4"]).expect(0).stdout;
@@ -46,7 +46,7 @@ fn from_option_selects_script_part_by_line_number() {
 }
 
 #[test]
-fn picture_of_long_run_notes_omitted_part() {
+fn picture_has_notice_if_trace_is_truncated() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
     sim(&["raft", "--seed", "5", "--until", "30s", "--trace", &path]).expect(0);
@@ -76,7 +76,7 @@ fn picture_distinguishes_granted_and_rejected_votes() {
 }
 
 #[test]
-fn pre_vote_phase_is_drawn_separately_from_candidate_role() {
+fn picture_distinguishes_pre_vote_from_election() {
     let svg = picture("nodes 3\nfire 1 election\ndeliver 1 2\ndeliver 2 1\ndeliver all\n", &[]);
     for part in ["n1: asks for pre-votes, term 0", "n1: candidate: asks for votes, term 1", "n1: 2 pre-votes of 3"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -84,7 +84,7 @@ fn pre_vote_phase_is_drawn_separately_from_candidate_role() {
 }
 
 #[test]
-fn only_short_logs_are_drawn() {
+fn raft_log_is_drawn_only_if_it_is_short() {
     let repaired = "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver all\npropose 1 lost\ndrop all\ncrash 1\n\
         fire 2 election\ndeliver all\npropose 2 kept\ndeliver all\nrestart 1\nfire 2 heartbeat\ndeliver all\n";
     let svg = picture(repaired, &[]);
@@ -136,7 +136,7 @@ fn picture_widens_to_fit_long_labels() {
 }
 
 #[test]
-fn deliveries_to_different_nodes_share_a_column() {
+fn broadcast_arrows_end_in_same_column() {
     let svg = picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\n", &[]);
     let arrives = |message: &str| {
         let arrow = svg.lines().find(|line| line.contains(&format!("<title>{message}, "))).unwrap();
@@ -149,7 +149,7 @@ fn deliveries_to_different_nodes_share_a_column() {
 }
 
 #[test]
-fn theme_follows_viewer_preference_unless_specified() {
+fn colour_theme_follows_browser_setting_by_default() {
     let (light, dark) = (".f-paper{fill:#ffffff}", ".f-paper{fill:#0d1117}");
     let both = picture(SPLIT, &[]);
     assert!(both.contains(light) && both.contains(dark) && both.contains("prefers-color-scheme:dark"), "{both}");
@@ -160,7 +160,7 @@ fn theme_follows_viewer_preference_unless_specified() {
 }
 
 #[test]
-fn nodes_isolated_together_share_one_frame() {
+fn one_box_surrounds_group_of_isolated_nodes() {
     let svg = picture("nodes 5\nisolate 1 2\nfire 1 election\nheal\nisolate 4\nelapse 1\n", &[]);
     for part in ["cut off: n1, n2<", "cut off: n4<"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -170,7 +170,7 @@ fn nodes_isolated_together_share_one_frame() {
 }
 
 #[test]
-fn picture_of_fault_free_run_shows_busiest_period() {
+fn picture_shows_busiest_period_if_trace_has_no_faults() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
     sim(&["raft", "--seed", "4", "--until", "20s", "--faults", "none", "--trace", &path]).expect(0);
@@ -216,7 +216,7 @@ fn picture_of_trace(lines: &str) -> String {
 }
 
 #[test]
-fn node_without_role_event_is_drawn_as_up() {
+fn node_is_drawn_as_running_if_its_role_is_unknown() {
     let svg = picture_of_trace(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
@@ -233,7 +233,7 @@ fn node_without_role_event_is_drawn_as_up() {
 }
 
 #[test]
-fn other_protocols_events_are_not_interpreted_as_raft_events() {
+fn picture_does_not_apply_raft_labels_to_other_protocols() {
     let svg = picture_of_trace(
         r#"{"event":"role","id":1,"state":"primary","term":4,"time_us":0}
 {"event":"state","id":1,"largest":7,"time_us":1000}
@@ -353,7 +353,7 @@ fn html_page_contains_picture_and_events_of_each_step() {
 }
 
 #[test]
-fn entry_committed_before_drawn_range_has_solid_border() {
+fn entry_is_drawn_as_committed_if_commit_precedes_picture() {
     let script =
         "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\ncrash 1\nfire 2 election\n";
     let svg = picture(script, &["--from", "6"]);
