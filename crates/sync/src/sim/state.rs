@@ -25,7 +25,7 @@ pub(super) struct State {
     pub(super) quirks: Quirks,
     pub(super) now: WallTime,
     pub(super) space: u64,
-    /// Injected errors. Each call of the peer at or below one of these paths fails with the error.
+    /// Injected errors. Each disk call by the sync engine at or below one of these paths fails with the error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
     /// Number of disk calls that the peer can make before it is killed.
     pub(super) calls_left: Option<u64>,
@@ -34,10 +34,10 @@ pub(super) struct State {
     pub(super) open_for_writing: BTreeSet<u64>,
 }
 
-/// A save by a user, scheduled to happen between two disk calls of the peer.
+/// A user's write to a file, scheduled between two disk calls of the sync engine.
 #[derive(Debug)]
 pub(super) struct ScheduledSave {
-    /// Number of disk calls of the peer that remain before the save.
+    /// Number of disk calls that the sync engine makes before the user saves the file.
     pub(super) calls_before: u64,
     pub(super) path: RelPath,
     pub(super) bytes: Vec<u8>,
@@ -104,7 +104,7 @@ impl State {
         }
     }
 
-    /// Runs the scheduled save if it is due. Called before each disk call of the peer.
+    /// Performs the user's scheduled write to a file, if the write is due. Called before each disk call of the sync engine.
     pub(super) fn run_scheduled_save(&mut self) {
         let Some(mut save) = self.scheduled_save.take() else { return };
         if save.calls_before == 0 && save.old_content.is_none() {
@@ -114,7 +114,7 @@ impl State {
         self.scheduled_save = Some(save);
     }
 
-    /// Performs the save, and returns the overwritten content. Returns `None` if the path is not a file or cannot be written.
+    /// Overwrites a file as a user would, and returns its old content. Returns `None` if the path is not a file or cannot be written.
     fn save_over(&mut self, save: &ScheduledSave) -> Option<Vec<u8>> {
         let ScheduledSave { path, bytes, is_in_place, .. } = save;
         let inode = self.find(path).ok().filter(|inode| self.node(*inode).kind == Kind::File)?;
@@ -233,7 +233,7 @@ impl State {
         }
         let ((old_key, old_listed), (new_key, mut new_listed)) =
             (self.key_and_spelling(from.name()), self.key_and_spelling(to.name()));
-        // If the target exists, its name keeps the existing spelling.
+        // If the target name already exists, keep its spelling (for example, its case).
         if let Some((listed, _)) = self.node(new_directory).names.get(&new_key) {
             new_listed.clone_from(listed);
         }

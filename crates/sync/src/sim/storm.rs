@@ -50,9 +50,9 @@ const PRIVATE: [&str; 4] = ["events.jsonl", "index", "tmp", "chunks"];
 const LARGE: usize = 200_000;
 /// The time after the last fault within which the peers must converge. The engine retries failed operations after at most one minute.
 const RECOVERY: Duration = Duration::from_secs(100);
-/// The time after the recovery during which no peer may report a change.
+/// How long the simulation keeps running after `RECOVERY`, to check that no peer still reports changes.
 const QUIET_PERIOD: Duration = Duration::from_secs(20);
-/// The maximum number of steps that the recovery may take.
+/// Maximum number of simulation steps that the peers may take to converge after the last fault.
 const MAX_RECOVERY_STEPS: u64 = 50_000;
 const DAY: i64 = 86_400_000_000_000;
 
@@ -62,9 +62,9 @@ pub struct Figures {
     pub saved: u64,
     /// Number of saves that happened between two disk calls of a peer.
     pub between: u64,
-    /// Number of changes that engines published.
+    /// Number of local changes that peers published.
     pub told: u64,
-    /// Number of changes that engines installed.
+    /// Number of remote changes that peers applied to their disks.
     pub installed: u64,
     pub copies: u64,
 }
@@ -90,7 +90,7 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The state of one storm: the peers, the random choices, and the data for the final checks.
+/// The state of one randomised simulation: the peers, the random choices, and the data for the final checks.
 pub struct Storm {
     net: Net,
     rng: ChaCha8Rng,
@@ -98,19 +98,19 @@ pub struct Storm {
     weights: Vec<(Kind, usize)>,
     tally: Tally,
     figures: Figures,
-    /// The saved contents that no user has replaced or deleted, each with the path and peer of its save.
+    /// File contents that must not be lost, because no user replaced or deleted them. The value names the original path and peer.
     must_survive: BTreeMap<String, String>,
     /// All contents that users have ever saved.
     all_saved: BTreeSet<String>,
     text_counter: u64,
-    /// The base content of large files.
+    /// Random bytes from which the content of each large file is derived.
     large: Vec<u8>,
     /// The backup of each peer. The flag is true if the peer had not yet recovered from a power failure when the backup was made.
     backups: Vec<Option<(Backup, bool)>>,
-    /// The path and content of the scheduled save on each peer.
+    /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
-    /// A device that forked its chain of events although no directory was restored.
+    /// A device that reused an event sequence number although no backup was restored. Such a device fails the test.
     forked_device: Option<DeviceId>,
     last_incarnation: u64,
 }
@@ -138,7 +138,7 @@ impl Experiment for Storm {
         Self::draw(seed, plan).to_string()
     }
 
-    /// The option `steps` of the plan limits the number of actions.
+    /// Runs one simulation. The option `steps` in `plan` limits the number of random actions.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
         let mut storm = Self::draw(seed, plan);
         let most = plan.choice("steps").and_then(|steps| steps.parse().ok()).unwrap_or(u64::MAX);
@@ -314,8 +314,8 @@ impl Storm {
         true
     }
 
-    /// Kills a peer repeatedly, each time just after it has published a change. The index may then not contain the change yet. The user
-    /// edits files between the kills.
+    /// Kills a peer repeatedly, each time just after it has published a change, so its index may be out of date. The user edits files
+    /// between the kills.
     fn crash_loop(&mut self, peer: usize) {
         for _ in 0..2 + self.random_below(3) {
             self.collect_notices_and_saves(); // record the completed saves first, because the next edits may delete their files
@@ -354,7 +354,7 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // A content that is on both this disk and another disk may be lost too, because the other peer may already have replaced its copy.
+        // Only contents that exist solely on other disks must survive. If this disk has a content too, its other copies may be obsolete.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Make the other disks durable, or else a later power failure could destroy the only remaining copy of a content.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
@@ -412,7 +412,7 @@ impl Storm {
         self.must_survive.insert(text, format!("{at} at peer {}", peer + 1));
     }
 
-    /// Returns the contents at and below a path. A user who changes the path knowingly discards these contents.
+    /// Returns the contents of the files at and below a path, which the user discards by overwriting or deleting that path.
     fn texts(&self, peer: usize, at: &RelPath) -> Vec<String> {
         self.net.peers[peer].tree(at).into_values().map(|(text, _)| text).collect()
     }
@@ -516,7 +516,7 @@ impl Storm {
         self.net.connect_all();
     }
 
-    /// Runs the peers for the recovery period. Returns the time from the end of the faults to the last change.
+    /// Runs the peers for the duration `RECOVERY`. Returns the time from the end of the faults to the last file change.
     fn recover(&mut self, healed: Duration) -> Duration {
         let mut last = Duration::ZERO;
         while self.net.now < healed + RECOVERY {
@@ -564,7 +564,7 @@ impl Storm {
             |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // A peer installs no remote changes on its mounted file system. Such changes exist only after a restore.
+        // Peers never write remote changes to a file system mounted inside their directory. Only restoring a backup causes such changes.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
         // A peer may legitimately lack a path for two reasons. Its disk ignores case and has a colliding name, or its disk would normalise

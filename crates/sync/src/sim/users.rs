@@ -54,7 +54,7 @@ impl Net {
         let disk = self.peers[peer].disk.editor();
         let file = disk.open(at)?;
         let written = disk.write_at(&file, bytes, offset);
-        // On a journalling file system, syncing a file also makes its name durable.
+        // On a journalling file system, `fsync` on a file also makes its directory entry durable.
         disk.sync(&file)?;
         disk.sync_directory(&at.parent().unwrap_or_default())?;
         self.report_change(peer, "write", at, &super::net::text_of(&disk.contents(at)));

@@ -11,14 +11,14 @@ pub(super) struct Assembly<F: FileSystem> {
     pub(super) size: u64,
     pub(super) temp: RelPath,
     pub(super) file: F::File,
-    /// Length of the prefix of the temporary file that may hold data from an earlier attempt.
+    /// Number of bytes at the start of the temporary file that may hold data from an earlier download attempt.
     pub(super) dirty_len: u64,
     /// A local file that probably has most of the chunks, usually the previous version.
     pub(super) basis: Option<(RelPath, ContentId)>,
     pub(super) manifest_from: Option<DeviceId>,
-    /// Chunks that have not been searched for locally yet, in reverse order.
+    /// Chunks that still have to be looked up in local files, last chunk first.
     pub(super) unchecked: Vec<(ChunkId, Range<u64>)>,
-    /// Byte range of each chunk in the basis file.
+    /// Byte range of each chunk in the local file `basis`.
     pub(super) basis_ranges: BTreeMap<ChunkId, Range<u64>>,
     /// Chunks that are not available locally and have not been requested yet.
     pub(super) unrequested: VecDeque<ChunkId>,

@@ -1,4 +1,4 @@
-//! Removes expired old versions from the store. Events are never removed.
+//! Removes expired file versions from the version store. The event log is never shortened.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,13 +13,13 @@ use crate::merge::{Entry, WallTime};
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
 
-/// Minimum interval between two attempts to free space on a full disk. In between, the engine retries the failed operations.
+/// Minimum interval between two attempts to free space on a full disk.
 const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
-    /// True if the disk is full. The clean-up then removes the older half of the old versions, by size.
+    /// True if the disk is full. The clean-up then removes the oldest versions until the version store has half its size.
     is_disk_full: bool,
     phase: Phase,
     removed: usize,
@@ -98,7 +98,7 @@ impl<F: FileSystem> Engine<F> {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(*content) } else { None };
-        // Keep the contents that are in the tree but not installed yet.
+        // Keep the contents that are still waiting to be written to the synchronised directory.
         let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
         let tree = self
             .shared

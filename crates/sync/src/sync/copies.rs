@@ -1,8 +1,8 @@
 //! Copies of the current files, which become old versions when the user changes or deletes the files.
 //!
-//! Without a copy, only the peers would have the old version of a file that was changed locally. The copies are stored in `.sync/copies`,
-//! named by content id. They are flushed to disk, so that damage from a power failure is not mistaken for a late write by a program. A copy
-//! moves to the store when no file has its content any more.
+//! Without a copy, only other peers would have the old version of a locally changed file. The copies are stored in `.sync/copies`, named by
+//! content id, and move to the version store when no file has their content any more. They are flushed to disk, because a copy damaged by a
+//! power failure would be mistaken for a file that a program had modified.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +11,7 @@ use super::index::Index;
 use crate::folder::{FileSystem, copied};
 use crate::merge::ContentId;
 
-/// Selects the files of which the engine keeps a copy.
+/// Selects which files the engine copies in advance, so that local edits can be undone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Copies {
     /// Keep the existing copies, but make no new copies.
@@ -31,13 +31,13 @@ pub(super) struct OwnCopies {
     pub(super) contents: BTreeSet<ContentId>,
     /// Contents that could not be copied.
     pub(super) skipped: BTreeSet<ContentId>,
-    /// Version of the index at which every file last had a copy or was skipped.
+    /// Version of the index when copying last finished. No file needs a copy until the index changes.
     pub(super) complete_at_version: Option<u64>,
-    /// True if this run has made at least one copy.
+    /// True if at least one file has been copied since the engine started.
     pub(super) has_copied: bool,
     /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
-    /// Total size of the copies that have moved to the store since the last clean-up.
+    /// Total size of the copies that became old versions since the version store was last cleaned.
     pub(super) retired_bytes: u64,
 }
 

@@ -12,7 +12,7 @@ use netbelt_machines::protocol::Time;
 
 /// Minimum number of files in a mass deletion.
 const MIN_MASS_DELETION: usize = 10;
-/// Deletions within this time are added up.
+/// Deletions within this time of each other count towards the same mass deletion.
 const WINDOW: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -50,7 +50,7 @@ impl Deletes {
     /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion. If
     /// `was_held` is true, the deletion was held before and stays held, even if many files were added since.
     ///
-    /// Files that were created and deleted within the window do not count, because editors do that all the time.
+    /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
     pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
         self.file_counts.retain(|(at, _)| now < *at + WINDOW);
         let most = self.file_counts.iter().map(|(_, files)| *files).fold(files, usize::max);
@@ -60,7 +60,7 @@ impl Deletes {
         if !is_mass || unconfirmed == 0 || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
         }
-        // Local deletions and deletions by peers are evaluated separately, but share one allowance.
+        // Local and remote deletions both reduce `allowance`, although they are checked separately.
         if let Some(left) = self.allowance.checked_sub(unconfirmed) {
             self.allowance = left;
             self.confirmed.extend(deleted.iter().cloned());
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn deletion_of_most_files_is_held_until_it_is_confirmed() {
+    fn deleting_most_files_needs_confirmation() {
         let mut deletes = Deletes::default();
         assert_eq!(deletes.judge(Time::ZERO, &files(0..9), 9, false), Verdict::Delete, "few files");
         assert_eq!(deletes.judge(Time::ZERO, &files(0..10), 20, false), Verdict::Delete, "half of them");
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_use_up_the_allowance() {
+    fn deletion_needs_confirmation_if_it_exceeds_the_allowed_count() {
         let mut deletes = Deletes::default();
         deletes.allow(25);
         assert_eq!(deletes.judge(Time::ZERO, &files(0..20), 20, false), Verdict::Delete);

@@ -1,4 +1,4 @@
-//! Obtains file contents from other local files, from the store, or from peers.
+//! Obtains file contents from other local files, from the store of old versions, or from peers.
 //!
 //! A small content arrives in one message. A large content is assembled from chunks in a temporary file. Chunks are copied from the
 //! previous version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
@@ -19,11 +19,11 @@ use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
-/// Number of bytes of a large content that are searched for locally before other work can run.
+/// Number of bytes of a large file that the engine looks up in local data before it does other work.
 const BYTES_PER_STEP: u64 = 16 << 20;
-/// Maximum number of requested bytes in flight per peer. The window must keep the peer busy while the next request travels.
+/// Maximum number of requested bytes in flight per peer. The peer must have enough to send until the next request arrives.
 const WINDOW: u64 = 8 << 20;
-/// Maximum number of small contents that peers have pushed without a request, and that are buffered until their events are processed.
+/// Maximum number of small files that are buffered in memory. Beyond this limit, unrequested files from peers are dropped.
 const MAX_BUFFERED: usize = 4096;
 /// A download is flushed after this many bytes, so that the final flush does not block other work for long.
 const FLUSH_BYTES: u64 = 64 << 20;
@@ -34,18 +34,18 @@ const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
 
 pub(super) struct Fetches<F: FileSystem> {
-    /// Small contents that were received and are not installed yet.
+    /// Contents of small files that were received but are not written to the disk yet.
     buffered: BTreeMap<ContentId, Bytes>,
-    /// Small contents that were requested, each with the peer that received the request.
+    /// The peer from which each small file content was requested.
     in_flight: BTreeMap<ContentId, DeviceId>,
-    /// The paths that wait for each content.
+    /// For each missing file content, the paths that need it.
     waiting: BTreeMap<ContentId, BTreeSet<RelPath>>,
-    /// Contents that every connected peer lacked at the last retry.
+    /// File contents that no connected peer had when the requests were last retried.
     lacked_by_all: BTreeSet<ContentId>,
-    /// Paths whose content every connected peer lacked at two retries in a row.
+    /// Paths whose content no connected peer could provide in two consecutive attempts.
     pub(super) unavailable: BTreeSet<RelPath>,
     large: BTreeMap<ContentId, Assembly<F>>,
-    /// Temporary files of large contents that are fully assembled.
+    /// The temporary file of each large content whose download is complete.
     complete: BTreeMap<ContentId, RelPath>,
 }
 
@@ -81,12 +81,12 @@ impl<F: FileSystem> Fetches<F> {
         self.buffered.remove(&content);
     }
 
-    /// Returns true if the buffer is half full, so contents should be installed before more are received.
+    /// Returns true if the receive buffer is half full. The buffered files should then be written to disk before more are received.
     pub(super) fn needs_drain(&self) -> bool {
         self.buffered.len() >= MAX_BUFFERED / 2
     }
 
-    /// Registers a path to be woken when the content becomes available.
+    /// Records that `path` needs `content`, so that the path is retried when the content arrives.
     pub(super) fn wait_for(&mut self, path: &RelPath, content: ContentId) {
         self.waiting.entry(content).or_default().insert(path.clone());
     }
@@ -124,7 +124,7 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Requests a small content from one peer, unless it is already requested or a peer is pushing contents.
+    /// Requests a small file from one peer. Does nothing if the request is in flight, or if a peer is sending files unrequested.
     fn request_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
         if self.in_flight.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
@@ -135,13 +135,13 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Requests all small contents that paths are still waiting for.
+    /// Requests the contents of all small files that are still missing.
     pub(super) fn request_missing_small(&mut self, shared: &mut Shared<F>) {
         let small: Vec<_> = self.waiting.keys().filter(|content| !self.large.contains_key(content)).copied().collect();
         small.into_iter().for_each(|content| self.request_small(shared, content));
     }
 
-    /// Handles a small content received from a peer.
+    /// Handles the content of a small file that a peer has sent.
     pub(super) fn on_content(&mut self, shared: &mut Shared<F>, from: DeviceId, bytes: Bytes) {
         let content = if bytes.is_empty() { Manifest::default() } else { single_chunk_manifest(&bytes) }.content();
         if let Some(peer) = shared.peers.get_mut(&from) {
@@ -155,7 +155,7 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Passes a staged temporary file to the paths that wait for its content. Returns false if no path needs the file.
+    /// Offers a complete temporary file to the other paths that need the same content. Returns false if no path needs the file.
     pub(super) fn hand_over(&mut self, shared: &mut Shared<F>, content: ContentId, temp: &RelPath) -> bool {
         if !self.waiting.contains_key(&content) || self.complete.contains_key(&content) {
             return false;
@@ -165,7 +165,7 @@ impl<F: FileSystem> Fetches<F> {
         true
     }
 
-    /// Wakes the paths that wait for this content.
+    /// Unblocks the paths that need this content, so that they can be written to the disk.
     pub(super) fn wake_waiting(&mut self, shared: &mut Shared<F>, content: ContentId) {
         for path in self.waiting.remove(&content).into_iter().flatten() {
             shared.todo.wanted.wake(&path);
@@ -179,7 +179,7 @@ impl<F: FileSystem> Fetches<F> {
         let whole = self.complete.remove(&content);
         let part = partial_path(content);
         if self.large.contains_key(&content) {
-            return Ok(()); // `fetch_some` removes the file once no path needs it
+            return Ok(()); // `fetch_some` removes the partial download once no path needs it
         }
         for temp in whole.into_iter().chain([part]) {
             if shared.disk.find(&temp)?.is_some() {
@@ -189,20 +189,20 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Drops the buffered contents that were not needed, unless a peer is still pushing contents.
+    /// Drops the unused file contents from the receive buffer, unless a peer is still sending such contents.
     pub(super) fn clear_buffer(&mut self, shared: &mut Shared<F>) {
         if shared.peers.values().all(|peer| !peer.contents_follow) {
             self.buffered.clear();
         }
     }
 
-    /// Reports a failed download to the waiting paths. The next attempt reuses the chunks that are already on the disk.
+    /// Records a download error for each path that needs the content. The next attempt reuses the chunks that are already on the disk.
     fn fail_download(&mut self, shared: &mut Shared<F>, content: ContentId, why: &io::Error) {
         let waiting = self.waiting.remove(&content).unwrap_or_default();
         waiting.into_iter().for_each(|path| shared.record_error(path, why));
     }
 
-    /// Handles a manifest received from a peer. The inner error is a protocol violation by that peer.
+    /// Handles a manifest (a file's list of chunks) from a peer. The inner error means that the peer violated the protocol.
     pub(super) fn on_manifest(
         &mut self,
         shared: &mut Shared<F>,
@@ -215,7 +215,7 @@ impl<F: FileSystem> Fetches<F> {
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
-            // The manifest on which the difference is based was removed in the meantime, so request the full manifest.
+            // The peer sent a difference from a manifest that has since been removed locally, so request the full manifest.
             if let Some(assembly) = self.large.get_mut(&content) {
                 (assembly.basis, assembly.manifest_from) = (None, None);
             }
@@ -423,7 +423,7 @@ impl<F: FileSystem> Fetches<F> {
             known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { content, .. } if content == *old))
         };
         if !assembly.basis.as_ref().is_some_and(is_unchanged) {
-            assembly.basis = None; // the basis file changed since the last step
+            assembly.basis = None; // the local source file has changed in the meantime
             assembly.basis_ranges.clear();
         }
         let old = assembly.basis.as_ref().and_then(|(path, _)| Some((path.clone(), shared.index.get(path)?)));
@@ -450,10 +450,10 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // Verify the chunk if the basis file was indexed right after a write, because a second write may have the same timestamp.
+                // If the source file was indexed just after a write, its timestamp may hide a second write. Verify the chunk by its hash.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
-                    assembly.unchecked.push((chunk, range)); // the store may have the chunk
+                    assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next
                     assembly.dirty_len = assembly.size; // the range holds bad data, so later chunks of zeros cannot be left as holes
                     continue;
                 }
@@ -468,7 +468,7 @@ impl<F: FileSystem> Fetches<F> {
             }
             assembly.unsynced += len;
         }
-        // If the basis file changed during the copy, the copied chunks are unreliable and must be downloaded.
+        // If the local source file changed during the copy, the copied chunks are unreliable and must be downloaded.
         if let (Some(file), Some((path, stamp, _))) = (&old_file, old)
             && !copied.is_empty()
             && Stamp::of(&shared.disk.stat_file(file)?) != stamp
@@ -503,7 +503,7 @@ impl<F: FileSystem> Fetches<F> {
     /// `sought` lists the contents that the user is restoring.
     pub(super) fn retry_requests(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
         let mut waiting = std::mem::take(&mut self.waiting);
-        // Stop waiting if the tree has a newer version, or if the user saved the same content.
+        // Stop waiting for a content if a newer version has replaced it, or if the user has saved the same content locally.
         waiting.retain(|content, paths| {
             paths.retain(|path| shared.lacks_content(path, *content) || sought.contains(content));
             !paths.is_empty()
@@ -512,7 +512,7 @@ impl<F: FileSystem> Fetches<F> {
             |content: &ContentId| !shared.peers.is_empty() && shared.peers.values().all(|peer| peer.lacks(content));
         let lacked: BTreeSet<_> = waiting.keys().filter(|content| is_lacked(content)).copied().collect();
         let before = std::mem::replace(&mut self.lacked_by_all, lacked);
-        // Report a content only if it was also unavailable at the previous retry, because the peers may still have been downloading it.
+        // Report a content as unavailable only after two failed attempts, because the peers may still have been downloading it.
         let still = self.lacked_by_all.intersection(&before).filter_map(|content| waiting.get(content));
         let unavailable: BTreeSet<_> = still.flatten().filter(|path| !path.is_private()).cloned().collect();
         for path in unavailable.difference(&self.unavailable) {
@@ -552,7 +552,7 @@ impl<F: FileSystem> Fetches<F> {
                     assembly.manifest.as_ref().filter(|_| assembly.unchecked.is_empty() && assembly.wanted.is_empty());
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
-                    shared.store.put_manifest(&shared.disk, manifest)?; // the manifest is only verified once all chunks are present
+                    shared.store.put_manifest(&shared.disk, manifest)?; // store the manifest only now, because the chunks have confirmed it
                 }
                 Ok((did_something, complete.is_some()))
             });
@@ -576,8 +576,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(false)
     }
 
-    /// Stages the content of an entry in a temporary file, and returns that file's path. If the content is not available locally, starts a
-    /// fetch and returns `None`. `is_staged` is true if the same content is already staged for another path.
+    /// Writes the content of `entry` to a temporary file, and returns that file's path. If the content is not available locally, starts a
+    /// download and returns `None`. `is_staged` is true if a temporary file for another path already has the same content.
     pub(super) fn write_content(
         &mut self,
         shared: &mut Shared<F>,
@@ -612,8 +612,8 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
             None => self.copy_from_local_file(shared, *content, &temp, &file),
         };
-        // The owner needs read and write access to reopen and flush the file. Other users cannot enter the temporary directory, so the mode
-        // exposes nothing.
+        // Keep the file readable and writable by its owner, so that it can be reopened and flushed. This is safe, because other users
+        // cannot enter the temporary directory.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
         let written =
             written.and_then(|is_written| shared.disk.set_attributes(&file, ready, *mtime).map(|()| is_written));

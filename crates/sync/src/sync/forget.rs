@@ -1,7 +1,7 @@
 //! Permanently erases files and their old versions on all peers.
 //!
-//! A `forget` is published as a special tombstone, so it also reaches peers that are currently offline. Each peer deletes the files and
-//! then removes their contents from its store. The log keeps the names and hashes.
+//! The command `forget` publishes a special delete event, so it also reaches peers that are currently offline. Each peer deletes the files
+//! and then removes their old versions. The event log keeps the file names and hashes.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -15,7 +15,7 @@ impl<F: FileSystem> Engine<F> {
     /// is complete when the engine becomes idle.
     ///
     /// # Errors
-    /// The outer error is fatal. The inner error means that the log is full and nothing was changed.
+    /// The outer error is fatal. The inner error means that the event log could not be written and nothing was changed.
     pub fn forget(&mut self, path: &RelPath) -> io::Result<io::Result<Vec<RelPath>>> {
         let is_selected = |other: &RelPath| other == path || other.is_below(path);
         let tree = self.shared.history.tree();
@@ -34,20 +34,20 @@ impl<F: FileSystem> Engine<F> {
         if let Err(error) = self.shared.publish_before_install(changes)? {
             return Ok(Err(error));
         }
-        self.shared.deletes.confirmed.extend(paths.iter().cloned()); // needs no further confirmation
+        self.shared.deletes.confirmed.extend(paths.iter().cloned()); // `forget` needs no separate mass deletion prompt
         self.shared.has_to_forget = true;
         Ok(Ok(paths.into_iter().collect()))
     }
 
-    /// Returns true if the files and old versions of these forgotten paths have been erased locally.
+    /// Returns true if `forget` has finished erasing the local files and old versions of these paths.
     pub fn has_forgotten(&self, paths: &[RelPath]) -> bool {
         let is_file =
             |path| self.shared.index.get(path).is_some_and(|known| matches!(known.on_disk.entry, Entry::File { .. }));
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
-    /// Removes forgotten contents from the store and from the downloads. Contents that a file still has are removed after that file is
-    /// deleted.
+    /// Removes the contents covered by `forget` from the version store and from the downloads. If an existing file still has such a
+    /// content, the content is kept until that file is deleted.
     pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());

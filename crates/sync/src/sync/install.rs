@@ -1,8 +1,8 @@
-//! Executes the steps that make the disk match the tree.
+//! Installs changes: writes, renames and deletes files until the disk matches the merged state of all peers.
 //!
-//! New content is staged in a temporary file, flushed, and atomically exchanged with the old file. The old file is then compared with the
-//! index. If it differs, the user has just modified it, so the exchange is undone and the modification is scanned as a normal local change.
-//! Replaced and deleted files move to the store.
+//! New content is written to a temporary file, flushed, and atomically swapped with the old file. If the old file differs from the index,
+//! the user has just modified it. The swap is then undone, and the modification is scanned as a normal local change. Replaced and deleted
+//! files move to the version store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -28,14 +28,14 @@ pub(super) struct Installer {
     /// Arrival time of each remote change that is not installed yet.
     pub(super) received_at: BTreeMap<RelPath, Time>,
     pub(super) staged: BTreeMap<RelPath, Staged>,
-    /// Contents that have become available locally. The engine passes them to the fetcher, which wakes the waiting paths.
+    /// File contents that have just become available locally. The engine retries the paths that need them.
     pub(super) available: Vec<Available>,
-    /// Replaced or deleted files whose move to the store failed, as (temporary path, original path, index entry, successor content).
+    /// Old files that could not be moved to the version store, as (temporary path, original path, index entry, new content).
     unstored: Vec<(RelPath, RelPath, IndexEntry, Option<ContentId>)>,
-    /// Directories whose names this file system would alter. Their creation is not retried, because each attempt would cause a watcher
-    /// event that triggers the next attempt.
+    /// Directories whose names this file system would alter. Creating them is not retried, because each attempt would cause a file change
+    /// notification, and thus another attempt.
     unstorable: BTreeSet<RelPath>,
-    /// Time at which the engine renamed each file into place. The watcher reports these renames like local changes.
+    /// Time at which the engine renamed a file to each path. It distinguishes the engine's own renames from the user's changes.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
     /// Time of the last change that is not flushed yet.
     pub(super) last_unflushed_change: Option<Time>,
@@ -51,11 +51,11 @@ pub(super) enum StepOutcome {
     Deferred,
 }
 
-/// Content that has become available locally for other paths.
+/// A file content that has become available locally, so other paths can copy it.
 pub(super) enum Available {
     /// The content was just installed at a path.
     Installed(ContentId),
-    /// The content was moved to the store, because its file was replaced or deleted.
+    /// The content was moved to the version store, because its file was replaced or deleted.
     Stored(ContentId),
 }
 
@@ -64,7 +64,7 @@ impl Installer {
         self.staged_with(content).is_some()
     }
 
-    /// Returns a path for which this content is staged.
+    /// Returns a path for which a temporary file with this content is ready.
     pub(super) fn staged_with(&self, content: ContentId) -> Option<&RelPath> {
         self.staged.iter().find(|(_, staged)| staged.content == content).map(|(path, _)| path)
     }
@@ -106,7 +106,7 @@ impl Installer {
                 if moved.on_disk.entry != *entry
                     && let Err(error) = self.set_attributes(shared, &temp, entry)
                 {
-                    self.rename(shared, &temp, from)?; // e.g. another user owns the file
+                    self.rename(shared, &temp, from)?; // undo the move; another user may own the file
                     return Err(error);
                 }
                 shared.index.remove(from);
@@ -235,8 +235,8 @@ impl Installer {
         Ok(StepOutcome::NeedsScan(path.clone()))
     }
 
-    /// Records the placement in the index file, and then runs the rename in `act`. The record is needed because the user may replace the
-    /// file before the next [`Index::save`].
+    /// Records the intended rename in the index file, and then performs it by calling `act`. The record is needed because the user may
+    /// replace the file before the next [`Index::save`].
     ///
     /// [`Index::save`]: super::index::Index::save
     fn place<F: FileSystem>(
@@ -256,8 +256,8 @@ impl Installer {
         done
     }
 
-    /// Moves a file back to staging after its install was undone. If a program opened the file for writing in the meantime, the file moves
-    /// to the store instead, so that the write is not lost.
+    /// Moves a new file back to `temp` after its installation was undone. If a program has opened the file for writing in the meantime,
+    /// moves the file to the version store instead, so that the write is not lost.
     fn restage<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -328,8 +328,8 @@ impl Installer {
         Ok(StepOutcome::Applied)
     }
 
-    /// Handles a directory that a peer deleted but that is not empty. If it contains new files, they are published, and the directory stays
-    /// on all peers. If it contains only ignored files, the directory stays locally and is not published again.
+    /// Handles a non-empty directory that a peer has deleted. If it contains new files, the files are published and all peers keep the
+    /// directory. If it contains only ignored files, only this peer keeps the directory.
     fn keep_directory<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -371,8 +371,8 @@ impl Installer {
         }
     }
 
-    /// Indexes an installed entry and notifies the user. `ready` is the file's metadata from before the rename. A difference from it shows
-    /// that a program wrote the file just after the install.
+    /// Adds a newly installed entry to the index, and notifies the user. `ready` is the file's metadata before the rename. If the metadata
+    /// has changed since, a program has already written to the file.
     fn record_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -429,7 +429,7 @@ impl Installer {
         self.received_at.remove(path).map_or(Duration::ZERO, |received| now.since(received))
     }
 
-    /// Moves a replaced or deleted file to the store, where it stays available as an old version. A failed move is retried later.
+    /// Moves a replaced or deleted file to the version store. A failed move is retried later.
     fn keep_old<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -452,7 +452,7 @@ impl Installer {
     ) {
         let Entry::File { content, .. } = was.on_disk.entry else {
             if let Err(error) = self.remove_unneeded(shared, &aside, &was.on_disk.entry) {
-                shared.record_error(RelPath::private("tmp"), &error); // the next run removes the leftover
+                shared.record_error(RelPath::private("tmp"), &error); // the next start removes the temporary file
             }
             return;
         };
@@ -472,7 +472,7 @@ impl Installer {
         }
     }
 
-    /// Retries the failed moves to the store.
+    /// Tries again to move old files to the version store, after earlier attempts failed.
     pub(super) fn retry_unstored<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         for (aside, path, was, successor) in std::mem::take(&mut self.unstored) {
             self.move_to_store(shared, &path, aside, was, successor);

@@ -1,4 +1,4 @@
-//! Makes copies of the current files, and moves them to the store when the files are changed or deleted.
+//! Makes copies of the current files. When a file is changed or deleted, its copy is kept as the old version.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -14,12 +14,12 @@ use crate::merge::{ContentId, Entry, RelPath};
 const FILES_PER_STEP: usize = 2000;
 /// Number of bytes that are copied before other work can run. Does not apply to reflinks.
 const BYTES_PER_STEP: u64 = 64 << 20;
-/// Larger files are only copied as reflinks, because a full copy would block other work for too long.
+/// Maximum size of a file that is copied without a reflink. Copying a larger file would block other work for too long.
 const MAX_FULL_COPY_SIZE: u64 = 1 << 30;
 /// After this many failed copies without any success, the file system is assumed not to support reflinks.
 const MAX_FAILURES: usize = 10;
 
-/// Moves the copies of changed and deleted files to the store. Returns their content ids.
+/// Moves the copies of changed and deleted files to the version store. Returns their content ids.
 pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     let mut stored = Vec::new();
     for content in shared.index.take_replaced() {
@@ -30,7 +30,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
                 shared.copies.retired_bytes += bytes;
-                shared.has_to_forget = true; // a `forget` event may cover this content
+                shared.has_to_forget = true; // `forget` may require this content to be erased
                 stored.push(content);
             }
             Err(error) => {
@@ -45,7 +45,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
 fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::Result<u64> {
     let path = copy_of(content);
     let Some(stat) = shared.disk.find(&path)? else { return Ok(0) };
-    // If the store already has this version, restart its retention period and drop the copy.
+    // If this version is already stored, restart its retention period and remove the duplicate.
     if shared.store.renew(&shared.disk, content)? {
         shared.disk.remove_file(&path)?;
     } else {
@@ -75,7 +75,7 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
         match copy(shared, &path, &temp) {
             Ok(true) => made.push((temp, content)),
             copied => {
-                let _ = shared.disk.remove_file(&temp); // on failure, the next run removes the file
+                let _ = shared.disk.remove_file(&temp); // if this fails, the next start removes the file
                 shared.copies.skipped.insert(content);
                 failures += usize::from(copied.is_err());
                 if made.is_empty() && !shared.copies.has_copied && failures == MAX_FAILURES {
@@ -172,7 +172,7 @@ fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
-/// Frees space on a full disk by removing the full copies of unchanged files. Returns false if nothing was removed.
+/// Frees space on a full disk by removing the copies of unchanged files, unless they are reflinks. Returns true if any was removed.
 pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let has_removed = shared.copies.uses_space() && remove_unneeded(shared);
     if has_removed {

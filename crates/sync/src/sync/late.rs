@@ -1,14 +1,14 @@
-//! Tracks late writes, which are writes by a program to an open file that the engine has already replaced or deleted.
+//! Tracks late writes. A late write happens when a program writes to an open file that the engine has already replaced or deleted.
 
 use std::collections::BTreeSet;
 
 use crate::merge::{Change, ContentId};
 
-/// Late writes that are not published yet.
+/// Unpublished writes to files that the engine had already replaced or deleted.
 #[derive(Default)]
 pub(super) struct LateWrites {
-    /// Ids of old contents whose file may have been modified after the engine replaced it.
+    /// Content ids of replaced files that a program may have modified afterwards.
     pub(super) suspects: BTreeSet<ContentId>,
-    /// Confirmed late writes, as changes that are ready to publish.
+    /// Verified modifications of replaced files, ready to be published.
     pub(super) changes: Vec<Change>,
 }

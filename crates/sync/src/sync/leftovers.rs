@@ -6,7 +6,7 @@ use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Returns the state to index if the scanned entry is left over from a crash. Returns `None` if the entry is a local change.
+/// Returns the state to record in the index if a crash caused the scanned entry. Returns `None` if the user made the change.
 pub(super) fn crash_leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
@@ -15,7 +15,7 @@ pub(super) fn crash_leftover<F: FileSystem>(
     stamp: &Stamp,
 ) -> Option<OnDisk> {
     let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
-    // The previous run installed this version, or a power failure reverted the file to it.
+    // The engine wrote this version before it crashed, or a power failure reverted the file to this version.
     if (shared.lost_power || known.is_none())
         && let Some(had) = shared.recovery.old_paths.get(path)
         && let Some(event) = shared.history.find(path, entry)

@@ -1,4 +1,4 @@
-//! The event log, which stores batches in `events.jsonl` in their order of arrival.
+//! The event log, which stores signed batches of file change events in `events.jsonl`, in their order of arrival.
 //!
 //! When that file is large and the engine is idle, its contents are compressed to about a quarter, into `events-000001.jsonl.zst` and so
 //! on. `events.jsonl` is then emptied. Events are never dropped, so a peer can catch up even after a year offline. To print the whole log,
@@ -18,26 +18,26 @@ use zstd::zstd_safe::{find_frame_compressed_size, get_error_name};
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{BadLog, History, MAX_BATCH, RelPath, batches};
 
-/// Default size at which the active log file is compressed: about 10,000 events.
+/// Default size at which `events.jsonl` is compressed: about 10,000 events.
 const PACK_THRESHOLD: u64 = 4 << 20;
-/// A frame ends after the batch that brings its uncompressed size to this number of bytes.
+/// Approximate uncompressed size of one zstd frame. A frame always ends at the end of a batch.
 const FRAME_BYTES: usize = 1 << 20;
 
-/// The log files and the location of each batch. Batches have the same numbers as in the [`History`].
+/// The files of the event log, and the location of each batch of events. Batches have the same numbers as in the [`History`].
 pub(super) struct Log<F: FileSystem> {
     file: F::File,
     frames: Vec<Frame>,
-    /// Offset and length of each batch, within its uncompressed frame or within the active file.
+    /// Offset and length of each batch of events, either in its decompressed zstd frame or in `events.jsonl`.
     batches: Vec<(u64, u32)>,
     /// Number of batches in compressed files.
     packed: usize,
-    /// Length of the active file in bytes.
+    /// Length of `events.jsonl` in bytes.
     len: u64,
-    /// Number of bytes of the active file that are flushed to disk.
+    /// Number of bytes of `events.jsonl` that are flushed to disk.
     durable: u64,
     /// Cache of the last decompressed frame, because batches are usually read in sequence.
     cached_frame: Option<(usize, Bytes)>,
-    /// Size at which the active file is compressed.
+    /// Size at which `events.jsonl` is compressed.
     pub(super) pack_threshold: u64,
 }
 
@@ -88,7 +88,7 @@ impl<F: FileSystem> Log<F> {
         if cut > 0 {
             disk.set_len(&file, len as u64)?;
         }
-        disk.sync(&file)?; // the previous run may have been killed before flushing
+        disk.sync(&file)?; // the previous process may have been killed before it flushed the file
         let len = len as u64;
         Ok((
             Self {
@@ -164,7 +164,7 @@ impl<F: FileSystem> Log<F> {
         Ok(text.slice(range))
     }
 
-    /// Moves the batches of the active file into a new compressed file, if the active file has reached `pack_threshold`.
+    /// Moves the contents of `events.jsonl` into a new compressed file once its size reaches `pack_threshold`.
     pub(super) fn pack(&mut self, disk: &F) -> io::Result<()> {
         if self.len < self.pack_threshold {
             return Ok(());
@@ -203,7 +203,7 @@ impl<F: FileSystem> Log<F> {
 /// Reads the log without modifying it, even while another process is writing it. If `is_strict` is true, verifies every signature.
 pub fn read_log<F: FileSystem>(disk: &F, is_strict: bool) -> Result<History, LogError> {
     let (mut history, mut places, path) = (History::new(), Vec::new(), active_path());
-    // Read the active file first. If it is compressed concurrently, its batches are then read twice instead of being missed.
+    // Read `events.jsonl` first. If another process compresses it meanwhile, its events are then read twice instead of being missed.
     let text = match disk.open(&path) {
         Err(error) if is_absent(&error) => Vec::new(),
         file => read_all(disk, &file?)?,
@@ -221,7 +221,7 @@ pub fn log_bytes<F: FileSystem>(disk: &F) -> io::Result<u64> {
     packed.chain(live).map(|stat| Ok(stat?.size)).sum()
 }
 
-/// Calls `each` with every frame of the compressed files and its uncompressed text.
+/// Calls `each` for every zstd frame of the compressed log files, with the frame's location and its decompressed text.
 fn each_frame<F: FileSystem>(
     disk: &F,
     mut each: impl FnMut(Frame, &[u8]) -> Result<(), LogError>,
@@ -298,7 +298,7 @@ fn write_atomically<F: FileSystem>(
     let next = RelPath::private("events.next");
     match disk.remove_file(&next) {
         Err(error) if !is_absent(&error) => return Err(error),
-        Ok(()) | Err(_) => {} // a killed run may have left this file
+        Ok(()) | Err(_) => {} // a killed process may have left this file behind
     }
     let file = disk.create(&next)?;
     let written = write(&file).and_then(|()| disk.sync(&file)).and_then(|()| disk.rename_over(&next, path));

@@ -14,20 +14,20 @@ const MIN_COMPRESSED_BATCH: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Summary of the events that the sender has. The receiver responds with the missing events. Sent after connecting and after a gap.
+    /// Summary of the sender's events, sent after connecting or after a gap. The receiver responds with the events that the sender lacks.
     Known(Known),
-    /// A batch of events, in the format of the log.
+    /// A batch of events, in the same format as in the event log on disk.
     Batch {
         /// The event lines and their signature.
         text: Bytes,
-        /// True if the sender pushes the small contents of these events next, without a request. [`Message::Followed`] ends the push.
+        /// True if the small files of these events follow without a request. [`Message::Followed`] marks their end.
         contents_follow: bool,
     },
-    /// Marks the end of the pushed contents of the preceding batches.
+    /// Marks the end of the unrequested file contents that follow a `Batch` message.
     Followed,
-    /// Requests a small content, which consists of one chunk.
+    /// Requests the content of a small file, which fits into one message.
     GetContent(ContentId),
-    /// The bytes of a small content.
+    /// The content of a small file.
     Content(Bytes),
     /// Requests the manifest (the list of chunks) of a large content.
     GetManifest {
@@ -54,8 +54,8 @@ pub enum Message {
     Chunk(Bytes),
     /// Error response: the sender does not have the requested content.
     Lacking(ContentId),
-    /// Reports that the sender is idle. The value is a digest of the sender's events, so peers with the same events send the same value. If
-    /// the sender could not install everything, the value is the hash of that digest.
+    /// Reports that the sender is idle. The value is a digest of the sender's events, so peers with the same events send the same value. A
+    /// sender that could not apply all events to its disk hashes the digest once more.
     Settled(EventId),
 }
 
@@ -199,7 +199,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn long_batch_is_compressed_and_decodes_unchanged() {
+    fn large_event_batch_is_compressed_losslessly() {
         let long = Bytes::from(b"{\"author\":\"5b0e\",\"path\":\"notes\"}\n".repeat(1000));
         for (text, most) in [(long.clone(), 1000), (long.slice(..100), 101)] {
             let (message, mut out) = (Message::Batch { text, contents_follow: true }, BytesMut::new());

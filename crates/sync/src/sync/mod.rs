@@ -10,7 +10,7 @@
 //! | `scan` | compares the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions` | combines a change of permissions with an edit by another peer |
-//! | `reconcile` | plans the steps that make the disk match the tree (the result of all events) |
+//! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
 //! | `fetch`, `serve` | download content from peers, and send content to peers |
 //! | `deletes` | holds a mass deletion until the user confirms it |
@@ -77,14 +77,14 @@ pub use shared::{Clock, Keep};
 use shared::{Recovery, SAVE_INTERVAL, Shared};
 use todo::{InstallQueue, Todo};
 
-/// Start-up parameters for one run of the engine.
+/// Start-up parameters of the engine.
 #[derive(Clone, Copy, Debug)]
 pub struct Life {
-    /// Incarnation under which this directory writes its events.
+    /// Random id of this copy of the directory. Each event that the engine writes carries this id.
     pub incarnation: u64,
-    /// Spare random incarnation. The engine switches to it if a copy of this directory has also written events under `incarnation`.
+    /// Spare id that replaces `incarnation` if another copy of the directory turns out to have used the same id.
     pub next: u64,
-    /// True if the computer may have lost power since the previous run.
+    /// True if the computer may have lost power since the engine last ran.
     pub lost_power: bool,
 }
 
@@ -116,7 +116,7 @@ pub struct Engine<F: FileSystem> {
     /// True if the user's confirmation of deletions expires when the current scan ends.
     allowance_ends_with_scan: bool,
     is_idle: bool,
-    /// The versions of the index and of the log at the last [`Notice::Idle`].
+    /// The index version and the number of event batches at the last [`Notice::Idle`].
     last_idle_versions: Option<(u64, usize)>,
 }
 
@@ -148,12 +148,12 @@ impl<F: FileSystem> Engine<F> {
         let (rules, bad_rules) = IgnoreRules::read(&disk)?;
         let mut wanted = InstallQueue::default();
         wanted.extend(history.take_changed());
-        // Also queue the indexed paths that are not in the tree. An obsolete conflict copy has no event of its own, so nothing else would
-        // queue it. The index and the tree are both sorted by path.
+        // Also queue indexed files that are missing from the merged tree, such as obsolete conflict copies. No event would trigger their
+        // removal. Both lists are sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
-            // An index from a backup may refer to events that the log lacks. Such a file must not be removed.
+            // Keep a file if the event log lacks its events. This can happen after the index was restored from a backup.
             let is_known = || known.on_disk.base.iter().all(|id| history.get(id).is_some());
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
@@ -233,17 +233,17 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Sets how long old versions are kept. With a short retention, mass deletions by peers also need a local confirmation.
+    /// Sets how long old versions are kept. If the limits are low, the local user must also confirm mass deletions made by peers.
     pub const fn keep_old_versions(&mut self, keep: Keep) {
         self.shared.keep = keep;
     }
 
-    /// Selects the files of which the engine keeps a copy. The copy becomes the old version when the user changes or deletes the file.
+    /// Selects which files the engine copies in advance. A copy becomes the old version when the user changes or deletes the file.
     pub const fn keep_copies(&mut self, wanted: Copies) {
         self.shared.copies.policy = wanted;
     }
 
-    /// Confirms the deletion of up to `files` files that were deleted before this start. Later mass deletions need a new confirmation.
+    /// Confirms the deletion of up to `files` files that were deleted while the engine was stopped. Later deletions are not covered.
     pub const fn allow_deletes(&mut self, files: usize) {
         self.shared.deletes.allow(files);
     }
@@ -255,7 +255,7 @@ impl<F: FileSystem> Engine<F> {
         self.scan_all();
     }
 
-    /// Confirms the held mass deletion, unless it affects more than `files` files.
+    /// Confirms the pending mass deletion, unless it affects more than `files` files.
     pub fn allow_held(&mut self, files: usize) {
         if self.doubtful_deletes().is_some_and(|held| held <= files) {
             self.shared.deletes.confirm_held();
@@ -266,7 +266,7 @@ impl<F: FileSystem> Engine<F> {
     /// Performs one bounded unit of work.
     ///
     /// # Errors
-    /// Fails if the log cannot be flushed. The error is fatal, because the engine must not rely on events that may be lost.
+    /// Fails if the event log cannot be flushed. The error is fatal, because the engine must not rely on events that may be lost.
     pub fn work(&mut self, clock: Clock) -> io::Result<Work> {
         self.shared.clock = clock;
         self.shared.disk.forget_names();
@@ -304,7 +304,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(has_published)
     }
 
-    /// Moves the copies of changed and deleted files to the store, and wakes the paths that wait for their content.
+    /// Moves the copies of changed and deleted files to the version store, and retries the paths that need their content.
     pub(super) fn retire_copies(&mut self) {
         let stored = keep_copies::retire(&mut self.shared);
         self.installer.available.extend(stored.into_iter().map(Available::Stored));
@@ -424,7 +424,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // Merge permission changes only while some peer is in sync. That peer then has no later change of these files that is unknown here.
+        // Merge permission changes only while in sync with a peer. Otherwise, the merge could miss a later change of the same files.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
@@ -432,8 +432,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes the paths from the index that have been unreadable since a power failure, because they may have lost data. When such a path
-    /// becomes readable again, a missing file is not treated as deleted, and an existing file does not overwrite the version of the peers.
+    /// Removes index entries for paths that have been unreadable since a power failure, because they may have lost data. Once such a path
+    /// is readable again, its state neither deletes nor overwrites the file on other peers.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -451,7 +451,7 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Sets the size in bytes at which the active log file is compressed. Compression runs only while the engine is idle.
+    /// Sets the size in bytes at which the event log file is compressed. Compression runs only while the engine is idle.
     pub fn pack_log_from(&mut self, bytes: u64) {
         self.shared.log.pack_threshold = bytes;
     }
@@ -466,7 +466,7 @@ impl<F: FileSystem> Engine<F> {
         self.fetches.needs_drain()
     }
 
-    /// Returns true if the disk matches the tree, except at paths that cannot be synchronised at present.
+    /// Returns true if all changes have been published or applied, except at paths that cannot be synchronised at present.
     pub fn is_settled(&self) -> bool {
         // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
         let lacks = |at: RelPath| self.shared.path_errors.contains_key(&at) && self.shared.index.get(&at).is_none();
@@ -502,12 +502,12 @@ impl<F: FileSystem> Engine<F> {
     /// Shuts the engine down cleanly.
     ///
     /// # Errors
-    /// Returns disk errors. The next run then performs crash recovery.
+    /// Returns disk errors. The engine then performs crash recovery at its next start.
     pub fn close(mut self) -> io::Result<()> {
         if self.installer.last_unflushed_change.is_some() && !self.shared.is_recovering {
             self.shared.flush_all()?;
         }
-        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.is_recovering) // the next run redoes an unfinished recovery
+        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.is_recovering) // the next start repeats an unfinished recovery
     }
 
     pub fn next_notice(&mut self) -> Option<Notice> {
@@ -539,7 +539,7 @@ impl<F: FileSystem> Engine<F> {
         errors.chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
     }
 
-    /// Returns the paths whose install is blocked, usually because no connected peer has the content.
+    /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.
     pub fn waiting(&self) -> impl Iterator<Item = &RelPath> {
         self.shared.todo.wanted.waiting().iter()
     }
@@ -573,8 +573,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Returns true if this device has written events, but only under other incarnations. This happens if the directory was copied or restored,
-/// or if another copy had a longer log.
+/// Returns true if this device has written events, but none under its current directory id (`author.incarnation`). This happens if the
+/// directory was copied or restored, or if another copy had more events.
 fn has_only_other_incarnations(history: &History, author: Author) -> bool {
     history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -7,7 +7,7 @@ use netbelt_machines::protocol::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
-    /// The log ended with an incomplete batch, which was truncated. No peer had received that batch.
+    /// The event log ended with an incomplete batch of events, which was removed. No peer had received these events.
     Cut { bytes: u64 },
     /// A local change was published to the peers.
     Sent {
@@ -20,7 +20,7 @@ pub enum Notice {
         path: RelPath,
         /// New size of the file, or `None` if the path was deleted.
         bytes: Option<u64>,
-        /// Time between receiving the event and installing the change.
+        /// Time from receiving the change to writing it to the disk.
         after: Duration,
     },
     /// Two peers changed a file concurrently, and both versions were kept.
@@ -37,7 +37,7 @@ pub enum Notice {
         /// The reason, and what the user can do.
         why: String,
     },
-    /// A mass deletion is held until the user confirms it.
+    /// A mass deletion is waiting for the user's confirmation.
     Doubtful {
         /// Number of files that would be deleted.
         files: usize,
@@ -55,17 +55,17 @@ pub enum Notice {
         /// The invalid line and the reason.
         why: String,
     },
-    /// The directory switched to a new incarnation. It was restored or copied, so peers have events of its old incarnation that it lacks.
+    /// The directory got a new id, because peers have events under its old id that it lacks. It must have been restored or copied.
     Reborn { incarnation: u64 },
-    /// The full scan after a power failure is complete. If the engine stops before this notice, the next run must repeat the recovery.
+    /// The full scan after a power failure is complete. If the engine stops before this notice, it must recover again at its next start.
     Recovered,
-    /// The engine rescued a file that the user saved just as the previous run was killed. The original name of the file is lost.
+    /// The engine recovered a file that the user saved just as sync-peer was killed. The original name of the file is lost.
     Rescued { path: RelPath },
     /// An old version was restored.
     Restored { path: RelPath },
     /// An old version could not be restored.
     NotRestored { path: RelPath, why: String },
-    /// A request to fetch an old version into the store has finished.
+    /// A download of an old version into the version store has ended.
     Brought {
         content: ContentId,
         /// True if the content is available locally, false if it could not be fetched.
@@ -81,9 +81,9 @@ pub enum Notice {
         /// True for a dry run, which only counts and removes nothing.
         is_dry: bool,
     },
-    /// Contents were erased from the store because a user ran `forget`.
+    /// File contents were erased from the version store because a user ran `forget`.
     Forgotten { contents: usize },
-    /// An author wrote two different successors of one event, because its directory was copied or restored. Both branches are valid.
+    /// A device's chain of events split into two branches, because its directory was copied or restored. Both branches are valid.
     Forked { device: DeviceId },
     /// The engine has no work left.
     Idle {

@@ -16,36 +16,36 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of rejected event chains per peer. A well-behaved device has one chain, plus one for each restart from a copy or backup.
+/// Maximum number of rejected event sequences per peer. A correct device has one sequence, plus one each time it is copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
-/// A peer that has open requests and sends nothing for this time may be suspended. Its requests then go to other peers.
+/// Time to wait for a response from a peer, which may be suspended. Afterwards, the open requests go to other peers.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(super) struct Peer {
     /// Short outgoing messages, which are sent before all others.
     pub(super) priority_queue: VecDeque<Message>,
-    /// The peer's unanswered requests for small contents and manifests.
+    /// Requests from the peer for small files and for chunk lists that have not been answered yet.
     pub(super) requests: VecDeque<Request>,
     pub(super) push_queue: VecDeque<Push>,
     /// The peer's unanswered requests for chunks, which have the lowest priority.
     pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32)>,
-    /// True once the peer has sent `Message::Known`. From then on, new batches are forwarded to the peer.
+    /// True once the peer has reported which events it has (`Message::Known`). From then on, new events are forwarded to the peer.
     pub(super) has_sent_known: bool,
-    /// True while the peer is pushing small contents, so they need not be requested.
+    /// True while the peer is sending small files without a request, so requesting them is unnecessary.
     pub(super) contents_follow: bool,
     /// Contents that the peer cannot provide.
     lacks: BTreeSet<ContentId>,
     /// Contents whose request to this peer timed out.
     timed_out: BTreeSet<ContentId>,
-    /// Chains of events from this peer that were rejected, each as (event before the chain, last event of the chain).
+    /// Rejected sequences of events from this peer, each as (event before the sequence, last event of the sequence).
     pub(super) rejected_chains: Vec<(Option<EventId>, EventId)>,
     /// Contents and manifests that were requested from the peer and have not arrived.
     in_flight: BTreeSet<ContentId>,
     /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
     chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
-    /// Start of the response timeout: the time of the peer's last message, or of the first open request if that is later.
+    /// Time from which `RESPONSE_TIMEOUT` is measured. It is reset by each message from the peer, and by a request if none was open.
     last_activity: Time,
     /// Digest from the peer's last `Message::Settled`.
     pub(super) settled: Option<EventId>,
@@ -62,7 +62,7 @@ pub(super) enum Push {
         contents: Vec<ContentId>,
         is_old: bool,
     },
-    /// A small content that is sent without a request.
+    /// The content of a small file, sent without a request.
     Content(ContentId),
     Followed,
 }
@@ -78,7 +78,7 @@ impl Peer {
         // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
             self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
-            self.rejected_chains.clear(); // the peer will resend these chains
+            self.rejected_chains.clear(); // the peer responds by sending the rejected events again
         }
         self.priority_queue.push_back(message);
     }
@@ -122,8 +122,8 @@ impl Peer {
         self.in_flight.remove(&content);
     }
 
-    /// Records that a chunk has arrived. If its hash differs from the request, the peer's file is damaged, and the id of that content is
-    /// returned.
+    /// Records that a chunk has arrived. If the chunk has the wrong hash, returns the content id of the file, because the peer's copy is
+    /// damaged.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }
@@ -169,7 +169,7 @@ impl Peer {
         is_late
     }
 
-    /// Records a rejected batch of this peer. Returns false if the peer has exceeded `MAX_REJECTED_CHAINS`.
+    /// Records that a batch of events from this peer was rejected. Returns false if the peer has exceeded `MAX_REJECTED_CHAINS`.
     pub(super) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
         if let Some((_, last)) = self.rejected_chains.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;

@@ -1,8 +1,7 @@
 //! Merges a permission change of a file with a concurrent edit by another peer.
 //!
-//! The tree treats the two changes as a conflict, so one of them becomes a conflict copy. The peers that made the changes resolve the
-//! conflict with two events. The first event gives the file the new content and the new permissions, and the second is a tombstone for the
-//! copy.
+//! The two changes conflict, so one of them first becomes a conflict copy. The peers that made the changes then publish two events. The
+//! first event gives the file the new content and the new permissions. The second event deletes the conflict copy.
 
 use std::collections::BTreeSet;
 
@@ -10,8 +9,8 @@ use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Event, RelPath};
 
-/// Returns the changes that resolve the permission conflicts involving this device. The history must contain all later changes of these
-/// files, or a merged event could resurrect a deleted file.
+/// Returns changes that merge a `chmod` with a concurrent edit, where this device made one of the two. The caller must first have received
+/// all later changes of these files, or the merge could bring back a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
     paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
@@ -48,8 +47,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // Walk back through the history, because the editing peer may have saved several times. Give no result if an event replaces versions
-    // with different contents. Such an event is based on only one of them, and the others must stay as conflict copies.
+    // Search the earlier versions, because the editing peer may have saved several times. Stop at an edit that replaced versions with
+    // different contents. The edit derives from only one of these versions, and the others must stay as conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

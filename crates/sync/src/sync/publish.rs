@@ -1,4 +1,4 @@
-//! Publishes local changes: appends them to the log as events, flushes the log, and queues the events for the peers.
+//! Publishes local changes: appends them to the event log, flushes the log, and queues the events for the peers.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -18,7 +18,7 @@ pub(super) const PUBLISH_THRESHOLD: usize = 1000;
 const MIN_INTERVAL: Duration = Duration::from_secs(1);
 const MAX_INTERVAL: Duration = Duration::from_secs(10);
 
-/// Orders the changes so that the new path of a rename and the tombstone of its old path are adjacent and end up in the same batch.
+/// Orders the changes so that both halves of a rename (creating the new path, deleting the old one) are adjacent and sent together.
 fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &LocalChange)> {
     let tombstone_at = |path: &RelPath| found.get_key_value(path).filter(|(_, found)| found.entry.is_none());
     let source = |found: &LocalChange| found.from.as_ref().and_then(tombstone_at);
@@ -62,24 +62,23 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path) {
-        // An index from a backup may refer to events that the log lacks.
+        // Skip events that the event log lacks. An index restored from a backup can refer to such events.
         Some(known) => {
             let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
-            // Peers may have saved the same content or changed its permissions, in events that the index lacks. An edit replaces these
-            // events too.
+            // If peers have meanwhile saved the same content or only changed the permissions, the edit replaces their versions too.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
             replaces.into_iter().collect()
         }
-        None if tree.at(path).is_none() && !shared.recovery.unknown_base.contains(path) => tree.heads(path), // replaces tombstones
+        None if tree.at(path).is_none() && !shared.recovery.unknown_base.contains(path) => tree.heads(path), // supersede earlier deletions
         None => Vec::new(),
     };
     let entry = with_new_permissions(shared, path, found);
     Change { path: path.clone(), entry, replaces, moved_from: found.from.clone(), forgets: false }
 }
 
-/// Returns the entry to publish. If only a peer changed the permissions of the edited version, the entry takes the peer's permissions.
+/// Returns the entry to publish. If a peer changed the file's permissions and the local user did not, uses the peer's permissions.
 fn with_new_permissions<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Option<Entry> {
     let mut entry = found.entry.clone();
     let known = shared.index.get(path).map(|known| &known.on_disk.entry);
@@ -110,7 +109,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
-            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // an install would rescan the paths at once
+            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // applying remote changes would rescan these paths at once
             return Ok(true);
         }
     };
@@ -126,7 +125,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     Ok(true)
 }
 
-/// Updates the index with a published batch. Returns the new small contents, which are pushed to the peers.
+/// Adds published events to the index. Returns the content ids of new small files, which peers receive without a request.
 fn index_batch<F: FileSystem>(
     shared: &mut Shared<F>,
     batch: &Batch,
@@ -155,7 +154,7 @@ fn index_batch<F: FileSystem>(
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
         shared.deletes.confirmed.remove(path); // a later deletion needs a new confirmation
-        // If the event took a peer's permissions, they still have to be installed on the disk.
+        // If the event includes new permissions from a peer, the local file still has to get these permissions.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());
         if on_disk != *entry {
             shared.todo.wanted.insert(path.clone());

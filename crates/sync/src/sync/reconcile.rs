@@ -1,4 +1,4 @@
-//! Reconciles the disk with the tree: plans the steps, stages the content, and passes each step to the installer.
+//! Brings the disk up to date with the changes of all peers. Plans the steps, prepares the new files, and calls the installer.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
@@ -22,22 +22,22 @@ const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Maximum number of staged files that are flushed individually. For more files, flushing the whole file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 16;
 
-/// The steps that make the disk match the tree as it was at planning time. Later changes of the tree go into the next plan.
+/// The steps that make the disk match the merged tree. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
 pub(super) struct Plan {
     steps: VecDeque<Step>,
-    /// All paths that the plan covers. After the last step, they match the tree, except for the paths in `incomplete` and `changed`.
+    /// All paths that this plan updates. Those in `incomplete` or `changed` need another plan afterwards.
     paths: BTreeSet<RelPath>,
     /// Paths whose step could not be executed.
     incomplete: BTreeSet<RelPath>,
-    /// Paths that changed in the tree after planning.
+    /// Paths for which a new change arrived after planning.
     changed: BTreeSet<RelPath>,
     /// Index version on which the steps are based. The plan is stale if another part of the engine has changed the index.
     index_version: u64,
 }
 
 impl<F: FileSystem> Engine<F> {
-    /// Executes the next install steps. Returns false if no step is ready.
+    /// Executes the next steps that apply changes to the disk. Returns false if no step is ready.
     pub(super) fn install_some(&mut self) -> io::Result<bool> {
         // Finish scanning before replacing any file.
         if self.shared.clock.now < self.shared.todo.install_at
@@ -82,7 +82,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Queues the paths that have changed in the tree for install.
+    /// Queues the paths that new events have changed, so that they are updated on the disk.
     fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
@@ -122,7 +122,7 @@ impl<F: FileSystem> Engine<F> {
         match done {
             Ok(StepOutcome::Applied) => {
                 self.shared.path_errors.remove(path);
-                self.shared.todo.wanted.wake(path); // the step is done, so the path must not stay blocked on its content
+                self.shared.todo.wanted.wake(path); // stop waiting for the content of this path
             }
             Ok(StepOutcome::NeedsContent) => {
                 if !self.plan.changed.contains(path) {
@@ -147,8 +147,8 @@ impl<F: FileSystem> Engine<F> {
             }
             Err(error) => {
                 if is_absent(&error) {
-                    // A parent directory is missing, so check the ancestors. Keep checks that are already scheduled, or each attempt would
-                    // postpone them.
+                    // A parent directory is missing, so rescan the ancestors. Do not reschedule pending scans, or each retry would postpone
+                    // them.
                     let ancestors =
                         path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
@@ -169,7 +169,7 @@ impl<F: FileSystem> Engine<F> {
     /// Plans the next steps. Returns false if no path is ready.
     fn make_plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
-            self.shared.judge_held_again(); // no held file is left, so no confirmation is needed
+            self.shared.judge_held_again(); // only directories remain, which need no confirmation
         }
         self.recreate_held_directories();
         // Allow permission changes on a directory that cannot be listed, because they may make it readable.
@@ -217,7 +217,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Recreates a directory whose deletion is held if a peer has added a file below it.
+    /// Recreates a deleted directory if a peer adds a file to it while the deletion is waiting for confirmation.
     fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
         if shared.deletes.held.is_empty() {
@@ -259,13 +259,13 @@ impl<F: FileSystem> Engine<F> {
         if self.installer.staged.contains_key(path) {
             return None;
         }
-        // The content may have become available during this pass, in another installed file or in the store.
+        // The content may have just become available, in a newly written file or in the version store.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.path_errors.contains_key(path);
         Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
-    /// Wakes the paths that wait for content that has become available locally.
+    /// Retries the paths whose content has become available locally.
     pub(super) fn report_available(&mut self) {
         for available in std::mem::take(&mut self.installer.available) {
             match available {
@@ -291,8 +291,8 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // Take the staged file from the other path instead of waiting for it. That path may never be installed, for example after a
-            // case conflict.
+            // Another path has a temporary file with the same content, so take over that file. Waiting for the other path could take
+            // forever, for example after a case conflict.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -321,7 +321,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Discards the staged file of a path, or passes it on if another path waits for the same content.
+    /// Removes the temporary file that was prepared for `path`, unless another path needs the same content.
     fn unstage(&mut self, path: &RelPath) {
         let Some(Staged { temp, content, .. }) = self.installer.staged.remove(path) else { return };
         if !self.fetches.hand_over(&mut self.shared, content, &temp) {
@@ -330,8 +330,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Decides whether deletions by peers may be applied locally. They need no confirmation if the old versions are kept long enough, because
-/// the user already confirmed them on the deleting peer. Deletions that an earlier run held remain held.
+/// Decides whether deletions by peers need local confirmation. They need none if old versions are kept long enough, because the user
+/// already confirmed them on the deleting peer. Deletions that needed confirmation before a restart still need it.
 fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });
@@ -357,7 +357,7 @@ fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verd
     verdict
 }
 
-/// Returns true if the step must be skipped, because the path is ignored locally or its deletion is held.
+/// Returns true if the step must be skipped, because the path is ignored locally or its deletion is waiting for confirmation.
 fn must_skip<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
     let entry = match step {
         Step::Know { .. } => return false,

@@ -1,4 +1,4 @@
-//! Recovers from a crash, after which the disk, the index and the log may disagree.
+//! Recovers from a crash, after which the files, the index and the event log may disagree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -10,8 +10,8 @@ use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Rescues a file that the crashed run had moved aside. Content that the log knows moves to the store. Any other content is an unpublished
-/// local change, and is renamed to `rescued-N`.
+/// Rescues a user's file that a crash left in the temporary directory. If its content was published before, the file moves to the version
+/// store. Otherwise, the file holds an unpublished change and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
@@ -34,7 +34,7 @@ fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<
     Ok(())
 }
 
-/// Cleans up the temporary files of the previous run. Partial downloads that are still needed are kept, so that they can resume.
+/// Removes temporary files at start-up. Partial downloads that are still needed are kept, so that they can resume.
 pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<()> {
     let directory = RelPath::private("tmp");
     for (name, stat) in shared.disk.list(&directory)? {
@@ -58,7 +58,7 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
     Ok(())
 }
 
-/// Updates the index with the changes that the crashed run made but did not record.
+/// Updates the index with the changes that the engine made, but did not record, before it crashed.
 pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     if shared.lost_power {
         shared.recovery.old_paths = shared.history.paths().into_iter().map(|path| (path, Vec::new())).collect();
@@ -67,7 +67,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     let (unfinished, mut placed) =
         (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
     if shared.lost_power {
-        placed.clear(); // the index file may be ahead of the disk
+        placed.clear(); // these renames may have been lost in the power failure
     }
     for path in &unfinished {
         let new = placed.get(path);
@@ -79,8 +79,8 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
                 && (is_in_store(shared, path, &known).unwrap_or(true)
                     || is_moved(shared, path, &known, &unfinished, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
-                // Either the engine did not replace this file, or the user changed it just before the install. In the second case, the user
-                // has seen both versions.
+                // Either the engine did not replace this file, or the user edited it just before the engine replaced it. In the second
+                // case, the user has seen both versions.
                 let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
                 let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
                 let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
@@ -91,21 +91,21 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             shared.index.mark_unknown(path);
             shared.index.record_origin(&shared.history, path, &known);
             shared.todo.wanted.insert(path.clone());
-            // Check the paths explicitly, because a listing cannot detect deletions in a directory that is not indexed.
+            // Check each path individually, because a directory scan misses deletions if the directory is not in the index.
             shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
         }
         if let Some(new) = new {
-            // The install completed and the user could see it, so a later local change replaces the installed version.
+            // The new version reached the disk before the crash, so any later local change is based on that version.
             shared.index.put(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
-            shared.recheck(path.clone()); // a listing misses deletions in an unindexed directory
+            shared.recheck(path.clone()); // a directory scan misses the deletion if the parent is not in the index
             continue;
         }
         shared.recovery.old_paths.entry(path.clone()).or_insert(base);
     }
 }
 
-/// Applies this device's latest events to the index, because they describe the state of the disk when they were published.
+/// Adds this device's latest events to the index, which may have missed them in the crash. These events describe the local files.
 fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     let indexed_events = shared
         .index
@@ -119,17 +119,17 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         }
         shared.todo.wanted.insert(path.clone());
         shared.index.unfinished.remove(&path);
-        let Some(entry) = entry else { continue }; // after a tombstone, any file at the path is new
+        let Some(entry) = entry else { continue }; // after a deletion, any file at the path is new
         let on_disk = OnDisk { entry, base: vec![id] };
         shared
             .index
             .put(path.clone(), IndexEntry { on_disk, stamp: None, is_racy: true, is_unflushed: true, is_held: false });
-        shared.recheck(path); // a listing misses deletions in an unindexed directory
+        shared.recheck(path); // a directory scan misses the deletion if the parent is not in the index
     }
 }
 
-/// Returns true if the indexed version is in the store, which shows that the engine replaced or deleted the file. For a large file, the
-/// store holds only the chunks that the newer versions lack.
+/// Returns true if the indexed version of a file is in the version store, which shows that the engine replaced or deleted the file. For a
+/// large file, only the chunks that newer versions lack have to be stored.
 fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;
@@ -141,7 +141,7 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
-            // A content without a local manifest was never installed, so it replaced nothing.
+            // If a version has no local chunk list, it was never on this disk and cannot have replaced the file.
             let newer = shared.store.manifest(&shared.disk, newer)?;
             newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }

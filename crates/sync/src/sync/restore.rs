@@ -1,7 +1,7 @@
-//! Restores old versions of files, and publishes late writes to replaced files.
+//! Restores old versions of files. Also publishes writes that programs make to open files after the engine has replaced them.
 //!
-//! A restore is an ordinary event that all peers install. It is therefore published only after the content is available locally, either in
-//! the store or fetched from a peer.
+//! A restore is published as an ordinary change, which all peers apply. The engine therefore first obtains the old content, either from the
+//! local version store or from a peer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -11,16 +11,16 @@ use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
 
-/// Maximum number of old contents that are checked for late writes before other work can run.
+/// Maximum number of replaced files that are checked for modifications before other work can run.
 const LATE_CHECKS_PER_STEP: usize = 100;
 
 /// The state of a restore in progress.
 pub(super) enum Restore {
-    /// The restore is waiting for its content.
+    /// The old version is being downloaded.
     Fetching(Entry),
-    /// The event is published, and the install is pending.
+    /// The restore is published, but the file is not written to the disk yet.
     Installing,
-    /// The content is only fetched into the store, without changing a file.
+    /// The old version is only downloaded into the version store. No file is changed.
     StoreOnly(Entry),
 }
 
@@ -54,7 +54,7 @@ impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
         if self.is_held_back(&path) {
-            // The deletion was a mistake, so cancel it without publishing a tombstone.
+            // The user is restoring a file whose deletion is unconfirmed, so cancel the deletion without publishing it.
             self.shared.deletes.held.remove(&path);
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
@@ -85,7 +85,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(self.shared.history.tree().at(path).map(|node| node.entry.clone()))
     }
 
-    /// Returns the locally deleted paths at or below `path` that are held as part of a mass deletion, with their last entries.
+    /// Returns the locally deleted paths at or below `path` whose deletion is waiting for confirmation, each with its last version.
     pub fn held_back(&self, path: &RelPath) -> Vec<(RelPath, Entry)> {
         let is_there = |held: &RelPath| held == path || held.ancestors().any(|at| at == *path);
         let held = self.shared.deletes.held.iter().filter(|held| is_there(held) && self.is_held_back(held));
@@ -98,7 +98,7 @@ impl<F: FileSystem> Engine<F> {
             && matches!(self.shared.disk.find(path), Ok(None))
     }
 
-    /// Starts fetching an old content from a peer into the store. The result is reported as [`Notice::Brought`].
+    /// Starts downloading an old version from a peer into the version store. The result is reported as [`Notice::Brought`].
     pub fn bring(&mut self, content: ContentId, size: u64) -> io::Result<()> {
         let entry = Entry::File { content, size, mode: 0o600, mtime: self.shared.clock.wall };
         let path = RelPath::private(&format!("brought/{content}")); // a placeholder that never exists on the disk
@@ -109,7 +109,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Notifies the engine that a program wrote and closed a replaced or deleted file, which the store holds as `content`.
+    /// Notifies the engine that a program has written to a file that was already replaced or deleted. `content` is the file's old id.
     pub fn touch_old(&mut self, content: ContentId) {
         self.shared.late.suspects.insert(content);
     }
@@ -144,11 +144,11 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Builds the change for a late write to a replaced file whose content was `old`.
+    /// Builds the change for a file that a program modified after the engine had replaced it. `old` is the file's earlier content.
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
         let history = &self.shared.history;
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
-        // Without an `Origin` record, guess the latest event that has this content and whose file was replaced.
+        // If the inode is unknown, fall back to the latest event with this content whose file has since been replaced.
         let by_content = || {
             let is_replaced =
                 |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.on_disk.entry));
@@ -219,7 +219,7 @@ impl<F: FileSystem> Engine<F> {
                 Some(why) => Notice::NotRestored { path, why },
             });
         }
-        // If the tree already has the requested version, install it without a new event.
+        // If the requested version is already the latest published one, write it to the disk without a new event.
         let is_in_tree = |(path, entry): &mut (RelPath, Entry)| {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };

@@ -2,8 +2,8 @@
 //!
 //! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
 //!   after its writer has closed it, so that peers never receive a partial change.
-//! - A file counts as deleted only if it stays missing for a while and is absent from a listing of its directory. Editors save by renaming,
-//!   and an unreadable directory may still contain the file.
+//! - A file counts as deleted only if it stays missing for a while, because editors save by renaming. Its directory must also be
+//!   readable, because an unreadable directory may still contain the file.
 //! - A file that was only renamed is not read again.
 //! - After a crash, files that sync-peer itself wrote do not count as local changes.
 
@@ -25,12 +25,12 @@ const NO_DISK: &str = "it is on another file system than before, and its files a
                                  back. To delete them everywhere, remove the directory";
 /// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
 const DELETE_WINDOW: Duration = Duration::from_secs(2);
-/// The longer delete window that applies once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
+/// Replaces `DELETE_WINDOW` once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
 const MASS_DELETE_WINDOW: Duration = Duration::from_secs(60);
 const MANY_MISSING: usize = 10;
 /// Maximum time to wait for a program to finish writing a file, because some programs never stop.
 const MAX_WRITER_WAIT: Duration = Duration::from_secs(10);
-/// Time within which the watcher is expected to report a rename.
+/// Time within which the file system watcher is expected to report a rename.
 pub(super) const WATCHER_LATENCY: Duration = Duration::from_secs(1);
 /// Two writes within this time may get the same timestamp from the file system.
 const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
@@ -103,7 +103,7 @@ impl<F: FileSystem> Scanner<F> {
         self.classify(shared, path, entry, stamp, Some(from));
     }
 
-    /// Indexes an entry without publishing it, because it is not a local change. The path is then reconciled with the tree.
+    /// Adds an entry that the user did not change to the index, without publishing it. Also queues the path for pending remote changes.
     fn index_without_publishing(
         &mut self,
         shared: &mut Shared<F>,
@@ -124,7 +124,7 @@ impl<F: FileSystem> Scanner<F> {
         shared.todo.wanted.insert(path.clone());
     }
 
-    /// Clears the error of a readable path. If an install is pending at the path, retries the install immediately instead.
+    /// Clears the error of a path that is readable again. If a remote change of the path is pending, retries that change instead.
     fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
             shared.path_errors.remove(path);
@@ -179,7 +179,7 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // Skip a path that is waiting for its writer, because each listing would otherwise restart the wait.
+                    // Skip a file that a program is still writing, or each directory scan would restart the wait for that program.
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
@@ -218,7 +218,7 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         }
         if shared.deletes.held.remove(path) {
-            shared.todo.wanted.insert(path.clone()); // re-evaluate a deletion by a peer
+            shared.todo.wanted.insert(path.clone()); // a peer may have deleted the path, so check it again
         }
         if let Some(known) = shared.index.get(path).filter(|known| known.is_held).cloned()
             && shared.history.tree().at(path).is_some()
@@ -330,8 +330,8 @@ impl<F: FileSystem> Scanner<F> {
         self.finish_hashing(shared, hashing)
     }
 
-    /// Classifies a scanned entry as unchanged, equal to the tree, left over from a crash, or a local change. Only local changes are
-    /// published.
+    /// Determines whether a scanned entry is a change by the user, and queues it for publishing if so. Other entries are only indexed:
+    /// unchanged files, files that peers already have, and leftovers from a crash.
     fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
             self.clear_path_error(shared, path);
@@ -347,7 +347,7 @@ impl<F: FileSystem> Scanner<F> {
                 before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
                     || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
             });
-            // If different content is about to be installed, do not publish the attributes, because the install overwrites them.
+            // If a peer's new content is about to overwrite the file, do not publish the changed permissions or mtime.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
                 let on_disk = OnDisk {
                     entry: if is_touched { entry } else { known.on_disk.entry.clone() },
@@ -365,15 +365,15 @@ impl<F: FileSystem> Scanner<F> {
                 );
                 return;
             }
-            // During recovery, new attributes are not a local change if a power failure may have reverted them, or if they already match
-            // the tree.
+            // After a crash, do not publish different permissions or mtime if a power failure may have reverted them, or if they match the
+            // latest published version.
             if shared.is_recovering && (shared.lost_power || wanted == Some(&entry)) {
                 let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
                 self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
         } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
-            // The user replaced a version that is still in the tree. Publish the change, or that version would return as a conflict copy.
+            // The user overwrote a version that peers still have. Publish the change, or that version would come back as a conflict copy.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let on_disk = OnDisk { entry, base: tree.heads(path) };
@@ -424,7 +424,7 @@ impl<F: FileSystem> Scanner<F> {
         if self.is_below_unlisted(path) {
             return;
         }
-        // The file system may store the reported name with a different spelling. Listing the parent finds that spelling.
+        // The file may exist under a different spelling of its name, so scan the parent directory.
         if !check.is_second && shared.disk.stat(path).is_ok() {
             shared.todo.listings.extend(path.parent());
         }
@@ -440,9 +440,9 @@ impl<F: FileSystem> Scanner<F> {
         if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
         }
-        // Publish no tombstone in two cases:
-        // - The file may be missing because of an incomplete backup or a power failure. It is then fetched again.
-        // - Peers have already deleted the path, and the local version is not in the tree as a conflict copy.
+        // Do not publish a deletion in two cases:
+        // - The file may be missing because of an incomplete backup or a power failure. It is then downloaded again.
+        // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
         let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Check the children separately, because the user may have deleted them.
@@ -474,7 +474,7 @@ impl<F: FileSystem> Scanner<F> {
             return Ok(());
         };
         let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
-        // Peers cannot fetch the file without its manifest.
+        // Store the file's list of chunks, because peers need it to download the file.
         if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
             shared.record_error(path, &error);
             return Ok(());
@@ -552,7 +552,7 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        // A power failure may have lost unflushed files before the user deleted or renamed their directory. Fetch these files again.
+        // An unflushed file may have been lost in the power failure and not deleted with its directory. Download such files again.
         let is_lost = |path: &RelPath| {
             shared.may_have_lost_writes()
                 && shared.index.get(path).is_some_and(|known| known.is_unflushed)
@@ -629,7 +629,7 @@ impl<F: FileSystem> Engine<F> {
             return Ok(true);
         }
         let now = self.shared.clock.now;
-        // Drop the errors of internal files whose retry did not fail.
+        // Clear the errors of files in `.sync` if the last retry caused no new error.
         self.shared
             .path_errors
             .retain(|path, path_error| !path.is_private() || path_error.retry_at > now || !path_error.is_retrying);
@@ -650,7 +650,7 @@ impl<F: FileSystem> Engine<F> {
         if is_own_due {
             self.installer.retry_unstored(&mut self.shared);
             self.report_available();
-            // If the log was full, received batches were dropped, so request them again.
+            // Request missing events again, because received events are dropped while the event log cannot be written.
             let known = self.shared.history.known();
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }

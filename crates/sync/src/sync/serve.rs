@@ -19,8 +19,8 @@ pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
     /// Rejected events of read-only devices, with their authors and sequence numbers.
     rejected: BTreeMap<EventId, (Author, u64)>,
-    /// For each read-only author, the sequence number up to which its events are accepted. An event is accepted if a device with write
-    /// access has made a change that depends on it.
+    /// For each read-only author, the last sequence number that is accepted as an exception. The exception applies when a device with write
+    /// access has based a change on that author's events.
     adopted: BTreeMap<Author, u64>,
 }
 
@@ -51,7 +51,7 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.send(Message::Settled(access_mark(access)));
-                peer.last_sent_digest = None; // resend the real digest, because first-release peers mistake `access_mark` for it
+                peer.last_sent_digest = None; // resend the `Settled` digest, because old peers overwrite it with `access_mark`
             }
         }
         if !self.rejected.is_empty() {
@@ -108,17 +108,17 @@ impl Rights {
         if shared.history.get(&last).is_some() {
             return Ok(Ok(()));
         }
-        // The disk may already hold these versions, because the directory may be a copy or may have lost its log.
+        // If the directory is a copy or has lost its event log, the received file versions may already be on the disk.
         if shared.is_recovering && (shared.lost_power || shared.index.indexed_events.is_none()) {
             let paths = batch.events.iter().map(|event| event.change.path.clone());
             shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
         }
         let log = RelPath::private("events.jsonl");
-        // Validate the batch before appending it, because an inconsistent log would prevent the next start.
+        // Validate the events before appending them, because an inconsistent event log would prevent the next start.
         match shared.history.check(&batch) {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
-                // Request the missing batches. If the log was full, wait until its retry is due.
+                // Request the missing events. If writing the event log failed recently, wait for the scheduled retry instead.
                 if shared.path_errors.get(&log).is_none_or(|path_error| path_error.is_retrying) {
                     let known = Message::Known(shared.history.known());
                     shared.peers.get_mut(&from).expect("it is there").send(known);
@@ -145,13 +145,13 @@ impl Rights {
         self.rejected.retain(|id, _| !ids.contains(id));
         shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
         if shared.path_errors.get(&log).is_some_and(|path_error| path_error.is_retrying) {
-            shared.path_errors.remove(&log); // the log is writable again
+            shared.path_errors.remove(&log); // the event log is writable again
         }
         shared.announce(number, Some(from), &[]);
         Ok(Ok(()))
     }
 
-    /// Switches to a new incarnation. This directory was restored or copied, so peers have events of the current incarnation that it lacks.
+    /// Switches to a new directory id. Called when peers have unknown events under the current id, as after restoring a backup.
     fn switch_incarnation<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         shared.author.incarnation = shared.next_incarnation;
         shared.notices.push_back(Notice::Reborn { incarnation: shared.next_incarnation });
@@ -192,7 +192,7 @@ impl<F: FileSystem> Engine<F> {
             && self.shared.peers.get(&peer).is_some_and(|peer| is_settled_on_same_events(&self.shared, peer))
     }
 
-    /// Returns true if the peer is idle and has the same events, but one side could not install everything or holds a mass deletion.
+    /// Returns true if the peer is idle and has the same events, but one side has changes that it could not apply or must confirm.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
         let cannot = |peer: &Peer| {
             peer.settled == Some(incomplete_digest(self.shared.history.digest_with(&peer.rejected_chains)))
@@ -227,7 +227,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
-                // Clearing the queue cancels the pushed contents. Keep the `Followed` marker, or the peer would keep waiting for them.
+                // Keep a queued `Followed` message when clearing the queue, or the peer would keep waiting for the cancelled file contents.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
@@ -299,8 +299,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Returns the special `Settled` digest that notifies a peer of its access rights. A new message type is not possible, because peers of the
-/// first release reject unknown messages. Those peers only see a digest mismatch until the next real digest arrives.
+/// Returns a special value for `Message::Settled` that notifies a peer of its access rights. A new message type would be rejected by peers
+/// of the first release. Those peers treat the value as a digest mismatch until the next real digest arrives.
 fn access_mark(access: Access) -> EventId {
     let text = match access {
         Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
@@ -309,12 +309,12 @@ fn access_mark(access: Access) -> EventId {
     EventId(blake3::hash(text.as_bytes()).into())
 }
 
-/// Returns the digest that a peer sends if it has the events in `digest` but could not install all of them.
+/// Returns the value that a peer sends instead of `digest` if it could not apply all events to its disk.
 fn incomplete_digest(digest: EventId) -> EventId {
     EventId(blake3::hash(&digest.0).into())
 }
 
-/// Maximum number of open content and manifest requests from one peer.
+/// Maximum number of unanswered `GetContent` and `GetManifest` requests from one peer.
 const MAX_OPEN_REQUESTS: usize = 1 << 20;
 /// Maximum number of rejected events that are remembered.
 const MAX_REJECTED_EVENTS: usize = 1 << 20;
@@ -369,7 +369,7 @@ fn respond<F: FileSystem>(shared: &mut Shared<F>, request: Request) -> io::Resul
     }
 }
 
-/// Returns the small contents of a batch that local files still have. A peer that lacks the batch is assumed to lack these contents too.
+/// Returns the content ids of the small files in a batch of events, if they still exist locally. They are sent with the batch.
 fn small_contents<F: FileSystem>(shared: &Shared<F>, text: &[u8]) -> Vec<ContentId> {
     let batch = Batch::read(text).expect("it was read before it was written");
     let content = |event: Event| match event.change.entry? {
@@ -430,7 +430,7 @@ fn manifest_for<F: FileSystem>(
     like: Option<ContentId>,
 ) -> io::Result<Message> {
     let Some(manifest) = shared.store.manifest(&shared.disk, content)? else {
-        // A power failure may have destroyed the manifest of an existing file. Rehash the file before the peer retries.
+        // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
         let path = shared.index.with_content(content).next().cloned();
         if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
             && !shared.path_errors.contains_key(&path)
@@ -449,13 +449,13 @@ pub(super) fn is_settled_on_same_events<F: FileSystem>(shared: &Shared<F>, peer:
     peer.settled == Some(shared.history.digest_with(&peer.rejected_chains))
 }
 
-/// Returns true if every change is installed and no deletion is held.
+/// Returns true if all changes are applied to the disk, and no deletion is waiting for confirmation.
 pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Sends `Settled` to each peer if the state has changed since the last `Settled`. An unchanged state must not be repeated, because each
-/// `Settled` makes the receiver retry its failed requests. Two peers that lack the same content would loop forever.
+/// Sends `Settled` to each peer, but only if the local state has changed. Each `Settled` makes the receiver retry its failed requests, so
+/// repeating it would make two peers that lack the same file loop forever.
 pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

@@ -20,7 +20,7 @@ use crate::merge::{Author, Batch, Change, ContentId, DeviceId, Entry, EventId, H
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// Delay before the first retry of a failed path. Each further failure doubles the delay.
+/// Delay before the first retry after an error at a path. Each further failure doubles the delay.
 const MIN_BACKOFF: Duration = Duration::from_millis(500);
 const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Minimum interval between periodic saves of the index.
@@ -51,11 +51,11 @@ pub struct Clock {
 /// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// Paths that may hold a version installed by an earlier run. The value lists the events of the previous version, if they are known.
+    /// Paths that may hold a version that the engine wrote before the crash. The value lists the events of the version before it, if known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unreadable: BTreeSet<RelPath>,
-    /// Paths whose local change has an unknown base version, and therefore must not replace any other version.
+    /// Locally changed paths where it is unknown which version the user edited. Their changes must not replace any other version.
     pub(super) unknown_base: BTreeSet<RelPath>,
 }
 
@@ -79,7 +79,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) todo: Todo,
     pub(super) deletes: Deletes,
     pub(super) keep: Keep,
-    /// Total size of the files that peers have deleted since the last clean-up.
+    /// Total size of the files that peers have deleted since old versions were last cleaned up.
     pub(super) deleted_bytes: u64,
     pub(super) recovery: Recovery,
     /// True if the disk was full, so old versions must be removed to free space.
@@ -89,17 +89,17 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) late: LateWrites,
     pub(super) copies: OwnCopies,
     pub(super) has_new_rules: bool,
-    /// True if the store may hold content that a `forget` event requires to be erased.
+    /// True if the version store may hold content that the `forget` command must erase.
     pub(super) has_to_forget: bool,
     /// Earliest time for the next periodic save of the index.
     pub(super) save_at: Time,
-    /// Spare incarnation for `author`, used if a copy of this directory has written events under the current incarnation.
+    /// Spare directory id. It replaces `author.incarnation` if a copy of this directory turns out to have used the same id.
     pub(super) next_incarnation: u64,
     /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
-    /// True from a start after a crash until the first full scan is complete.
+    /// True if the engine has restarted after a crash and has not completed its first full scan.
     pub(super) is_recovering: bool,
-    /// True if the computer may have lost power since the previous run, so recent writes may be missing from the disk.
+    /// True if the computer may have lost power since the engine last ran, so recent writes may be missing from the disk.
     pub(super) lost_power: bool,
     /// True if the directory was copied or restored from a backup, and the first full scan is not complete. Files may be missing.
     pub(super) is_copy: bool,
@@ -109,8 +109,8 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // Free space only if the OS reported a full disk, or if copies use space. If the engine itself found a file too large for the disk,
-        // removing old versions would not help.
+        // Removing old versions helps only if the OS reported a full disk, and not if the engine found a download too large to fit.
+        // Removing the copies of current files helps in both cases.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
@@ -146,8 +146,8 @@ impl<F: FileSystem> Shared<F> {
         RelPath::private(&format!("tmp/{}", self.next_temp))
     }
 
-    /// Returns an unused path that holds a replaced user file until it moves to the store. After a crash, the next run rescues files at
-    /// such paths.
+    /// Returns an unused temporary path for a user's file that is being replaced. After a crash, files at such paths are rescued instead of
+    /// removed.
     pub(super) fn new_aside(&mut self) -> RelPath {
         self.next_temp += 1;
         RelPath::private(&format!("tmp/x{}", self.next_temp))
@@ -183,7 +183,7 @@ impl<F: FileSystem> Shared<F> {
         Ok(is_same.then(|| known.clone()))
     }
 
-    /// Returns true if the tree has this content at the path, and the disk does not.
+    /// Returns true if `content` is the latest version of `path` but is not on the disk yet.
     pub(super) fn lacks_content(&self, path: &RelPath, content: ContentId) -> bool {
         let has_content = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
         self.history.tree().at(path).is_some_and(|node| has_content(&node.entry))
@@ -204,18 +204,17 @@ impl<F: FileSystem> Shared<F> {
             self.disk.find(path).is_ok_and(|stat| stat.is_some_and(is_it))
         };
         let is_missing = |(path, _): (&RelPath, &IndexEntry)| !matches!(self.disk.find(path), Ok(Some(_)));
-        // The user may have copied everything to a new disk.
+        // Require a missing file, because the user may instead have copied all files to a new disk.
         let known = || self.index.range(directory).filter(is_in_it);
         known().any(is_missing) && !known().any(is_same)
     }
 
-    /// Returns true if the tree still contains this version, at its path or as a conflict copy.
+    /// Returns true if this file version is still current, either at its own path or as a conflict copy.
     pub(super) fn is_live_version(&self, known: &IndexEntry) -> bool {
         known.on_disk.base.iter().any(|event| self.history.is_live(event))
     }
 
-    /// Appends changes to the log as new events, without sending them. The inner error means that the disk is full and the log is
-    /// unchanged.
+    /// Appends changes to the event log, without sending them. The inner error means that the disk is full and the event log is unchanged.
     pub(super) fn write_events(&mut self, mut changes: Vec<Change>) -> io::Result<Result<Vec<Batch>, io::Error>> {
         let (before, mut after, mut batches) = (self.log.batches(), self.history.tip(self.author), Vec::new());
         if mutant!("sync_sequence_used_twice") {
@@ -236,9 +235,9 @@ impl<F: FileSystem> Shared<F> {
         Ok(Ok(batches))
     }
 
-    /// Returns true if the content is available locally, in a file or in the store.
+    /// Returns true if the content is available locally, either in a current file or as an old version.
     pub(super) fn is_local(&self, content: ContentId, size: u64) -> io::Result<bool> {
-        // The index may still have files whose deletion is not published yet.
+        // Check the disk too, because a deleted file stays in the index until its deletion is published.
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(_)));
         Ok(size == 0
             || self.index.with_content(content).any(is_there)
@@ -261,8 +260,8 @@ impl<F: FileSystem> Shared<F> {
         self.todo.recheck(self.clock.now, path);
     }
 
-    /// Schedules a check of a path that a program may be writing. Keeps any existing check. Otherwise, each attempt to copy the file would
-    /// restart the check, and the check would never finish.
+    /// Schedules a scan of a path that a program may be writing. Does not reschedule a pending scan, because repeated calls would otherwise
+    /// postpone the scan forever.
     pub(super) fn touch(&mut self, path: RelPath) {
         if !self.todo.checks.contains_key(&path) {
             self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
@@ -280,7 +279,7 @@ impl<F: FileSystem> Shared<F> {
         self.is_recovering && self.lost_power
     }
 
-    /// Returns the number of log events that the index reflects, or `None` during the recovery from a power failure.
+    /// Returns the number of events that the index includes, or `None` during the recovery from a power failure.
     pub(super) fn indexed_events(&self) -> Option<usize> {
         (!self.may_have_lost_writes()).then(|| self.history.count())
     }
@@ -318,7 +317,7 @@ impl<F: FileSystem> Shared<F> {
     /// Publishes changes that are not on the disk yet and will be installed later. The inner error means that the disk is full and nothing
     /// was published.
     pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
-        // Mark the index first, or crash recovery would assume that these events had already been applied to the disk.
+        // Update the event count in the index first, or crash recovery would assume that these changes are already on the disk.
         if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
@@ -339,7 +338,7 @@ impl<F: FileSystem> Shared<F> {
         Ok(Ok(()))
     }
 
-    /// Queues tombstones for the missing paths. Returns false if the deletion is held for the user's confirmation.
+    /// Queues delete events for the missing paths. Returns false if the user must confirm the deletion first.
     pub(super) fn delete(&mut self, missing: BTreeSet<RelPath>) -> bool {
         if missing.is_empty() {
             return true;
@@ -349,7 +348,7 @@ impl<F: FileSystem> Shared<F> {
             self.index.get(path).is_some_and(|known| matches!(known.on_disk.entry, Entry::File { .. }))
                 && !moved.contains(path)
         };
-        // If a git object is missing but its repository still exists, git has packed the object.
+        // Do not count a missing git object as deleted if its repository still exists, because git has only packed the object.
         let is_packed = |path: &RelPath| {
             let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
             head.is_some_and(|head| matches!(self.disk.find(&head), Ok(Some(_))))
@@ -364,13 +363,13 @@ impl<F: FileSystem> Shared<F> {
         }
         self.deletes.record(self.clock.now, self.index.user_files());
         for path in missing {
-            self.deletes.held.remove(&path); // the deletion may have been held
+            self.deletes.held.remove(&path); // the deletion may have been waiting for confirmation
             self.todo.unpublished.insert(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
         }
         true
     }
 
-    /// Decides whether deleting the files in `deleted` needs confirmation. If so, marks the files as held in the index and notifies the
+    /// Decides whether deleting the files in `deleted` needs confirmation. If so, sets `is_held` in their index entries and notifies the
     /// user.
     pub(super) fn judge_deletion(&mut self, deleted: &BTreeSet<RelPath>, files: usize) -> Verdict {
         let was_held = deleted.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
@@ -386,7 +385,7 @@ impl<F: FileSystem> Shared<F> {
         verdict
     }
 
-    /// Re-evaluates all held deletions together, because a subset could fall below the threshold for a mass deletion.
+    /// Re-evaluates all unconfirmed deletions together, because a subset could fall below the threshold for a mass deletion.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
             self.recheck(path.clone());

@@ -1,12 +1,12 @@
-//! The index records the last scanned state of the disk. With it, the scan reads only changed files, and can distinguish local changes from
-//! installed files.
+//! The index records the last scanned state of the disk. It lets a scan skip unchanged files, and distinguish the user's changes from
+//! changes that the engine wrote.
 //!
 //! Changes are appended to the index file with a short delay, and the file is compacted when it grows too large. A crash can therefore lose
 //! the latest changes. The file stores three more things for recovery:
 //!
-//! - The paths that an install is about to change, so that the next run does not mistake the result for a local change.
-//! - Each file that is about to be renamed into place, because the user may replace that file before it is indexed.
-//! - The number of log events that the index reflects. Local events after that number describe changes that were already on the disk.
+//! - The paths that the engine is about to change, so that a restarted engine does not mistake the result for a user's change.
+//! - Each file that is about to be renamed to its final path, because the user may replace that file before it is indexed.
+//! - The number of events that the index includes. Later local events describe changes that are already on the disk.
 
 mod record;
 
@@ -21,11 +21,11 @@ use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
 pub(super) use record::{IndexEntry, Placement, Stamp};
 use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
 
-/// Target size in bytes of a frame when many records are written at once.
+/// Target size in bytes of a frame (a checksummed group of records) in the index file.
 const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
-/// Maximum number of `Origin` records, which map a replaced file to its event. Without a record, the engine finds the event by content.
+/// Maximum number of replaced files whose event is remembered. For older files, the engine looks up the event by content.
 const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
@@ -52,21 +52,21 @@ pub(super) struct Index<F: FileSystem> {
     unsaved: BytesMut,
     /// True if the previous run shut down cleanly.
     pub(super) was_closed: bool,
-    /// Paths where the previous run started an install whose result is unknown.
+    /// Paths that the engine was changing when it last stopped. Their state on the disk is unknown.
     pub(super) unfinished: BTreeSet<RelPath>,
-    /// Files that the previous run renamed into place but did not index.
+    /// Files that the engine renamed to their final paths, but had not yet indexed when it last stopped.
     pub(super) unindexed_installs: BTreeMap<RelPath, IndexEntry>,
-    /// File offset of the frame that holds the last `Placement`.
+    /// Offset in the index file of the last `Placement` record's frame.
     placement_at: u64,
-    /// Number of log events that the index reflected when it was opened, or `None` if the file did not record the number.
+    /// Number of events that the index included at start-up, or `None` if the index file did not record the number.
     pub(super) indexed_events: Option<u64>,
-    /// True if the number of indexed events in the file is out of date.
+    /// True if the event count in the index file is out of date.
     is_count_stale: bool,
-    /// Current inode of the log file.
+    /// Current inode of the event log file.
     log_inode: u64,
-    /// Inode of the log as recorded in the index file. The old value is kept until the first full scan is complete.
+    /// Inode of the event log according to the index file. It is updated only after the first full scan.
     recorded_log_inode: Option<u64>,
-    /// Device that holds the log. Flushing that file system does not flush files on other devices.
+    /// Device number of the file system that holds the event log. Flushing this file system does not flush files on other devices.
     device: u64,
 }
 
@@ -122,7 +122,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // drop the unfinished placement record, or the next run would treat it as completed
+                index.len = last_frame; // drop the record, or the next start would assume that the rename had happened
             }
         }
         if index.len == 0 {
@@ -130,7 +130,7 @@ impl<F: FileSystem> Index<F> {
             disk.write_at(&index.file, MAGIC, 0)?;
             index.len = MAGIC.len() as u64;
         }
-        // Remove the end marker, so that a crash of this run is not mistaken for a clean shutdown.
+        // Remove the `END` frame, so that a later crash is not mistaken for a clean shutdown.
         disk.set_len(&index.file, index.len)?;
         disk.sync(&index.file)?;
         Ok(index)
@@ -184,7 +184,7 @@ impl<F: FileSystem> Index<F> {
         last_frame
     }
 
-    /// Builds the lookup tables. The paths are copied, because they would otherwise keep the buffer of the whole file in memory.
+    /// Builds the lookup tables. Copies the paths, so that the buffer holding the whole index file can be freed.
     fn fill(&mut self, paths: BTreeMap<RelPath, IndexEntry>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
@@ -194,7 +194,7 @@ impl<F: FileSystem> Index<F> {
         self.git_objects = self.contents.iter().filter(|(_, path)| git_dir_of_object(path).is_some()).count();
     }
 
-    /// Marks all entries as unflushed, so that missing files are treated as lost and not as deleted.
+    /// Marks all entries as unflushed. A scan then downloads missing files again instead of treating them as deleted.
     pub(super) fn mark_all_unflushed(&mut self) {
         self.paths.values_mut().for_each(|known| known.is_unflushed = true);
     }
@@ -205,7 +205,7 @@ impl<F: FileSystem> Index<F> {
         self.recorded_log_inode.is_some_and(|inode| inode != self.log_inode)
     }
 
-    /// Returns true if the file does not record the inode of the log, as in indexes from older versions of sync-peer.
+    /// Returns true if the index file does not record the inode of the event log. Older versions of sync-peer did not record it.
     pub(super) const fn lacks_log_inode(&self) -> bool {
         self.recorded_log_inode.is_none()
     }
@@ -269,7 +269,7 @@ impl<F: FileSystem> Index<F> {
         self.origins.push_back(origin);
     }
 
-    /// Returns the origin of the replaced or deleted file with this inode.
+    /// Returns the event and the path of the replaced or deleted file with this inode.
     pub(super) fn origin(&self, inode: u64) -> Option<&Origin> {
         self.origins.iter().rev().find(|origin| origin.inode == inode)
     }
@@ -279,7 +279,7 @@ impl<F: FileSystem> Index<F> {
         std::mem::take(&mut self.replaced)
     }
 
-    /// Queues the given contents for `take_replaced`, except those that a path still has.
+    /// Adds `contents` to the list that `take_replaced` returns. Skips each content that an indexed file still has.
     pub(super) fn add_replaced(&mut self, contents: &BTreeSet<ContentId>) {
         let is_replaced = |content: &ContentId| self.with_content(*content).next().is_none();
         let replaced: Vec<_> = contents.iter().copied().filter(is_replaced).collect();
@@ -325,8 +325,8 @@ impl<F: FileSystem> Index<F> {
         Some(known)
     }
 
-    /// Marks entries as flushed, up to one frame of records per call to limit memory use. Returns false if entries remain. The caller must
-    /// then save the index and call again.
+    /// Marks entries as flushed. To limit memory use, stops after `FRAME_BYTES` of records and returns false. The caller must then save the
+    /// index and call again.
     pub(super) fn mark_some_flushed(&mut self) -> bool {
         let limit = self.unsaved.len() + FRAME_BYTES;
         let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
@@ -347,7 +347,7 @@ impl<F: FileSystem> Index<F> {
         self.is_count_stale || !self.unsaved.is_empty()
     }
 
-    /// Records in the index file that an install is about to change these paths.
+    /// Records in the index file that the engine is about to change these paths on the disk.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the paths unchanged.
@@ -361,13 +361,13 @@ impl<F: FileSystem> Index<F> {
         let written = self.append(disk, indexed_events, false);
         self.unfinished.retain(|path| !paths.contains(path));
         written?;
-        // Queue the current entries again, because they stay valid if the install does not happen.
+        // Queue the current entries for the next save, because they stay valid if the paths end up unchanged.
         paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
         Ok(())
     }
 
-    /// Records in the index file that an entry is about to be renamed into place. After a crash, this record shows which version the user
-    /// could have seen. This function writes no other pending records, because they would cancel the markers from `begin_install`.
+    /// Records in the index file that an entry is about to be renamed to `path`. After a crash, this record shows which version the user
+    /// could have seen. Other unsaved records are not written, because they would override the records from `begin_install`.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.
@@ -381,21 +381,21 @@ impl<F: FileSystem> Index<F> {
         Ok(())
     }
 
-    /// Removes the last placement record after a failed rename. Call this before removing the temporary file, or recovery would treat the
-    /// placement as completed.
+    /// Undoes `begin_placement` after a failed rename. Call this before removing the temporary file, or crash recovery would assume that
+    /// the rename had succeeded.
     pub(super) fn cancel_placement(&mut self, disk: &F) -> io::Result<()> {
         disk.set_len(&self.file, self.placement_at)?;
         self.len = self.placement_at;
         Ok(())
     }
 
-    /// Removes the entry of a file that the previous run moved away, and marks the state of the path as unknown.
+    /// Removes the entry of a file that the engine moved away before a crash, and marks the state of the path as unknown.
     pub(super) fn mark_unknown(&mut self, path: &RelPath) {
         self.remove(path);
         self.unfinished.insert(path.clone());
     }
 
-    /// Clears the markers of unfinished installs after the recovery scan.
+    /// Marks all interrupted changes as resolved. Called after the first full scan that follows a crash.
     pub(super) fn end_recovery(&mut self) {
         self.recorded_log_inode = Some(self.log_inode);
         for path in std::mem::take(&mut self.unfinished) {
@@ -404,7 +404,7 @@ impl<F: FileSystem> Index<F> {
         self.is_count_stale = true;
     }
 
-    /// Writes the unsaved changes to the index file. `indexed_events` is the number of log events that the index reflects, if known. If
+    /// Writes the unsaved changes to the index file. `indexed_events` is the number of events that the index includes, if known. If
     /// `is_shutdown` is true, also writes the marker for a clean shutdown.
     ///
     /// # Errors
@@ -491,7 +491,7 @@ mod tests {
     use crate::sim::disk::{Quirks, SimDisk};
 
     #[test]
-    fn index_of_several_frames_survives_a_rewrite() {
+    fn large_index_is_intact_after_compaction() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&RelPath::private("tmp").parent().unwrap(), 0o700).unwrap();
         drop(disk.create(&RelPath::private("events.jsonl")).unwrap());

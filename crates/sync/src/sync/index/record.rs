@@ -12,13 +12,13 @@ use netbelt_machines::wire::{WireError, put_sized, take_sized};
 pub(super) enum Record {
     Removed,
     Present(IndexEntry),
-    /// An install was about to change the path.
+    /// The engine was about to change the path on the disk.
     InstallStarted,
-    /// An entry was about to be renamed to the path.
+    /// The engine was about to rename a temporary file to the path.
     Placement(Placement),
-    /// Number of log events that the index reflects.
+    /// Number of events that the index includes.
     IndexedEvents(u64),
-    /// Inode of the log file. The inode changes when the directory is copied or restored.
+    /// Inode of the event log file. The inode changes when the synchronised directory is copied or restored from a backup.
     LogInode(u64),
     /// Inode and event of a file that the engine replaced or deleted.
     Origin(u64, EventId),
@@ -31,7 +31,7 @@ const PLACEMENT: u8 = 4;
 const LOG_INODE: u8 = 5;
 const ORIGIN: u8 = 6;
 
-/// File metadata for change detection. While the stamp is unchanged, the content is assumed to be unchanged.
+/// File metadata for change detection. If the metadata is unchanged, the content is assumed to be unchanged too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(in crate::sync) struct Stamp {
     pub(in crate::sync) size: u64,
@@ -50,7 +50,7 @@ impl Stamp {
         Self { size, mode: mode & 0o777, mtime, ctime, inode, device, is_directory }
     }
 
-    /// Returns true if the stamps are equal except for the ctime, which a rename changes.
+    /// Returns true if the metadata is equal except for the ctime, which a rename changes.
     pub(in crate::sync) fn equals_except_ctime(&self, other: &Self) -> bool {
         Self { ctime: other.ctime, ..*self } == *other
     }
@@ -80,10 +80,10 @@ impl IndexEntry {
     }
 }
 
-/// A staged file, symlink or directory that is about to be renamed into place.
+/// A temporary file, symlink or directory that is about to be renamed to its final path.
 #[derive(Clone, Debug)]
 pub(in crate::sync) struct Placement {
-    /// Temporary path of the staged entry. After the rename, this path is free or holds the replaced entry.
+    /// Path before the rename. Afterwards, this path is either unused or holds the file that was replaced.
     pub(in crate::sync) temp: RelPath,
     /// Index entry of the target path after the rename.
     pub(in crate::sync) entry: IndexEntry,
@@ -98,10 +98,10 @@ impl Placement {
     }
 }
 
-/// Identifies the event and the path of a replaced or deleted file, to which a program may still write.
+/// Records the event and the path of a replaced or deleted file, because a program may still write to the open file.
 ///
-/// The content id cannot identify the file, because several files can have the same content. The path is stored because a conflict copy is
-/// not at the path of its event.
+/// The content id is not enough, because several files can have the same content. The event is not enough, because a conflict copy has a
+/// different path than its event.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,
@@ -123,7 +123,7 @@ pub(super) fn next_frame(from: &mut Bytes) -> Option<Bytes> {
     (crc32c::crc32c(&body) == sum).then_some(body)
 }
 
-/// Encodes the global state: the inode of the log, the unfinished installs, and the number of indexed events.
+/// Encodes the inode of the event log, the paths that are being changed, and the number of events that the index includes.
 pub(super) fn put_state(
     out: &mut BytesMut,
     unfinished: &BTreeSet<RelPath>,

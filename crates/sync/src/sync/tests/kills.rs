@@ -25,10 +25,10 @@ fn lost_a_conflict() -> Net {
     net
 }
 
-/// Regression: a peer appended a batch to its log before it noticed that an earlier batch was missing. If it was killed at that moment, it
-/// could never restart.
+/// Regression: a peer wrote events to its event log although earlier events were missing. If it was killed at that moment, it could never
+/// restart.
 #[test]
-fn peer_killed_while_a_batch_is_missing_can_restart() {
+fn peer_restarts_after_crash_with_missing_events() {
     for calls in 0..20 {
         let mut net = Net::new(2);
         net.run(SHORT);
@@ -48,7 +48,7 @@ fn peer_killed_while_a_batch_is_missing_can_restart() {
 }
 
 #[test]
-fn file_emptied_by_power_failure_is_fetched_again() {
+fn file_is_downloaded_again_if_power_failure_empties_it() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.run(Duration::from_secs(5));
@@ -63,7 +63,7 @@ fn file_emptied_by_power_failure_is_fetched_again() {
 }
 
 #[test]
-fn directory_lost_in_power_failure_survives_edit_at_its_path() {
+fn edit_after_power_failure_does_not_delete_remote_directory() {
     let mut undone = 0;
     for seed in 0..20 {
         let mut net = Net::new(2);
@@ -88,9 +88,9 @@ fn directory_lost_in_power_failure_survives_edit_at_its_path() {
     assert!(undone > 2, "{undone}");
 }
 
-/// Regression: after a kill between an install and the save of the index, the user's next edit was based on the wrong version.
+/// Regression: if a peer was killed after replacing a file but before saving its index, the next edit was based on the wrong version.
 #[test]
-fn edit_after_kill_during_conflict_keeps_the_losing_version() {
+fn edit_after_crash_does_not_discard_conflict_copy() {
     let mut net = lost_a_conflict();
     net.stop(0, false);
     net.save(0, "a", "two");
@@ -101,10 +101,10 @@ fn edit_after_kill_during_conflict_keeps_the_losing_version() {
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
 
-/// Regression: the winning version was deleted, so the conflict copy moved to the original path. A local edit then made that version a
-/// conflict copy again. The index had not recorded the move, and the next run published a tombstone for the copy.
+/// Regression: a conflict copy was renamed to the original path and back, and the peer was killed before it indexed the rename. After the
+/// restart, the peer published the copy as deleted.
 #[test]
-fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
+fn conflict_copy_survives_crash_after_its_rename() {
     for connect_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
         (1..3).for_each(|other| net.cut(0, other));
@@ -122,7 +122,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
             if moment == connect_after {
                 net.connect(0, 1);
             }
-            net.save(2, &format!("{moment}"), "text"); // keeps the index of peer 0 dirty
+            net.save(2, &format!("{moment}"), "text"); // ensures that peer 0 always has unsaved index changes
             if net.run_until(Duration::from_millis(20), |net| net.has_published(0)) {
                 break;
             }
@@ -136,7 +136,7 @@ fn conflict_copy_moved_just_before_a_kill_is_not_deleted() {
     }
 }
 
-/// Makes a peer save its index, so that the next save is delayed by the save interval.
+/// Makes a peer save its index now, so that it will not save again for `SAVE_INTERVAL`.
 fn force_index_save(net: &mut Net, peer: usize) {
     net.save(peer, "other", "text");
     net.peers[peer].told.clear();
@@ -144,9 +144,9 @@ fn force_index_save(net: &mut Net, peer: usize) {
     net.run(Duration::from_millis(1));
 }
 
-/// Regression: a file installed just before a kill was mistaken for a local change, and so undid its deletion by another peer.
+/// Regression: a file received just before a crash was mistaken for a local change, which undid another peer's deletion of the file.
 #[test]
-fn file_installed_just_before_a_kill_is_not_resurrected() {
+fn crash_does_not_undo_deletion_by_another_peer() {
     for (calls, is_large, kills) in (0..40).flat_map(|calls| [(calls, false, 1), (calls, false, 2), (calls, true, 1)]) {
         let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
         let text = |what: &str| if is_large { format!("{numbers}{what}") } else { what.to_owned() };
@@ -178,7 +178,7 @@ fn file_installed_just_before_a_kill_is_not_resurrected() {
 
 /// Regression: after a kill, the engine assumed that it had removed the directory itself, and missed the deletion of the files inside.
 #[test]
-fn offline_deletion_of_just_updated_directory_deletes_its_files() {
+fn peer_detects_directory_deletion_after_crash() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "text");
     net.run(LONG);
@@ -195,9 +195,9 @@ fn offline_deletion_of_just_updated_directory_deletes_its_files() {
     assert!(!net.agreed().contains_key("d/a"));
 }
 
-/// Regression: the saved file was mistaken for an install by the previous run.
+/// Regression: after a restart, the engine mistook the user's file for one that it had written itself.
 #[test]
-fn old_content_saved_again_offline_is_a_local_change() {
+fn user_can_revert_file_while_peer_is_stopped() {
     let mut net = Net::new(2);
     for text in ["old", "text"] {
         net.save(0, "a", text);
@@ -214,10 +214,10 @@ fn old_content_saved_again_offline_is_a_local_change() {
     assert!(all.values().any(|text| text == "old"), "{all:?}");
 }
 
-/// Regression: a peer had published two concurrent versions in different runs, and recovery picked the wrong one as the latest. The latest
-/// version got no tombstone, so all peers waited for its content.
+/// Regression: a peer published one version after each of two restarts, and then took the wrong one as the latest. The deletion of the
+/// latest version was never published, so all peers waited for its content.
 #[test]
-fn peer_killed_twice_recovers_its_latest_published_version() {
+fn peer_publishes_deletion_after_repeated_crashes() {
     for number in 0..8 {
         let mut net = lost_a_conflict();
         for text in [format!("two {number}"), format!("three {number}")] {
@@ -237,10 +237,10 @@ fn peer_killed_twice_recovers_its_latest_published_version() {
     }
 }
 
-/// Regression: the store keeps only the chunks of a replaced file that its successor lacks. Recovery overlooked these chunks, and treated
-/// the losing version as replaced by the user.
+/// Regression: an old version of a large file is stored only as the chunks that the new version lacks. Crash recovery overlooked these
+/// chunks, and assumed that the user had overwritten the losing version.
 #[test]
-fn kill_after_conflict_of_large_files_keeps_the_conflict_copy() {
+fn conflict_copy_of_large_file_survives_crash() {
     let mut net = Net::new(2);
     let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
     let text = |what: &str| format!("{numbers}{what}");
@@ -263,7 +263,7 @@ fn kill_after_conflict_of_large_files_keeps_the_conflict_copy() {
 /// Regression: if the peer had never fetched the concurrent version, recovery missed the deletion of the local version. The deleted version
 /// became a conflict copy that no peer could fetch.
 #[test]
-fn offline_deletion_of_conflicting_large_file_is_published() {
+fn peer_detects_deletion_of_large_file_after_crash() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", &"zero".repeat(50_000));
@@ -281,7 +281,7 @@ fn offline_deletion_of_conflicting_large_file_is_published() {
 /// A directory from another peer turns a local file into a conflict copy. The engine is killed before it saves its index, and the user then
 /// saves the copy again.
 #[test]
-fn file_displaced_by_directory_survives_kill_and_resave() {
+fn conflict_copy_is_kept_if_user_saves_it_after_crash() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
@@ -301,9 +301,9 @@ fn file_displaced_by_directory_survives_kill_and_resave() {
     assert_eq!(net.agreed(), files(&[("a", "/"), ("a/b", "yours"), (&copy, "mine")]));
 }
 
-/// A peer that is killed between receiving a tombstone and deleting the file must not publish the file again.
+/// A peer that is killed between receiving a delete event and deleting the file must not publish the file again.
 #[test]
-fn deleted_or_forgotten_file_stays_deleted_after_a_kill() {
+fn deleted_file_stays_deleted_after_crash() {
     for (calls, forgets) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::new(2);
         net.save(1, "a", "text");
@@ -325,9 +325,9 @@ fn deleted_or_forgotten_file_stays_deleted_after_a_kill() {
     }
 }
 
-/// Regression: a restore is published before it is installed. After a kill in between, the missing file was published as deleted.
+/// Regression: if a peer was killed after publishing a restore but before writing the file, it published the file as deleted.
 #[test]
-fn published_restore_completes_after_a_kill() {
+fn file_restore_completes_after_crash() {
     for (calls, is_there) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
         let mut net = Net::new(2);
         net.save(0, "a", "text");
@@ -357,7 +357,7 @@ fn published_restore_completes_after_a_kill() {
 
 /// Regression: the recreated file was mistaken for an obsolete version and deleted again.
 #[test]
-fn deleted_file_recreated_offline_is_kept() {
+fn user_can_recreate_deleted_file_while_peer_is_stopped() {
     for is_noted in [true, false] {
         let mut net = Net::new(2);
         net.save(0, "a", "text");
@@ -378,7 +378,7 @@ fn deleted_file_recreated_offline_is_kept() {
 }
 
 #[test]
-fn published_event_survives_a_power_failure() {
+fn published_change_survives_power_failure() {
     for seed in 0..20 {
         let mut net = Net::new(2);
         net.run(SHORT);
@@ -393,9 +393,9 @@ fn published_event_survives_a_power_failure() {
     }
 }
 
-/// Regression: each request for a lost manifest made the peer rehash the file and announce a new state, which triggered the next request.
+/// Regression: each request for a lost chunk list made the peer rehash the file and send `Settled`, which triggered the next request.
 #[test]
-fn lost_manifest_on_full_disk_causes_no_request_loop() {
+fn peers_do_not_loop_if_chunk_list_is_lost() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", &"text".repeat(50_000));
@@ -417,7 +417,7 @@ fn lost_manifest_on_full_disk_causes_no_request_loop() {
 
 /// Regression: after a second restart, files lost in the power failure were treated as deleted.
 #[test]
-fn power_failure_is_remembered_until_the_scan_completes() {
+fn power_failure_recovery_resumes_after_restart() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.run(SHORT); // the file is not flushed yet
@@ -433,10 +433,10 @@ fn power_failure_is_remembered_until_the_scan_completes() {
     assert!(!net.peers[1].lost_power);
 }
 
-/// Regression: after a kill, the user's directory was mistaken for a peer's directory. The replaced file got no tombstone, so all peers
-/// waited for its content.
+/// Regression: after a crash, the user's directory was mistaken for a peer's directory. The deletion of the replaced file was never
+/// published, so all peers waited for its content.
 #[test]
-fn replacing_file_with_directory_after_kill_deletes_the_file() {
+fn user_can_replace_file_with_directory_after_crash() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "text");
@@ -455,9 +455,9 @@ fn replacing_file_with_directory_after_kill_deletes_the_file() {
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// The files in the replaced directory need tombstones, or the other peer waits for their content forever.
+/// The files in the replaced directory must be published as deleted, or the other peer waits for their content forever.
 #[test]
-fn replacing_directory_with_file_after_kill_deletes_its_files() {
+fn user_can_replace_directory_with_file_after_crash() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a/b", "text");

@@ -1,4 +1,4 @@
-//! Tests of old versions, the log, and peers that were offline for a long time.
+//! Tests of old file versions, the event log, and peers that were offline for a long time.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -11,7 +11,7 @@ use crate::sync::{Keep, Notice};
 use super::{LONG, SHORT, files};
 
 #[test]
-fn deleted_or_overwritten_file_is_restored_from_a_peer() {
+fn old_file_version_can_be_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "a", "old");
@@ -34,7 +34,7 @@ fn deleted_or_overwritten_file_is_restored_from_a_peer() {
 }
 
 #[test]
-fn files_missing_from_a_backup_are_fetched_not_deleted() {
+fn peer_downloads_missing_files_after_incomplete_restore() {
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
@@ -78,9 +78,9 @@ fn corrupt_file_is_restored_from_a_peer() {
     }
 }
 
-/// Regression: the tree as of an event contained only the files that the event's author had written or replaced.
+/// Regression: a listing of the files at an earlier time omitted the files that other peers had written.
 #[test]
-fn past_tree_includes_earlier_changes_of_all_peers() {
+fn past_file_listing_includes_changes_from_all_peers() {
     let mut net = Net::new(2);
     net.save(0, "report", "draft");
     net.run(SHORT);
@@ -99,7 +99,7 @@ fn past_tree_includes_earlier_changes_of_all_peers() {
     assert_eq!(past.at(&path("report")), history.tree().at(&path("report")));
 }
 
-/// Regression: a move to the store that failed twice was never retried, and the old version was lost.
+/// Regression: after two failures to store an old version, the engine stopped retrying and lost that version.
 #[test]
 fn old_version_is_stored_once_the_disk_error_clears() {
     let mut net = Net::new(2);
@@ -137,7 +137,7 @@ fn restore_fails_if_no_peer_has_the_version() {
 }
 
 #[test]
-fn cleanup_keeps_the_manifests_of_current_files() {
+fn cleanup_keeps_chunk_lists_of_current_files() {
     let large = |first: u32| (first..first + 60_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "large", &large(0));
@@ -158,7 +158,7 @@ fn cleanup_keeps_the_manifests_of_current_files() {
 }
 
 #[test]
-fn forget_erases_content_on_all_peers_including_offline_ones() {
+fn forget_command_erases_file_on_all_peers() {
     let mut net = Net::new(3);
     let long = "another secret ".repeat(20_000);
     net.save(0, "d/a", "the first secret");
@@ -182,7 +182,7 @@ fn forget_erases_content_on_all_peers_including_offline_ones() {
         assert_eq!(files_with(&net, peer, "secret"), Vec::<String>::new(), "peer {peer}");
         assert_eq!(files_with(&net, peer, "harmless"), ["b"], "peer {peer}");
     }
-    // A new file at a forgotten path keeps its old versions as usual.
+    // `forget` does not affect later files at the same path, so their old versions are kept.
     net.save(1, "d/a", "no such thing");
     net.run(Duration::from_secs(12));
     net.remove(1, "d/a");
@@ -190,9 +190,9 @@ fn forget_erases_content_on_all_peers_including_offline_ones() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// Regression: the write went to the file in the store, where it corrupted the old version and was later lost.
+/// Regression: the open file had moved to the version store, so the write corrupted the old version and was later lost.
 #[test]
-fn write_to_open_file_survives_remote_replace_or_delete() {
+fn write_to_open_file_is_kept_after_peer_replaces_the_file() {
     let long = |text: &str| text.repeat(20_000);
     for (old, new, late) in
         [("old", Some("new"), "late"), ("old", None, "late"), (&long("old"), Some("new"), &long("late"))]
@@ -226,9 +226,9 @@ fn write_to_open_file_survives_remote_replace_or_delete() {
     }
 }
 
-/// Regression: the second file overwrote the first file in the store, so the write to the first file was lost.
+/// Regression: two open files with the same content overwrote each other in the version store, so the write to one of them was lost.
 #[test]
-fn late_writes_survive_if_another_file_had_the_same_content() {
+fn writes_to_replaced_files_are_kept_if_files_were_identical() {
     for is_replaced in [false, true] {
         let mut net = Net::new(2);
         ["a", "b", "c"].iter().for_each(|name| net.save(0, name, "template"));
@@ -253,7 +253,7 @@ fn late_writes_survive_if_another_file_had_the_same_content() {
 
 /// Regression: the write overwrote another file that originally had the same content.
 #[test]
-fn late_write_changes_only_the_file_that_was_open() {
+fn write_to_deleted_file_changes_no_other_file() {
     let mut net = Net::new(2);
     ["one", "two"].iter().for_each(|name| net.save(0, name, "template"));
     net.run(SHORT);
@@ -272,7 +272,7 @@ fn late_write_changes_only_the_file_that_was_open() {
 }
 
 #[test]
-fn write_to_replaced_file_while_peer_is_stopped_is_kept() {
+fn peer_detects_write_to_replaced_file_after_restart() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.run(SHORT);
@@ -293,7 +293,7 @@ fn write_to_replaced_file_while_peer_is_stopped_is_kept() {
 
 /// Regression: the write to the conflict copy overwrote the original file.
 #[test]
-fn late_write_to_conflict_copy_leaves_original_unchanged() {
+fn write_to_deleted_conflict_copy_does_not_change_original() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "one");
@@ -321,7 +321,7 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     ["a", "one", "two"].iter().for_each(|name| net.save(0, name, "template"));
     net.run(SHORT);
     net.save(1, "a", "winner");
-    // Give the path `one` a second current event: a tombstone that loses against the file of peer 0.
+    // Make peer 1 create and delete `one`. This deletion conflicts with the file of peer 0, and the file wins.
     net.save(1, "one", "brief");
     net.run(SHORT);
     net.remove(1, "one");
@@ -334,7 +334,7 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
 
 /// Regression: after a restart, the write was applied to another file with the same content.
 #[test]
-fn late_write_after_a_restart_changes_only_the_open_file() {
+fn write_to_deleted_file_changes_no_other_file_after_restart() {
     for (written, in_order) in (0..3).flat_map(|written| [(written, true), (written, false)]) {
         let (mut net, names) = three_files_with_one_text();
         let disk = net.peers[1].disk.peer();
@@ -381,7 +381,7 @@ fn old_versions_are_removed_when_the_disk_is_full() {
 }
 
 #[test]
-fn old_version_is_fetched_from_a_peer_into_the_store() {
+fn old_version_can_be_downloaded_without_restoring_it() {
     let mut net = Net::new(2);
     let long = "old and long ".repeat(20_000);
     for (name, text) in [("a", "old"), ("b", &*long)] {
@@ -405,7 +405,7 @@ fn old_version_is_fetched_from_a_peer_into_the_store() {
 }
 
 #[test]
-fn forget_erases_renamed_and_conflicting_versions_of_a_file() {
+fn forget_command_erases_all_old_versions_of_a_file() {
     let mut net = Net::new(2);
     let later = Duration::from_secs(12);
     net.save(0, "old", "secret one");
@@ -443,7 +443,7 @@ fn forget_erases_renamed_and_conflicting_versions_of_a_file() {
 }
 
 #[test]
-fn new_and_restarted_peers_read_the_compressed_log() {
+fn peers_can_read_compressed_event_log() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     net.cut(1, 2);
@@ -466,7 +466,7 @@ fn new_and_restarted_peers_read_the_compressed_log() {
 }
 
 #[test]
-fn peer_offline_for_a_year_resurrects_and_loses_no_files() {
+fn peer_catches_up_after_a_year_offline() {
     const YEAR: Duration = Duration::from_secs(366 * 86400);
     let mut net = Net::new(3);
     for name in ["deleted", "changed here", "changed there", "changed by both", "same"] {

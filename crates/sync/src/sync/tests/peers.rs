@@ -36,7 +36,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
 
 /// Regression: the other peers waited forever for the read-only peer to have the same files.
 #[test]
-fn rejected_changes_do_not_keep_other_peers_waiting() {
+fn peers_finish_syncing_despite_edits_on_read_only_peer() {
     let mut net = Net::new(3);
     let access = [(1, Access::ReadOnly), (2, Access::ReadWrite)];
     let access = access.into_iter().map(|(peer, access)| (id(peer), access)).collect();
@@ -60,7 +60,7 @@ fn rejected_changes_do_not_keep_other_peers_waiting() {
 
 /// Regression: rejected events were remembered without a limit.
 #[test]
-fn too_many_rejected_event_chains_are_a_protocol_error() {
+fn too_many_rejected_events_cause_protocol_error() {
     let mut net = Net::new(2);
     let engine = net.peers[0].engine.as_mut().unwrap();
     engine.allow(BTreeMap::from([(id(1), Access::ReadOnly)]));
@@ -76,9 +76,9 @@ fn too_many_rejected_event_chains_are_a_protocol_error() {
     assert_eq!(accepted.count(), 1000);
 }
 
-/// Regression: after a peer with write access edited a file from a read-only peer, all its later changes were silently rejected.
+/// Regression: after a read-write peer edited a file from a read-only peer, all later changes of the read-write peer were rejected.
 #[test]
-fn writer_can_build_on_changes_of_a_read_only_peer() {
+fn read_write_peer_can_edit_file_from_read_only_peer() {
     let mut net = Net::new(3);
     let access = BTreeMap::from([(id(1), Access::ReadOnly), (id(2), Access::ReadWrite)]);
     net.peers[0].engine.as_mut().unwrap().allow(access);
@@ -108,7 +108,7 @@ fn writer_can_build_on_changes_of_a_read_only_peer() {
 
 /// Regression: the download waited forever for the first peer that received the request.
 #[test]
-fn fetch_switches_peer_after_a_stall_or_corrupt_data() {
+fn download_uses_another_peer_if_first_peer_fails() {
     let text: String = (0..100_000).map(|number| format!("{number} ")).collect();
     for is_damaged in [false, true] {
         for still in [0, 1] {
@@ -137,7 +137,7 @@ fn fetch_switches_peer_after_a_stall_or_corrupt_data() {
 
 /// Regression: `sync-peer once` timed out without reporting a reason.
 #[test]
-fn unavailable_content_is_reported_and_does_not_block() {
+fn peer_reports_error_if_file_content_is_unavailable() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     net.cut(1, 2);
@@ -156,9 +156,9 @@ fn unavailable_content_is_reported_and_does_not_block() {
     assert_eq!((net.agreed().len(), net.troubles().len()), (1, 0));
 }
 
-/// Regression: a peer that requested events again after a full disk never received `Followed`, and kept waiting for pushed contents.
+/// Regression: a peer that requested events again never received the `Followed` message, and kept waiting for file contents.
 #[test]
-fn repeated_event_request_ends_the_pending_content_push() {
+fn end_marker_is_still_sent_if_peer_requests_events_again() {
     let mut net = Net::new(2);
     (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
@@ -192,7 +192,7 @@ fn large_file_is_fetched_from_all_peers_that_have_it() {
 
 /// Regression: an idle peer was reported as in sync although it could not install a file.
 #[test]
-fn peer_with_a_failed_install_is_not_in_sync() {
+fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     let mut net = Net::new(2);
     net.peers[1].disk.set_error(path("a"), Some(rustix::io::Errno::ACCESS));
     net.save(0, "a", "text");
@@ -210,7 +210,7 @@ fn peer_with_a_failed_install_is_not_in_sync() {
     net.peers[1].disk.set_error(path("a"), None);
     assert!(net.run_until(LONG, is_in_step));
     assert_eq!(net.agreed().len(), 2);
-    // A peer with a held mass deletion is not in sync either.
+    // A peer is not in sync either while a mass deletion is waiting for confirmation.
     let net = net_with_held_deletion();
     assert!(!net.peers[1].engine.as_ref().unwrap().is_in_step(id(0)));
 }

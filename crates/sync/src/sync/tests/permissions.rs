@@ -6,7 +6,7 @@ use crate::sim::net::{Net, path};
 use super::{LONG, SHORT, files};
 
 #[test]
-fn new_permissions_and_an_edit_by_another_peer_are_combined() {
+fn chmod_is_merged_with_concurrent_edit() {
     for editor in 0..2 {
         let mut net = Net::new(3);
         net.save(0, "run.sh", "old");
@@ -30,7 +30,7 @@ fn new_permissions_and_an_edit_by_another_peer_are_combined() {
 
 /// Both peers publish the same file independently, so the later edit replaces two versions.
 #[test]
-fn chmod_and_edit_merge_if_both_peers_created_the_file() {
+fn chmod_is_merged_with_edit_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     (0..2).for_each(|peer| net.save(peer, "run.sh", "old"));
@@ -49,7 +49,7 @@ fn chmod_and_edit_merge_if_both_peers_created_the_file() {
 
 /// Regression: after its restart, the peer published the edit with the old permissions, which reverted the permission change.
 #[test]
-fn new_permissions_survive_an_edit_by_a_peer_that_was_stopped() {
+fn offline_edit_does_not_revert_remote_chmod() {
     let mut net = Net::new(2);
     net.save(0, "run.sh", "old");
     net.run(LONG);
@@ -68,7 +68,7 @@ fn new_permissions_survive_an_edit_by_a_peer_that_was_stopped() {
 
 /// Regression: the peers merged the new permissions into the other version, and deleted the conflict copy.
 #[test]
-fn chmod_of_the_losing_version_keeps_the_conflict_copy() {
+fn chmod_does_not_discard_conflict_copy() {
     let mut net = Net::new(3);
     net.cut(0, 1);
     net.cut(1, 2);

@@ -1,5 +1,5 @@
-//! Tests that kill a peer at every point of an install, after which the user overwrites the file. A version that the user has seen must not
-//! return as a conflict copy. A version that the user has not seen must be kept.
+//! Tests that kill a peer at every point while it applies a remote change. The user then overwrites the file. A version that the user has
+//! seen must not come back as a conflict copy, and any other version must be kept.
 
 use std::collections::BTreeSet;
 
@@ -128,33 +128,33 @@ fn kill_at_every_moment(edits: &[Edit], quirks: Quirks) {
 }
 
 #[test]
-fn file_overwritten_after_kill_gets_no_conflict_copy() {
+fn edit_after_crash_creates_no_conflict_copy() {
     kill_at_every_moment(&[Edit::Create, Edit::Replace, Edit::ReplaceLarge, Edit::Link], Quirks::default());
 }
 
 #[test]
-fn renamed_file_overwritten_after_kill_gets_no_conflict_copy() {
+fn edit_creates_no_conflict_copy_after_interrupted_rename() {
     kill_at_every_moment(&[Edit::Rename, Edit::RenameOver], Quirks::default());
 }
 
 #[test]
-fn same_content_overwritten_after_kill_gets_no_conflict_copy() {
+fn edit_creates_no_conflict_copy_after_interrupted_chmod() {
     kill_at_every_moment(&[Edit::SetMode, Edit::SaveTheSame], Quirks::default());
 }
 
 #[test]
-fn kill_during_conflict_loses_no_unseen_version() {
+fn crash_during_conflict_resolution_loses_no_data() {
     kill_at_every_moment(&[Edit::Conflict], Quirks::default());
 }
 
 #[test]
-fn kill_during_non_atomic_install_causes_no_extra_copy() {
+fn crash_creates_no_extra_copy_if_disk_lacks_atomic_swap() {
     let quirks = Quirks { lacks_exchange: true, ..Quirks::default() };
     kill_at_every_moment(&[Edit::Replace, Edit::RenameOver, Edit::Conflict], quirks);
 }
 
 #[test]
-fn file_overwritten_between_two_kills_gets_no_conflict_copy() {
+fn edit_between_two_crashes_creates_no_conflict_copy() {
     let mut wrong = Vec::new();
     for edit in [Edit::Create, Edit::Replace, Edit::RenameOver, Edit::Conflict] {
         let run = |calls, again| replace_after_kill(edit, Quirks::default(), calls, again);
