@@ -8,9 +8,9 @@ use std::num::NonZeroUsize;
 
 use rustix::process::{Resource, getrlimit, getuid};
 
-/// Number of processes reserved per job. Additional worker threads use only the capacity that is left after this reserve.
+/// Number of processes reserved per job. The pool starts more than one worker thread only if the limit is higher than this reserve.
 const PROCESSES_PER_JOB: usize = 8;
-/// Allowance for the user's other processes. The process limit is ignored if it exceeds the needs of the jobs plus this allowance.
+/// Allowance for the user's other processes. The pool ignores a process limit that has space for all jobs and for this allowance.
 const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
@@ -39,7 +39,7 @@ impl Share {
     fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
         let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
         let capacity = capacity.saturating_sub(fixed + 1);
-        // If the limit leaves at most one process per job, keep all workers. Each job then waits until it can be spawned.
+        // If the limit allows at most one process per job, do not reduce the number of jobs. A job then waits until its process can start.
         let jobs = if per_job < 2 {
             workers
         } else {

@@ -14,7 +14,7 @@ pub fn line(words: &[OsString]) -> String {
 /// Quotes one word for a shell, using single quotes if the word has special characters. Control characters and invalid UTF-8 are written as
 /// `$'..'` with octal escapes (POSIX.1-2024, 2.2.4; also supported by bash and zsh).
 pub fn quote(word: &[u8]) -> Cow<'_, str> {
-    // An unquoted `a=1` could be read as a variable assignment. A word that starts with a dash cannot, so its `=` needs no quotes.
+    // A shell could read an unquoted `a=1` as a variable assignment. In an option such as `--level=9`, the `=` needs no quotes.
     let option = word.starts_with(b"-");
     let plain = |byte: u8| byte.is_ascii_alphanumeric() || b"_@%+:,./-".contains(&byte) || (option && byte == b'=');
     match std::str::from_utf8(word) {
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn normalise_ignores_only_quoting_style() {
+    fn normalising_removes_only_differences_in_quoting() {
         let same = |one: &str, other: &str| normalise(one.as_bytes()) == normalise(other.as_bytes());
         assert!(same("get  http://h/'a b'.png x\\,y ", r#"get 'http://h/a b.png' "x,y""#));
         for (one, other) in [("a b", "'a b'"), ("a|b", "'a|b'"), ("\"$a\"", "'$a'"), ("a ''", "a"), ("a '' b", "a b")] {
@@ -171,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn both_quoting_styles_normalise_to_original_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
+        fn normalising_quoted_command_restores_its_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
             let wanted = words.join(&b"\0 "[..]);
             let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
             prop_assert_eq!(&normalise(line(&words).as_bytes()), &wanted);

@@ -1,6 +1,6 @@
 //! Determines how a shell reads each placeholder of a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
 //!
-//! A job's value is passed as a script parameter. With the wrong context, the shell could split the value or keep literal quotes.
+//! A placeholder such as `{}` becomes a parameter such as `${1}`. With wrong quoting, the shell would split the value or add quotes to it.
 
 use std::collections::VecDeque;
 
@@ -218,7 +218,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn placeholder_context_depends_on_enclosing_construct() {
+    fn scanner_finds_quoting_context_of_each_placeholder() {
         for (script, wanted) in [
             ("echo $(( (@ + 1) << 2 )) @ \"$((@)) @\"", &[Arithmetic, Word, Arithmetic, Text][..]),
             ("(( x = (@) << 2 ))\necho @; ((echo @) | cat)", &[Arithmetic, Word, Word]),
@@ -235,7 +235,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_script_yields_one_context_per_placeholder(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
+        fn scanner_finds_all_placeholders_in_random_script(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
             prop_assert_eq!(contexts(script.as_bytes()).len(), script.matches('\0').count());
         }
     }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use tokio::sync::watch;
 
-/// The number of active workers in a pool. Workers with a higher number wait.
+/// The number of active workers in a pool. If this number is N, workers 1 to N run jobs and the other workers wait.
 #[derive(Clone, Debug)]
 pub struct Size(Arc<watch::Sender<usize>>);
 
-/// Size that activates all workers permanently, so that they can exit.
+/// Special pool size for the shutdown. It wakes all inactive workers so that they can exit, and it cannot be changed again.
 const ALL: usize = usize::MAX;
 
 impl Size {
@@ -27,7 +27,7 @@ impl Size {
     }
 }
 
-/// Blocks a worker while it is inactive. Dropping any gate activates all workers, so that they can exit too.
+/// Blocks a worker while the worker is inactive. When one worker exits and drops its gate, all inactive workers wake up and can exit too.
 pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,

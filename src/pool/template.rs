@@ -10,7 +10,7 @@ use super::script::{self, Context};
 
 /// A command with placeholders for the job's values (`{}`, `{/}`, `{2}` and so on), job number (`{#}`) and worker number (`{%}`).
 ///
-/// A job has several values if it is a batch of lines, has columns, or combines several sources.
+/// A job has several values if it is a batch of input lines, a line with columns, or a combination of several input sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Template(Form);
 
@@ -45,7 +45,7 @@ pub struct Places {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Error {
-    /// No command was given, and no shell is used.
+    /// The command is empty, which is allowed only with a shell.
     #[error("no command")]
     NoCommand,
     /// A placeholder is inside single quotes, where the shell expands nothing.
@@ -123,7 +123,7 @@ impl Template {
         !matches!(self.0, Form::Words(_))
     }
 
-    /// Returns the script of a job with the values in its text, as GNU parallel logs it. `None` if the command is not a script.
+    /// Returns a job's script with the placeholders replaced by the values, as GNU parallel logs it. Returns `None` if no shell is used.
     pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
         let text = |(piece, _): &(Piece, Context)| match piece {
             Piece::Text(text) => String::from_utf8_lossy(text).into_owned(),
@@ -145,7 +145,7 @@ impl Template {
         self.fill(job, number, worker.to_string().as_bytes())
     }
 
-    /// Returns the command that identifies a job across runs. `{%}` is not replaced, because the worker differs from run to run.
+    /// Returns a job's command in a form that is the same each time the program runs. The worker number varies, so `{%}` is not replaced.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, b"{%}")
     }
@@ -225,8 +225,8 @@ impl Substitution<'_> {
     }
 }
 
-/// Returns true if `value` contains only integers and arithmetic operators. Names are rejected, because bash would run the command in
-/// `a[$(command)]`.
+/// Returns true if `value` contains only integers and arithmetic operators. Variable names are rejected, because bash would execute the
+/// command in a value such as `a[$(command)]`.
 fn is_constant(value: &[u8]) -> bool {
     let is_number = |term: &[u8]| match term {
         [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
@@ -270,7 +270,7 @@ fn is_name(inside: &[u8]) -> bool {
 }
 
 impl Places {
-    /// Splits `text` into literal text and placeholders. Splitting before substitution ensures that values are never expanded again.
+    /// Splits `text` into literal text and placeholders. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
     fn pieces(&self, text: &[u8]) -> Vec<Piece> {
         let mut pieces = Vec::new();
         let mut plain = Vec::new();
@@ -348,7 +348,7 @@ mod tests {
     }
 
     #[test]
-    fn job_replaces_placeholders_or_is_appended() {
+    fn template_inserts_job_into_command() {
         assert_eq!(filled(&["cp", "{}", "{}.bak"], "a b"), os(&["cp", "a b", "a b.bak"]));
         assert_eq!(filled(&["gzip", "-9"], "a b"), os(&["gzip", "-9", "a b"]));
         assert_eq!(filled(&["echo", "{#}/{%}"], "x"), os(&["echo", "7/2"]));
@@ -368,7 +368,7 @@ mod tests {
     }
 
     #[test]
-    fn custom_string_can_be_job_placeholder() {
+    fn template_supports_custom_placeholder() {
         let places = Places { job: ",,".into(), numbered: 0 };
         let command = Template::words(&os(&["find", ",,", "-exec", "wc", "{}", "{/}"]), &places).unwrap();
         let filled = command.command(&values(&["a/b"]), 1, 1).unwrap();
@@ -381,14 +381,14 @@ mod tests {
     }
 
     #[test]
-    fn empty_command_and_job_with_nul_byte_are_rejected() {
+    fn template_rejects_empty_command_or_nul_byte() {
         assert_eq!(Template::words(&[], &Places::default()), Err(Error::NoCommand));
         let echo = Template::words(&os(&["echo"]), &Places::default()).unwrap();
         assert_eq!(echo.command(&values(&["a", "a\0b"]), 1, 1), Err(Error::Nul));
     }
 
     #[test]
-    fn command_identity_excludes_worker_number() {
+    fn job_identity_does_not_depend_on_worker_number() {
         let template = Template::words(&os(&["echo", "{%}", "{#}", "{}"]), &Places::default()).unwrap();
         assert_eq!(template.identity(&values(&["a"]), 3).unwrap(), os(&["echo", "{%}", "3", "a"]));
     }
@@ -408,7 +408,7 @@ mod tests {
     }
 
     #[test]
-    fn script_gets_values_and_path_parts_as_parameters() {
+    fn script_receives_values_as_positional_parameters() {
         let command = script_with("cat {} > \"{2/.} {}\"; : {1}", &["a", "b/c.d"]).unwrap();
         let script = r#"cat "${1}" "${2}" > "${3} ${1} ${2}"; : "${1}""#;
         assert_eq!(command, os(&["sh", "-c", script, "sh", "a", "b/c.d", "c"]));
@@ -416,7 +416,7 @@ mod tests {
     }
 
     #[test]
-    fn script_parameter_is_quoted_according_to_context() {
+    fn script_parameter_is_quoted_only_where_needed() {
         for (text, becomes) in [
             ("gzip {}", r#"gzip "${1}""#),
             ("gzip", r#"gzip "${1}""#),
@@ -449,7 +449,7 @@ mod tests {
     }
 
     #[test]
-    fn arithmetic_accepts_only_numbers() {
+    fn shell_arithmetic_rejects_non_numeric_values() {
         for good in ["7", " -7", "0x1f", "(1 + 2) * 3"] {
             assert_eq!(script_with("echo $(({} * 2))", &[good]).unwrap()[2], "echo $((${1} * 2))");
         }
@@ -462,7 +462,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(40))]
 
         #[test]
-        fn sh_receives_any_job_unchanged(job in prop::collection::vec(1_u8..=255, 0..20)) {
+        fn shell_script_receives_arbitrary_bytes_unchanged(job in prop::collection::vec(1_u8..=255, 0..20)) {
             for text in ["printf '%s' {}", r#"printf '%s' "{}""#, r#"printf %s "$(printf %s "{}"; echo .)""#] {
                 let command = Template::script(&os(&[text]), &Places::default()).unwrap().command(std::slice::from_ref(&job), 1, 1).unwrap();
                 let output = Command::new(&command[0]).args(&command[1..]).output().unwrap();

@@ -1,5 +1,5 @@
-//! Opens output files without ever emptying them. With `--append`, first removes an incomplete last record, which a full disk or a crash
-//! can leave.
+//! Opens output files without ever emptying them. A full disk or a crash can leave an incomplete record at the end of a file. With
+//! `--append`, that record is removed first.
 
 use std::fs::{self, File};
 use std::io::{self, Write};
@@ -25,8 +25,8 @@ pub(super) fn open(
 ) -> Result<File, Failure> {
     let name = path.display();
     let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
-    // Request read access only for regular files. On a named pipe, this process would count as a reader and would not notice that the real
-    // reader has exited.
+    // Request read access only for regular files. If this process opened a named pipe for reading, it would not notice when the pipe's real
+    // reader exits.
     let is_read = append && fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
     let file = File::options().create(true).append(true).read(is_read).open(path).map_err(failed)?;
     let metadata = file.metadata().map_err(failed)?;
@@ -37,7 +37,7 @@ pub(super) fn open(
             "{option} {name} already contains {bytes}: choose another file, or append to it with --append"
         )));
     }
-    // Each writer holds a shared lock. If another writer is running, an incomplete last record may still be in progress and must stay.
+    // Each writing process holds a shared lock. If there is another writer, keep an incomplete last record: that writer may complete it.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
         let complete_length = complete_length(&file, length)
@@ -54,8 +54,8 @@ pub(super) fn open(
     Ok(file)
 }
 
-/// Returns how many bytes of a text file to keep. An incomplete last line is excluded if `is_ours` recognises it as the tool's output. Any
-/// other incomplete line is kept, and a newline is appended.
+/// Returns how many bytes of a text file to keep. An incomplete last line is dropped if `is_ours` recognises it as this tool's output.
+/// Otherwise this function ends the line with a newline.
 pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> bool) -> io::Result<u64> {
     let from = length.saturating_sub(LONGEST_LINE);
     let mut end = vec![0; (length - from) as usize];

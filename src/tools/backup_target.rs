@@ -52,7 +52,7 @@ impl<'a> BackupTarget<'a> {
         written.map_err(|error| failed(&self.path, &error))
     }
 
-    /// Completes a backup that contains `keys` keys. Without `force`, an empty backup does not replace a backup that has keys.
+    /// Finishes writing the backup. `keys` is its number of keys. An empty backup replaces a non-empty backup file only if `force` is true.
     pub(super) fn finish(self, keys: u64, force: bool) -> Result<(), Failure> {
         let Destination::File(file) = self.destination else { return Ok(()) };
         if keys == 0 && !force && may_have_keys(&self.path) {

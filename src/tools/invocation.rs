@@ -1,7 +1,7 @@
 //! The command line of a tool that runs a node unless a subcommand is given.
 
-/// Implements clap's `Parser` for a type that has the functions `definition`, which returns the options of the node with all subcommands,
-/// and `read`, which converts the parsed command line. This is a macro, because each tool's `Invocation` is a public type of its own.
+/// Implements clap's `Parser` for a tool's `Invocation` type. This is a macro, because each tool has its own public `Invocation`.
+/// The type needs two functions: `definition` returns the clap command, and `read` converts the parsed arguments.
 macro_rules! impl_parser {
     ($invocation:ty) => {
         impl clap::Parser for $invocation {}

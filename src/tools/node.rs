@@ -1,4 +1,4 @@
-//! Code that the cluster node tools share: binding the listen address, opening the data directory and replaying the log.
+//! Start-up code that the cluster nodes share: binding the listen address, opening the data directory and replaying the write-ahead log.
 
 use std::fmt::Display;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -21,7 +21,7 @@ use crate::net::{disk, tcp};
 use crate::node_id::NodeId;
 use crate::wire::Wire;
 
-/// Interval at which a node that waits to join logs the reason. An operator sees the reason soon, and the log stays short.
+/// How often a node logs why it is still waiting to join. The value is a compromise between prompt and excessive logging.
 const JOIN_REMINDER: Duration = Duration::from_secs(10);
 
 /// The options that determine a node's listen address.
@@ -41,8 +41,8 @@ pub(super) struct Listen<'a> {
 }
 
 impl Listen<'_> {
-    /// Starts a node: removes the ready file of an earlier run, and binds the listen address. `may_be_exposed` can reject an address that is
-    /// not a loopback address. If the address came from an environment variable, errors name that variable.
+    /// Removes a stale `--ready-file`, and binds the listen address. `may_be_exposed` can reject a non-loopback address. If the address
+    /// came from an environment variable, errors name that variable.
     pub(super) async fn start(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
@@ -125,7 +125,7 @@ pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<Str
     }
 }
 
-/// Returns the reason why no address in `others` can reach this node. Returns `None` if any address can reach it, or if this is unknown.
+/// Returns the reason if none of the peers in `others` can reach this node. Returns `None` if some peer can, or if reachability is unknown.
 pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Option<OutOfReach> {
     let mut results = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
     let first = results.next()?.err()?;
@@ -156,8 +156,8 @@ pub(super) async fn wait_for_founding(known: &KnownPeers) {
     }
 }
 
-/// Returns the first request number of this run: the wall-clock time in nanoseconds. This exceeds all numbers of earlier runs, because a
-/// node handles less than one request per nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
+/// Returns the number of this process's first request: the wall-clock time in nanoseconds. A restart reuses no number, because a request
+/// takes over a nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
 pub(super) fn first_request() -> Result<u64, Failure> {
     #[expect(clippy::disallowed_methods, reason = "names requests; nothing is decided by it")]
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -195,7 +195,7 @@ pub(super) fn open_data_dir(path: &Path, claim: &Claim<'_>) -> Result<DataDir, F
     })
 }
 
-/// Decodes the records of the log in `dir`, and passes them to `take`, oldest first.
+/// Decodes the records of the write-ahead log in `dir`, and passes them to `take`, oldest first.
 pub(super) fn replay<R: Wire>(
     dir: &Path,
     records: impl Iterator<Item = Result<Bytes, disk::Error>>,
@@ -208,7 +208,7 @@ pub(super) fn replay<R: Wire>(
     Ok(())
 }
 
-/// Starts the thread that writes `log`. `known` uses the returned metrics to detect a stalled disk.
+/// Starts the thread that writes `log` to the disk. The disk metrics are returned, and also given to `known` to detect a stalled disk.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
     log: disk::Log,
     known: Option<&KnownPeers>,
@@ -268,7 +268,7 @@ mod tests {
     }
 
     #[test]
-    fn copied_directory_error_suggests_moved_option() {
+    fn error_for_copied_data_directory_suggests_remedy() {
         let copied = DataDirError::Copied { path: "n1.raft".into(), id: "n1".to_owned() };
         let message = data_dir_failure(&copied).to_string();
         assert!(message.starts_with(&copied.to_string()) && message.contains("--moved"), "{message}");

@@ -1,4 +1,4 @@
-//! The guard: a process between the elector and its command. The guard terminates the command if the elector cannot.
+//! The guard: a child process of a `bully-elect` node (the elector). It runs the user's command, and stops it if the node hangs or dies.
 //!
 //! ```text
 //! bully-elect ── socket ──▶ bully-elect guard ── starts ──▶ bully-elect launch, which becomes CMD: a process group of its own
@@ -43,11 +43,11 @@ use crate::defaults::GROUP_PAUSE;
 use crate::pool::family;
 use crate::tools::at;
 
-/// Maximum length of a line between an elector and its guard. A line holds only a word and a number.
+/// Maximum length of a message from or to the guard process. A message is one line with only a word and a number.
 pub(super) const MAX_GUARD_LINE: u64 = 256;
 /// Name of the hidden subcommand that runs the guard.
 pub(super) const GUARD: &str = "guard";
-/// Name of the hidden subcommand that runs the launcher.
+/// Name of the hidden subcommand that the guard process starts, and that replaces itself with the user's command.
 pub(super) const LAUNCH: &str = "launch";
 
 /// Run a command, and end it when its node stops being the leader.
@@ -86,7 +86,7 @@ pub(super) fn this_program(name: &str) -> Command {
 pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     let local = |what: &str, error: &dyn std::fmt::Display| Failure::local(format!("the guard cannot {what}: {error}"));
     set_child_subreaper(Some(getpid())).map_err(|error| local("adopt orphaned processes", &error))?;
-    // Ignore stop signals, because the elector controls the shutdown. A signal to the whole service also reaches the elector.
+    // Ignore stop signals, because the parent process controls the shutdown. A signal to the whole service also reaches the parent.
     for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
         drop(signal(kind).map_err(|error| local("handle signals", &error))?); // the handler stays installed
     }
@@ -100,7 +100,7 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
         lease_end: Moment::now(),
         family: Family { mark: options.mark.clone(), group: None, roots: vec![getpid()], excluded: None },
     };
-    // The first lease may have expired while the guard was starting, so read messages until a lease is still valid.
+    // The first lease may have expired while the guard process was starting, so wait for a lease that has not expired.
     while guard.lease_end <= Moment::now() {
         match tokio::time::timeout(GUARD_TIMEOUT, guard.next()).await {
             Ok(Some(LeaseEnd(until))) => guard.lease_end = until,
@@ -123,15 +123,15 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Returns the socket to the elector, which is the guard's stdin.
+/// Returns this process's stdin, which is a socket to the parent `bully-elect` process.
 fn elector_socket() -> io::Result<UnixStream> {
     let stream = net::UnixStream::from(io::stdin().as_fd().try_clone_to_owned()?);
     stream.set_nonblocking(true)?;
     UnixStream::from_std(stream)
 }
 
-/// Starts the launcher and returns it with a pipe. The launcher writes an error number to the pipe if `exec` fails. A successful `exec`
-/// closes the pipe.
+/// Starts `bully-elect launch`, which executes the command. Returns the child and a pipe. The pipe delivers an error number if `exec`
+/// fails, and closes if `exec` succeeds.
 fn start(options: &GuardOptions) -> io::Result<(Child, Receiver)> {
     let (launcher, its_end) = io::pipe()?;
     let launcher = Receiver::from_owned_fd(launcher.into())?;
@@ -145,7 +145,7 @@ struct Guard {
     lines: BufReader<OwnedReadHalf>,
     /// Bytes of the next line that have arrived so far.
     line: Vec<u8>,
-    /// Socket to the elector, or `None` after the elector has disconnected.
+    /// Socket to the parent `bully-elect` process, or `None` after the parent has disconnected.
     elector: Option<OwnedWriteHalf>,
     kill_after: Duration,
     lease_end: Moment,
@@ -196,7 +196,7 @@ impl Guard {
                 biased;
                 failure = &mut launched, if !is_launched => {
                     is_launched = true;
-                    has_exited = failure.is_some(); // after a failed exec, do not report the launcher's exit
+                    has_exited = failure.is_some(); // if `exec` failed, the command never ran, so report no exit
                     self.send(failure.map_or(GuardMessage::Started(command.as_raw_pid()), GuardMessage::ExecFailed)).await;
                     continue;
                 }
@@ -229,7 +229,7 @@ impl Guard {
     }
 }
 
-/// Returns the OS error number if the launcher's `exec` failed.
+/// Returns the OS error number if the child process failed to `exec` the command.
 async fn exec_error(mut launcher: Receiver) -> Option<i32> {
     let mut error = [0; size_of::<i32>()];
     launcher.read_exact(&mut error).await.ok().map(|_| i32::from_ne_bytes(error))
@@ -271,7 +271,7 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
     let reported = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
     match reported {
-        Ok(()) => Failure::new(Kind::Command { code: 126 }, ""), // the elector logs the error
+        Ok(()) => Failure::new(Kind::Command { code: 126 }, ""), // the `bully-elect` node logs the error
         Err(_) => cannot_run(program, &error),
     }
 }

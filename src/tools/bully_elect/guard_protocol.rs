@@ -1,4 +1,4 @@
-//! The messages between an elector and its guard. Each message is one line of text.
+//! The messages between a `bully-elect` node (the elector) and the guard process that supervises its command. Each message is one line.
 
 use std::str::FromStr;
 use std::time::Duration;
@@ -21,7 +21,7 @@ impl Moment {
         Self(seconds.unwrap_or_default() * 1_000_000_000 + nanos.unwrap_or_default())
     }
 
-    /// Converts an `Instant`. The result can be slightly earlier than a future `at`, but not later.
+    /// Converts an `Instant` to a `Moment`. If `at` is in the future, the result may be slightly too early, but never too late.
     pub(super) fn of(at: Instant) -> Self {
         let now = Self::now();
         now + at.saturating_duration_since(Instant::now())
@@ -45,7 +45,7 @@ impl std::ops::Add<Duration> for Moment {
     }
 }
 
-/// The elector's only message: the time at which its lease ends unless it is renewed. Closing the socket terminates the command.
+/// The only message from a node to its guard process: the end time of the leader's lease. To stop the command, the node disconnects.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LeaseEnd(pub(super) Moment);
 
@@ -64,7 +64,7 @@ impl FromStr for LeaseEnd {
     }
 }
 
-/// A message from the guard to the elector.
+/// A message from the guard process to its `bully-elect` node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum GuardMessage {
     /// The command has started with this process ID.
@@ -77,7 +77,7 @@ pub(super) enum GuardMessage {
     LeaseExpired,
     /// The command does not exist or could not be executed. Contains the OS error number.
     ExecFailed(i32),
-    /// The guard could not start the launcher process. Contains the OS error number.
+    /// The guard could not spawn the process for the command. Contains the OS error number.
     SpawnFailed(i32),
 }
 
@@ -124,7 +124,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn messages_round_trip_and_invalid_lines_are_rejected() {
+    fn parser_accepts_only_valid_messages() {
         let all = [
             GuardMessage::Started(7),
             GuardMessage::LeaseAck(Moment(9)),

@@ -1,4 +1,4 @@
-//! The elector's handle to a running command and its guard process.
+//! A node's handle to the user's command and to the guard process that supervises the command.
 
 use std::ffi::OsString;
 use std::io::{self, Write};
@@ -38,7 +38,7 @@ pub(super) struct CommandSpec {
     pub(super) ack_timeout: Duration,
     /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
     pub(super) prints_on_stderr: bool,
-    /// True if the elector adopts orphans and had no children before. All its children except the guard then belong to the command.
+    /// True if this process adopts orphans and started without children. Every child except the guard process then comes from the command.
     pub(super) adopts_orphans: bool,
 }
 
@@ -117,8 +117,8 @@ impl GuardedCommand {
     fn send_lease(&mut self, until: Moment) {
         self.lease_end = until;
         self.unacknowledged.get_or_insert((until, Instant::now()));
-        // A failed write is not retried, because the next renewal replaces it. The acknowledgement timeout detects a guard that never
-        // reads.
+        // A failed write is not retried, because the next renewal sends a newer lease. If the guard never reads its socket, the missing
+        // acknowledgement causes a timeout.
         let line = LeaseEnd(until).line();
         match self.write.try_write(line.as_bytes()) {
             Ok(all) if all == line.len() => {}
@@ -182,7 +182,7 @@ impl GuardedCommand {
         let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
         self.family.terminate(kill_at).await;
         let deadline = Instant::now() + GUARD_TIMEOUT;
-        // Wait for the guard to report the exit status. The guard exits when the socket is closed afterwards.
+        // Wait for the guard to report the command's exit status. Then close the socket, which makes the guard exit.
         while self.exit.is_none() {
             let message = tokio::time::timeout_at(deadline, next_line(&mut self.lines, &mut self.line)).await;
             match message {
@@ -220,7 +220,7 @@ async fn next_line(lines: &mut BufReader<OwnedReadHalf>, line: &mut Vec<u8>) -> 
     std::str::from_utf8(&line).ok()?.trim_end().parse().ok()
 }
 
-/// Reaps adopted orphans that have exited. Reaping any child is safe here, because the guard has already been reaped.
+/// Reaps adopted orphans that have exited. Call this only after the guard process has been reaped, because it reaps any child.
 fn reap_orphans() {
     while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
 }

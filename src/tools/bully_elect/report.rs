@@ -31,7 +31,7 @@ pub(super) enum CommandExit {
 pub(super) enum EndedBy {
     /// The command exited by itself.
     Itself,
-    /// The elector terminated the command, for example because the node lost its leadership or is shutting down.
+    /// The node terminated the command, for example because the node lost its leadership or is shutting down.
     Elector,
     /// The guard terminated the command, because the lease was not renewed in time.
     Guard,
@@ -40,7 +40,7 @@ pub(super) enum EndedBy {
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
     pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
-        // Use a separate token, so that a closed stdout does not stop the server.
+        // A closed stdout cancels this token. Use a new token, so that the server keeps running in that case.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), id, rule })
     }

@@ -44,7 +44,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
     let (listener, addr) = bind(&args).await?;
     let has_command = !args.command.is_empty();
-    // Stdout is reserved for the command, so events go to stderr. With --json, events go to stdout instead.
+    // If there is a command, it owns stdout, so events go to stderr. With `--json`, events always go to stdout.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
     let reporter = Reporter::start(output, args.id, args.rule)
         .map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
@@ -102,7 +102,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         async move {
             let why = run_until_rejected(&roster, known.as_deref(), &handle, timeout).await;
             ready::forget(ready_file.as_deref());
-            let _ = rejection_sender.send(why); // read at the end of this function
+            let _ = rejection_sender.send(why); // the enclosing function reads it before returning
             stop.cancel();
         }
     };
@@ -120,7 +120,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         async move {
             let code = supervisor.run().await;
             ending.cancel();
-            let _ = exit_sender.send(code); // read at the end of this function
+            let _ = exit_sender.send(code); // the enclosing function reads it before returning
         }
     };
     let supervised = tokio::spawn(supervised);
@@ -152,7 +152,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
 }
 
-/// Starts the machine once the peers accept this node. Returns only if the peers reject this node, with the reason.
+/// Starts the election state machine once the peers accept this node. Returns only if the peers reject this node, and gives the reason.
 async fn run_until_rejected(
     roster: &Arc<Roster<BullyProtocol>>,
     known: Option<&KnownPeers>,
@@ -170,7 +170,7 @@ async fn run_until_rejected(
         let _ = handle.start().await; // fails only if the driver has stopped
         future::pending().await
     };
-    // Two nodes with the same ID that start together may be detected only later. Keep checking, so that they do not both lead.
+    // If two nodes start together with the same ID, the first check may miss the duplicate. Keep checking, to prevent two leaders.
     tokio::select! {
         biased;
         why = roster.until_duplicate() => why,
@@ -207,7 +207,7 @@ struct Disk {
 }
 
 impl Args {
-    /// Creates the machine. With `--quorum`, restores its state from the data directory.
+    /// Creates the election state machine. With `--quorum`, restores its state from the data directory.
     fn recover(&self, addr: SocketAddr) -> Result<(Bully, Option<Disk>), Failure> {
         let usage = |error: crate::bully::ConfigError| Failure::usage(error.to_string());
         if !self.quorum {
@@ -236,11 +236,11 @@ impl Args {
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
             .with_membership(Membership::Fixed);
-        // A founding node that still waits for its peers can have a record from --first-term. That record is not a real vote.
+        // A stored vote shows that the node has taken part in the cluster, unless `--first-term` stored the vote during the first start.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);
         self.check_members(&mut dir, &members, has_begun, newest)?;
-        // Store --first-term as a vote for this node itself. The node then leads only higher terms, even after a restart.
+        // Store a vote for this node in the term `--first-term`. The node can then be leader only in higher terms, even after a restart.
         if Term(self.first_term) > newest {
             let first = Promise { term: Term(self.first_term), to: self.id };
             writer::write_now(&mut log, &first).map_err(|error| disk_failure(&error))?;
@@ -263,7 +263,7 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// Rejects a change of the members once the node has taken part in the cluster, because the old and the new majority might not overlap.
+    /// Fails if the member list has changed after this node took part in the cluster. The old and the new majority might not overlap.
     fn check_members(
         &self,
         dir: &mut DataDir,

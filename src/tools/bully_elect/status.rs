@@ -111,7 +111,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                         last = format!("it has no leader: {}", status["health"].as_str().unwrap_or("unknown reason"));
                     }
                 },
-                // An attempt just before the deadline may fail only because its timeout was short. Keep the earlier result then.
+                // Near the deadline, a request may fail only because its timeout was shortened. Keep the previous result in that case.
                 Err(why) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = why,
                 Err(_) => {}
             }

@@ -1,4 +1,4 @@
-//! Starts the command when this node becomes the leader, terminates it when the leadership ends, and notifies the machine.
+//! Starts the user's command when this node becomes the leader, and terminates the command when the leadership ends.
 //!
 //! Without `--quorum`, the election does not wait for the previous leader's command to exit. A new leader therefore delays its own command
 //! by the grace period plus the margin for clock drift.
@@ -26,8 +26,8 @@ use crate::tools::entropy;
 
 /// Range of the exponential backoff before bully-elect restarts a leader's command that has exited.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
-/// Number of failed starts in a row after which a leader steps down, so that another node can lead. The node then starts no election for
-/// the maximum restart delay.
+/// A leader steps down if its command fails to start this many times in a row, so that another node can take over. The old leader then
+/// starts no election until the maximum restart delay has passed.
 const MAX_FAILED_STARTS: u32 = 3;
 /// A command that has run this long counts as healthy, which resets the restart backoff.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
@@ -49,7 +49,7 @@ pub(super) struct Supervisor {
     stop: CancellationToken,
 }
 
-/// The term and the lease end of this node after the machine's latest step. `None` if the node is not the leader.
+/// The term of this leader and the time at which its lease ends. `None` if this node is not the leader.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 struct Lease(Option<(Term, Moment)>);
 
@@ -77,7 +77,7 @@ struct Restarts {
 }
 
 impl Restarts {
-    /// Schedules the next start of a command that exited at `now`. The delay doubles each time, and is reset after a long run.
+    /// Schedules the restart of a command that exited at `now`. The delay doubles each time, but is reset if the command ran for long.
     fn plan(&mut self, now: Instant) {
         if now.saturating_duration_since(self.start_at) >= STABLE_RUN_TIME {
             self.delay = *RESTART_PAUSE.start();
@@ -90,7 +90,7 @@ impl Restarts {
 /// The handles and channels that connect the supervisor to its node.
 pub(super) struct SupervisorContext {
     pub(super) handle: Handle<Bully>,
-    /// The instant that corresponds to time zero of the machine.
+    /// The instant at which the state machine's clock was zero.
     pub(super) epoch: Instant,
     pub(super) events: mpsc::UnboundedReceiver<Event>,
     pub(super) reporter: Reporter,
@@ -115,15 +115,15 @@ impl Supervisor {
         let SupervisorContext { handle, epoch, events, reporter, command_state, stop } = context;
         let (lease_sender, lease_receiver) = watch::channel(Lease(None));
         let watch_handle = handle.clone();
-        // Publish the lease after every step of the machine, so that the guard receives each renewal promptly.
+        // Publish the lease after every step of the state machine, so that the guard process receives each renewal promptly.
         tokio::spawn(async move {
             let publish_lease = move |machine: &Bully| {
                 let leads = machine.role() == RoleName::Leader;
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
                     None if machine.config().quorum => Moment::NEVER, // a cluster of one node
-                    // Without --quorum, the machine has no lease. Give the guard one anyway, because the peers replace a leader that stalls
-                    // for longer than a lease.
+                    // Without `--quorum`, the election uses no leases. Give the guard a lease anyway, so that it stops the command if this
+                    // node hangs. The peers would elect another leader in that case.
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));
@@ -153,8 +153,7 @@ impl Supervisor {
     /// Runs until the node stops or the command has exited for good. In the second case, returns the command's exit code.
     pub(super) async fn run(mut self) -> Option<u8> {
         let code = self.follow().await;
-        // Resign and keep responding, so that another node can take over immediately. If this node just exited, its peers would have to
-        // wait for a timeout.
+        // Resign before exiting, so that another node can take over immediately. Otherwise the peers would have to wait for a timeout.
         let id = self.id;
         let left = async {
             let leads = |machine: &Bully| matches!(machine.role(), RoleName::Leader | RoleName::Leaving);
@@ -235,13 +234,13 @@ impl Supervisor {
         }
     }
 
-    /// Gives up the leadership because the command was lost or cannot start. The node starts no election for the duration `rest`.
+    /// Gives up the leadership because the guard failed or the command cannot start. The node starts no election until `rest` has passed.
     async fn give_up_leadership(&self, rest: Duration) {
         let _ = self.handle.request(Command::Lose { rest }).await; // fails only if the driver has stopped
         self.notify_command_ended().await;
     }
 
-    /// Notifies the machine that no process of the command is running.
+    /// Notifies the election state machine that all processes of the command have exited.
     async fn notify_command_ended(&self) {
         let _: Result<(), Stopped> = self.handle.request(Command::Ended).await;
     }
@@ -253,7 +252,7 @@ impl Supervisor {
             why = interrupted(self.id, &mut self.events, &self.stop, term) => return why,
             () = tokio::time::sleep_until(start_at) => {}
         }
-        // Check the current lease, because the leadership may have ended since the event was sent.
+        // The node may have lost its leadership since it was elected, so check the current lease.
         let Lease(Some((lease_term, until))) = *self.lease.borrow_and_update() else { return EndReason::SteppedDown };
         if lease_term != term {
             return EndReason::NewTerm(lease_term);
@@ -345,7 +344,7 @@ async fn interrupted(
     }
 }
 
-/// Waits until the lease of `term` is renewed or lost. The matching event can arrive much later, because events wait for the disk.
+/// Waits until the lease of `term` is renewed or lost. Election events can report a loss much later, because disk writes delay them.
 async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, EndReason> {
     if lease.changed().await.is_err() {
         return Err(EndReason::Stopped);
@@ -376,7 +375,7 @@ mod tests {
 
     /// The delay before a start must not count as running time of the command.
     #[test]
-    fn restart_delay_doubles_and_resets_after_long_run() {
+    fn restart_delay_doubles_until_command_runs_stably() {
         let mut now = Instant::now();
         let mut restarts = Restarts { start_at: now, delay: *RESTART_PAUSE.start() };
         let mut exits_after = |ran: Duration| {

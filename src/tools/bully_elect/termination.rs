@@ -1,8 +1,8 @@
 //! Terminates all processes of a command: SIGTERM first, then SIGKILL after a grace period.
 //!
-//! A command consists of its process group and the processes that have left the group ([`family`]). These processes are found by a mark in
-//! their environment, or as descendants of the guard or the elector, which both adopt orphans. The elector and the guard may terminate the
-//! same command concurrently.
+//! Processes that have left the command's process group are terminated too ([`family`]). They are found by a mark in their environment, or
+//! as descendants of the node or its guard process, which both adopt orphans. The node and the guard may terminate the same command
+//! concurrently.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::defaults::GROUP_PAUSE;
 use crate::pool::family::{self, Process};
 
-/// Maximum interval between checks whether a leader's command has exited. It is short because other nodes wait for the exit.
+/// Maximum interval between checks whether a terminated command has exited. It is short, because the next leader waits for the exit.
 const MAX_LEADER_PAUSE: Duration = Duration::from_millis(40);
 /// How long the guard may take to exit after its command has exited.
 pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -25,9 +25,9 @@ pub(super) struct Family {
     pub(super) mark: String,
     /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
     pub(super) group: Option<Pid>,
-    /// All descendants of these processes belong to the family.
+    /// Processes whose descendants all count as processes of the command.
     pub(super) roots: Vec<Pid>,
-    /// The guard's process, which does not belong to the family.
+    /// The guard process, which must not be terminated with the command.
     pub(super) excluded: Option<Pid>,
 }
 
@@ -51,7 +51,7 @@ impl Family {
                 is_killed = true;
                 pause = GROUP_PAUSE;
                 self.signal_group(Signal::KILL);
-                // A scan is slow on a busy machine, so kill the processes from the previous scan first.
+                // Scanning `/proc` is slow on a busy computer, so first kill the processes that the previous scan found.
                 self.signal_processes(&seen, true, &mut signalled);
             }
             if !is_logged && Instant::now() >= kill_at + GUARD_TIMEOUT {
@@ -60,7 +60,7 @@ impl Family {
                     "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"
                 );
             }
-            // Require two empty scans in a row, because a scan can miss a process that starts while the scan runs.
+            // Return only after two scans of `/proc` in a row find no process, because a scan can miss a process that is just starting.
             let processes = self.scan();
             let is_empty = processes.as_ref().map_or_else(|| !self.has_group(), Vec::is_empty);
             seen = processes.unwrap_or_default();
@@ -77,7 +77,7 @@ impl Family {
         }
     }
 
-    /// Returns the live processes of the family, or `None` if `/proc` is not available.
+    /// Returns the command's live processes, or `None` if `/proc` is not available.
     fn scan(&self) -> Option<Vec<Process>> {
         let processes = family::processes(Instant::now())?;
         let descendants: HashSet<_> =

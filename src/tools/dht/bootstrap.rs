@@ -60,8 +60,8 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
 /// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
 /// attempts are repeated with exponential backoff.
 ///
-/// `is_own` identifies the node's own address, which is skipped, so that all nodes can use the same list. If the first two attempts fail,
-/// the `remembered` nodes are queried too.
+/// Addresses for which `is_own` returns true are skipped, so that all nodes can use the same bootstrap list. If the first two attempts
+/// fail, the cached nodes in `remembered` are queried too.
 pub(in crate::tools) async fn stay_joined(
     node: NodeHandle,
     names: Vec<String>,

@@ -56,7 +56,7 @@ pub(in crate::tools) struct Client {
 }
 
 impl Client {
-    /// Starts the node. The hops of traced searches are printed to `output`.
+    /// Starts the node. If a search is traced, each queried node is printed to `output`.
     pub(in crate::tools) async fn start(options: &NetworkOptions, output: &Output) -> Result<Self, Failure> {
         let bootstrap_names = options.entrance.names();
         let started = Instant::now();
@@ -95,7 +95,7 @@ impl Client {
         Ok(Self { node, bootstrap_names, started, timeout: options.timeout })
     }
 
-    /// Caches the nodes that have responded, for later commands. Warns if cached nodes were needed and no bootstrap node has responded.
+    /// Caches the responding nodes for later commands. Logs a warning if this command reached the network only through cached nodes.
     pub(in crate::tools) async fn finish(&self) {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;

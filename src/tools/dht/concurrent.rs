@@ -13,11 +13,11 @@ use crate::cli::Failure;
 const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Initial and minimum number of concurrent requests.
 const MIN_CONCURRENCY: usize = 2;
-/// Latency above which concurrency is reduced. Such a slow request has waited for a rate-limited node, and further requests would time out.
+/// A request that takes this long reduces the concurrency. The delay shows that a node is rate-limited, so more requests would time out.
 const SLOW: Duration = Duration::from_secs(4);
 
-/// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure, and returns it with the number of
-/// finished items.
+/// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure. The error then includes the number
+/// of finished items.
 pub(in crate::tools) async fn run_all<T, R, F>(
     all: Vec<T>,
     show_progress: bool,

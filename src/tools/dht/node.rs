@@ -1,4 +1,4 @@
-//! An async request and response interface to a running Kademlia machine.
+//! Async methods that send a request to the running Kademlia state machine and wait for the result.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -11,7 +11,7 @@ use crate::cli::Failure;
 use crate::kademlia::{Command, Endpoint, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
 use crate::net::driver::{Handle, Stopped};
 
-/// Routes the events of the machine to the requests that wait for them, and tracks the bootstrap state. Cheap to clone.
+/// Passes each result of the Kademlia state machine to the waiting request, and tracks the bootstrap state. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(in crate::tools) struct Dispatcher(Arc<Shared>);
 
@@ -29,9 +29,9 @@ pub(in crate::tools) struct BootstrapState {
     pub(in crate::tools) known: BTreeSet<Family>,
     /// The address families in which the node has lost all its contacts.
     pub(in crate::tools) lost: BTreeSet<Family>,
-    /// True once the machine has received addresses to bootstrap from.
+    /// True once the node has been given at least one bootstrap address.
     pub(in crate::tools) has_addresses: bool,
-    /// Addresses of the bootstrap nodes, set only after they failed to respond and the node fell back to cached nodes.
+    /// Addresses of the bootstrap nodes that failed to respond. `None` unless the node has fallen back to cached nodes.
     pub(in crate::tools) bypassed_nodes: Option<Vec<Endpoint>>,
     /// Error message for the latest bootstrap attempt. Empty before the first attempt.
     pub(in crate::tools) error: String,
@@ -50,7 +50,7 @@ enum Waiting {
     Stored(oneshot::Sender<Stored>),
 }
 
-/// Handle to a running Kademlia machine. Cheap to clone.
+/// Handle to a running Kademlia state machine. Cheap to clone.
 #[derive(Clone)]
 pub(in crate::tools) struct NodeHandle {
     pub(in crate::tools) handle: Handle<Kademlia>,
@@ -63,7 +63,7 @@ impl Dispatcher {
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
-    /// Delivers a result to the request that waits for it. Returns all other events to the caller, but drops repeats of `Event::Alone`.
+    /// Passes the result of a search or store to the waiting request. Returns any other event, except a repeated `Event::Alone`.
     pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
@@ -83,7 +83,7 @@ impl Dispatcher {
                 self.0.bootstrap.send_if_modified(|state| state.lost.remove(&family) | state.known.insert(family));
                 Some(event)
             }
-            // The machine repeats this event, so return only the first one.
+            // This event repeats while the node has no contacts, so return it only the first time.
             Event::Alone { family } => {
                 let mark_lost = |state: &mut BootstrapState| state.known.remove(&family) && state.lost.insert(family);
                 self.0.bootstrap.send_if_modified(mark_lost).then_some(event)
@@ -105,7 +105,7 @@ impl Dispatcher {
 }
 
 impl NodeHandle {
-    /// The caller must pass all events of the machine to `dispatcher`.
+    /// The caller must pass all events of the Kademlia state machine to `dispatcher`.
     pub(in crate::tools) const fn new(handle: Handle<Kademlia>, dispatcher: Dispatcher) -> Self {
         Self { handle, dispatcher }
     }

@@ -1,4 +1,4 @@
-//! The user's signing key, which is required to change the values stored under the user's names.
+//! The user's signing key. Only the owner of this key can change the values that the user has stored in the DHT.
 
 use std::fs;
 use std::io::{ErrorKind, Write};

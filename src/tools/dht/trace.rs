@@ -11,7 +11,7 @@ use crate::cli::measure::{microseconds, time};
 use crate::cli::stdio;
 use crate::kademlia::Hop;
 
-/// Prints a hop: as JSON on stdout with `--json`, and otherwise as text on stderr, because stdout carries the value.
+/// Prints one queried node. The JSON form goes to stdout. The text form goes to stderr, because stdout is reserved for the value.
 pub(super) fn print_hop(hop: &Hop, output: &Output) {
     let client = hop.client.map(client);
     if output.is_json() {

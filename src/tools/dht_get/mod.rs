@@ -84,7 +84,7 @@ impl Args {
         }
     }
 
-    /// Finds and prints a value. Without a salt, only the id of the value is known.
+    /// Finds and prints a value. `salt` is `None` if the user gave only the id of the value.
     async fn item(&self, client: &Client, target: Id, salt: Option<Bytes>, output: &Output) -> Result<(), Failure> {
         let is_bare = salt.is_none();
         let found =

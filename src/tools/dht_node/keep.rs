@@ -104,7 +104,7 @@ async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     new
 }
 
-/// Stores the chunks of a value and then its head item. Returns false if any item was stored on no node.
+/// Stores the chunks of a value, and then the item that refers to them. Returns false if all nodes failed to store one of these items.
 async fn store(value: &Value, node: &NodeHandle, reporter: &Reporter) -> bool {
     let put = |item: Item| {
         let (node, reporter) = (node.clone(), reporter.clone());

@@ -31,7 +31,7 @@ pub(super) struct Reporter {
 impl Reporter {
     /// Starts the thread that prints events to `output`.
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // Nothing waits for this token, because the node must keep running when its output is closed.
+        // A closed output cancels this token. Use a new token, so that the node keeps running in that case.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }

@@ -15,8 +15,7 @@ use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;
 
-/// Interval between writes of the state file once it has `ENOUGH_CONTACTS`. It is short enough that most saved contacts are still online
-/// after a crash.
+/// Longest interval between writes of the state file. It is short enough that most saved contacts are still online after a crash.
 const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
 
 /// The JSON format of the state file.
@@ -31,8 +30,8 @@ struct StateJson {
 }
 
 const FORMAT: u32 = 1;
-/// Until the file has this many contacts, changes are saved every `SHORT_PAUSE`. The node needs at least one live contact to rejoin after a
-/// crash.
+/// While the state file has fewer contacts than this, changes are saved every `SHORT_PAUSE`. To rejoin after a crash, the node needs at
+/// least one saved contact that is still online.
 const ENOUGH_CONTACTS: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
 

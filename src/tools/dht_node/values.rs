@@ -36,7 +36,7 @@ pub(super) struct ValuesFile {
     file: File,
     bytes: u64,
     lines: usize,
-    /// Number of the node's writes that are already in the file ([`Kademlia::items_since`]).
+    /// The node's write counter at the time of the last append to the file ([`Kademlia::items_since`]).
     writes: u64,
     /// The instant at which the node's clock was zero.
     epoch: Instant,
@@ -44,7 +44,7 @@ pub(super) struct ValuesFile {
     retry_at: Option<Instant>,
 }
 
-/// The fields that a line has in addition to its item.
+/// The fields that the values file stores with each item: its sender and its expiry time.
 #[derive(Deserialize)]
 struct Origin {
     from: SocketAddr,

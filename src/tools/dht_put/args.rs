@@ -106,7 +106,7 @@ pub(super) enum Destination {
     /// The value is stored under a public key and a salt.
     Mutable {
         key: Box<SigningKey>,
-        /// Distinguishes the values of the same owner.
+        /// Distinguishes values that are stored under the same public key.
         salt: Bytes,
         /// The address that other users pass to `dht-get`.
         address: String,

@@ -16,11 +16,11 @@ use crate::tools::dht::concurrent::run_all;
 /// Default number of copies that a put needs to succeed. If the network has fewer nodes, one copy per node is enough.
 pub(super) const DHT_MIN_COPIES: usize = 3;
 
-/// A stored item, with the results of its search and its store.
+/// An item that was stored in the DHT, with the responses to the search and to the write.
 #[derive(Debug)]
 pub(super) struct PutResult {
     pub(super) item: Item,
-    /// Result of the search that preceded the store.
+    /// Result of the search for the nodes on which to store the item.
     pub(super) found: Found,
     pub(super) stored: Stored,
 }
@@ -43,7 +43,7 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    // If all of the closest nodes keep an older version, searches stop at them and never reach copies on more distant nodes.
+    // If the closest nodes reject the item and keep an older version, searches would never reach copies on more distant nodes.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
@@ -91,8 +91,8 @@ pub(super) fn required_copies(min_copies: Option<usize>, places: &[Place]) -> us
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }
 
-/// Signs and stores a new version of a mutable item. Its sequence number is the Unix time in milliseconds, or one above the current number
-/// if that is higher.
+/// Signs and stores a new version of a mutable item. The new sequence number is the Unix time in milliseconds, but at least the old number
+/// plus one.
 pub(super) async fn mutable(
     client: &Client,
     key: &SigningKey,

@@ -22,9 +22,9 @@ use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
 const MAX_NODES_WITH_FAULTS: usize = 99;
-/// Upper limit of `--lookups`. The lying nodes need one port per value, and more lookups would not change the results.
+/// Upper limit of `--lookups`. The malicious nodes of `--liars` need one port per lookup, and more lookups would not change the results.
 const MAX_LOOKUPS: usize = 50_000;
-/// Default size of a measured network.
+/// Default number of nodes in a performance measurement.
 const DEFAULT_NODES: usize = 1000;
 
 const EXAMPLES: &[&str] = &[
@@ -75,7 +75,7 @@ pub(super) struct Options {
     trace: Option<String>,
 }
 
-/// Options for measuring a large network. Any of them selects a measurement, even together with `--seed`.
+/// Options for measuring a large network. If any of them is given, `--seed` runs a measurement instead of a test with faults.
 #[derive(Debug, Default, PartialEq, clap::Args)]
 #[command(next_help_heading = "Options to measure a network")]
 #[group(multiple = true, conflicts_with = "seeds")]

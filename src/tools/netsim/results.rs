@@ -37,7 +37,7 @@ impl<'a> Results<'a> {
         if self.trace == Some(STDOUT) { Ok(()) } else { self.output.line(line) }
     }
 
-    /// Prints a finding of a script run: as a JSON line with `--json`, and otherwise as text on stderr, because stdout carries JSON lines.
+    /// Reports a problem that a script has revealed. JSON goes to stdout. Text goes to stderr, because stdout is reserved for JSON lines.
     pub(super) fn finding(&self, json: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.is_json() { self.line(&json.to_string()) } else { self.output.beside(self.quiet).line(&text()) }
     }
@@ -46,7 +46,7 @@ impl<'a> Results<'a> {
         self.trace.is_some()
     }
 
-    /// Writes `moments` as a trace if `--trace` is set.
+    /// Writes the simulation events in `moments` to the trace file if `--trace` is set.
     pub(super) fn trace(&self, nodes: usize, steps: bool, moments: &[Moment]) -> Result<(), Failure> {
         self.write_trace(|mut out| jsonl::write(&mut out, nodes, steps, moments))
     }

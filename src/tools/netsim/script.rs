@@ -26,7 +26,7 @@ pub(super) fn run<S: Scripted>(path: &str, results: &Results<'_>) -> Result<(), 
     report_lost(&script.lost_writes(), results)
 }
 
-/// Reports the acknowledged writes that no running node has at the end of a script.
+/// Reports lost writes: writes that were acknowledged, but are missing on all running nodes at the end of the script.
 fn report_lost(writes: &[LostWrite], results: &Results<'_>) -> Result<(), Failure> {
     if writes.is_empty() {
         return Ok(());

@@ -78,7 +78,7 @@ fn names<S: Experiment>(separator: &str) -> String {
 }
 
 /// Runs the scenario for `--seed` or `--seeds`, and fails with the message `usage` if neither is given.
-/// `choices` maps option names to fixed values for settings that the seed would otherwise select.
+/// `choices` holds the settings that the user has fixed, by option name. The seed selects the other settings.
 pub(super) async fn run<S: Experiment>(
     command: &str,
     usage: &'static str,

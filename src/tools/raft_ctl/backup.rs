@@ -44,7 +44,7 @@ pub(super) struct Options {
     force: bool,
 }
 
-/// With `--out`, writes a backup. Otherwise makes a node write a snapshot and shorten its log.
+/// With `--out`, downloads a backup. Without `--out`, requests that a node writes a snapshot and compacts its Raft log.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     match &options.out {
         None => signals::interruptible(compact(cluster, output)).await,

@@ -24,13 +24,13 @@ use crate::defaults::MAX_CLIENT_BYTES;
 use crate::http::client::Response;
 use crate::tools::entropy;
 
-/// Maximum number of client names that raft-ctl stores for reuse. Each concurrent call needs one, and a restore needs `RESTORE_WRITERS`.
+/// Maximum number of client names that raft-ctl stores for reuse. Each running raft-ctl needs one, but `restore` needs `RESTORE_WRITERS`.
 const MAX_KEPT_NAMES: usize = 256;
-/// How long raft-ctl waits for the version of the cluster's store before it creates a client name without a version.
+/// Timeout for fetching the version of the key-value store. After a timeout, a new client name is created without the version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 const PREFIX: &str = "raft-ctl-";
 
-/// Separates a name from its suffix: the version of the store when the name was created.
+/// Precedes the last part of a client name, which is the version that the key-value store had when the name was created.
 const SINCE: &str = ";since=";
 
 /// A client name that no other process uses while this value exists.
@@ -59,7 +59,7 @@ impl ClientName {
     /// Replaces the name with a new random name.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
-        // If the name includes the store's version, the cluster can always detect that it has forgotten the name.
+        // The cluster evicts old client names. The store's version in the name lets the cluster tell an evicted name from a new one.
         let since = store_version(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (self.name, self.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
@@ -72,9 +72,9 @@ impl ClientName {
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_number = now.max(self.last_number.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last_number);
-        // Store only names that include a version. Without a version, the cluster could mistake a forgotten name for a new name.
+        // Save the name for reuse only if it has the store's version. Otherwise the cluster could mistake an evicted name for a new one.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
-            // A failed write is harmless, because the next number comes from the clock and is higher anyway.
+            // Failing to save the number is harmless, because the next number comes from the clock and is higher anyway.
             let line = format!("{named}\n");
             let kept = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.set_len(line.len() as u64));
             kept.unwrap_or_else(|error| tracing::debug!("cannot keep the name of this client: {error}"));
@@ -122,8 +122,8 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
-/// Returns the store's version from the first node that responds. A stale version is safe, because it only makes the cluster treat the
-/// client name as forgotten earlier.
+/// Returns the version of the key-value store from the first node that responds. A stale version is safe: at worst, the cluster treats the
+/// client name as evicted too early.
 async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {
@@ -147,7 +147,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stored_name_is_read_only_from_complete_valid_line() {
+    fn client_name_is_ignored_if_its_file_is_invalid() {
         let kept_in = |text: &str| {
             let mut file = tempfile::tempfile().unwrap();
             file.write_all(text.as_bytes()).unwrap();
@@ -165,7 +165,7 @@ mod tests {
     }
 
     #[test]
-    fn numbers_increase_even_if_clock_was_set_back() {
+    fn idempotency_keys_increase_even_if_clock_goes_back() {
         let mut name = ClientName { name: "n".to_owned(), last_number: u64::MAX / 2, file: None };
         assert_eq!(name.next_key(), format!("n:{}", u64::MAX / 2 + 1));
         let mut name = ClientName { name: "n".to_owned(), last_number: 0, file: None };

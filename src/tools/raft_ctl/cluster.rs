@@ -55,7 +55,7 @@ impl Request {
         name.chain(self.if_version.map(|version| ("if-match", format!("\"{version}\"")))).collect()
     }
 
-    /// Returns true if the request can change the cluster's state, even if no response arrives.
+    /// Returns true if the request can change the cluster's state. Such a request may take effect even if its response is lost.
     fn is_change(&self) -> bool {
         self.method != Method::GET
     }
@@ -107,7 +107,7 @@ impl Cluster {
         timeout: Duration,
     ) -> Result<Response, ClientError> {
         let mut client = Client::connect(node, SERVER).await?;
-        // The node's timeout is slightly shorter than the client's, so that the node can still respond with the reason.
+        // Give the node a slightly shorter timeout than this client uses, so that the node has time to report why it timed out.
         let separator = if request.path.contains('?') { '&' } else { '?' };
         let path = if ["/kv", "/members", "/leader"].iter().any(|path| request.path.starts_with(path)) {
             format!("{}{separator}timeout={}ms", request.path, timeout.as_millis().max(1))

@@ -103,7 +103,7 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
     }
 }
 
-/// Makes each node accept the next start of member `id`. Every node needs its own request, because known peers are not replicated.
+/// Makes the nodes accept the copied or restored data directory of member `id`. This is not replicated, so each node gets a request.
 async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Failure> {
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };
@@ -150,7 +150,7 @@ async fn print(cluster: &Cluster, stale: bool, output: &Output) -> Result<(), Fa
     for member in answer["members"].as_array().map(Vec::as_slice).unwrap_or_default() {
         output.result(member, || {
             let role = if member["voter"] == json!(true) { "voter" } else { "learner" };
-            // The connection state is as seen by the node that responded.
+            // `connected` describes the link from the responding node to this member.
             let link = if member["connected"] == json!(false) { ", not connected" } else { "" };
             format!("{:<12} {:<22} {role}{link}", cell(&member["id"]), cell(&member["addr"]))
         })?;

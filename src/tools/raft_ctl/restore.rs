@@ -238,13 +238,13 @@ impl Writer {
     async fn write(&mut self, write: &Write) -> Result<(), Failure> {
         let end = Instant::now() + self.cluster.timeout;
         let mut pause = *RECONNECT.start();
-        // The first failure with an unknown outcome. It takes precedence over later failures, because the write may have been applied.
+        // The first failure after which the write may have been applied. If all attempts fail, this failure is the one to report.
         let mut unknown = None;
         let mut name = self.name.next_key();
         loop {
             let failed = match self.send(write, &name).await {
                 Ok(answer) if answer.status.is_success() => return Ok(()),
-                // Retrying with a new client name is safe, because an unconditional write may be applied twice.
+                // With a new client name, the cluster may apply the write twice. That is harmless, because the write is unconditional.
                 Ok(answer) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
                     self.name.renew(&self.cluster).await?;
                     name = self.name.next_key();

@@ -81,7 +81,7 @@ const ROLES: [(Role, &str, &str); 5] = [
     (Role::Down, "paper", "down"),
 ];
 
-/// Colours that are reused for the message types of other protocols.
+/// Colours for the message types of protocols other than Raft. Each colour is named after the Raft message that also uses it.
 const OTHERS: [&str; 7] = ["append", "vote", "snapshot", "read", "transfer", "prevote", "forward"];
 
 /// Returns all message kinds that the picture may contain, each with its colour and name.

@@ -12,9 +12,9 @@ const MAX_WIDTH: f64 = 900.0;
 const MIN_INNER_WIDTH: f64 = 480.0;
 /// Preferred width of a script step. Steps are narrower if the picture would be too wide.
 const STEP: f64 = 26.0;
-/// Height of the coloured band that shows the role of a node.
+/// Height of the coloured bar that shows the role of a node.
 pub(super) const BAND: f64 = 26.0;
-/// Additional height of a lane that shows a log.
+/// Additional height of a node's lane if the node's log entries are drawn.
 const LOG: f64 = 62.0;
 /// Vertical space between two lanes.
 const GAP: f64 = 84.0;
@@ -31,8 +31,8 @@ pub(super) struct Picture<'a> {
     pub(super) top: f64,
     /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// Whether arrows are labelled with the indices of their entries. `label_answers` does the same for the yes or no of a vote. Each kind
-    /// of label appears only if few arrows need it.
+    /// Whether arrows are labelled with the indices of the log entries that they carry. `label_answers` enables the yes/no labels of votes.
+    /// Each flag is true only if there are few such arrows.
     pub(super) label_entries: bool,
     pub(super) label_answers: bool,
     /// The arrow labels that are already placed, as (x, y, half width).
@@ -88,7 +88,7 @@ impl<'a> Picture<'a> {
         LEFT + self.inner
     }
 
-    /// Returns the y coordinate of the top of a node's lane and band.
+    /// Returns the y coordinate of the top of a node's lane.
     pub(super) fn y(&self, node: usize) -> f64 {
         self.top + (node as f64 - 1.0) * (self.lane() + GAP)
     }

@@ -25,7 +25,7 @@ pub(super) enum TraceError {
 
 #[expect(clippy::large_enum_variant, reason = "there is one")]
 pub(super) enum Trace {
-    /// A simulation run or a script.
+    /// The trace of a simulation or of a script.
     Run(Timeline),
     /// One lookup of the DHT.
     Lookup(Vec<Hop>),
@@ -62,7 +62,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
 #[derive(Default)]
 struct Reader {
     columns: Columns,
-    /// The current, unfinished band of each node.
+    /// For each node, the coloured bar for its current role. The end of the bar is not known yet.
     open: BTreeMap<usize, Band>,
     in_flight: BTreeMap<u64, Arrow>,
     /// For each candidate, the nodes that have voted for it so far.
@@ -77,12 +77,11 @@ struct Reader {
     pending_writes: BTreeMap<(usize, u64), String>,
     /// The directed links that are currently cut.
     cut: BTreeSet<(usize, usize)>,
-    /// The start time of each current partition, by the first and last lane of the isolated group.
+    /// The start time of each current partition. The key is the first and the last node number of the isolated group.
     isolated: BTreeMap<(usize, usize), f64>,
-    /// The distinct texts of [`Role::Plain`] so far. The number in the role is an index into this list.
+    /// The distinct descriptions of unnamed node states so far. [`Role::Plain`] holds an index into this list.
     plain: Vec<String>,
-    /// True if the role events show that this is a Raft trace. Messages then have Raft's kinds, and a node without a reported role is a
-    /// follower.
+    /// True if the reported roles are those of Raft. Messages are then classified as Raft messages, and a node's default role is follower.
     is_raft: bool,
     timeline: Timeline,
 }
@@ -148,7 +147,7 @@ impl Reader {
     }
 
     fn wipe(&mut self, node: usize, at: f64) {
-        // A wipe stops and restarts the node at once, so remove the crash mark and draw only the wipe.
+        // Wiping a node's disk also crashes and restarts the node. Remove the crash symbol, so that only the wipe is drawn.
         self.timeline.marks.retain(|mark| mark.at < at || mark.what != MarkKind::Crash { node });
         self.mark(at, MarkKind::Wipe { node });
         self.open.insert(node, Band { node, from: at, to: at, role: Role::Started, term: None, text: String::new() });
@@ -206,7 +205,7 @@ impl Reader {
         Ok(())
     }
 
-    /// Records a script line for the axis, unless its command only inspects state.
+    /// Records a script line as a label on the time axis, unless its command only inspects state.
     fn script(&mut self, line: &Line, at: f64) {
         let text = line.word("text").unwrap_or_default().to_owned();
         let words: Vec<_> = text.split_whitespace().collect();
@@ -342,7 +341,7 @@ impl Reader {
         }
     }
 
-    /// Adds a mark if `reply` grants a vote in the receiver's current election, and the vote is not a duplicate.
+    /// If `reply` grants a new vote in the receiver's current election, adds the updated vote count to the picture.
     fn count_vote(&mut self, reply: &Arrow, term: Option<u64>, at: f64) {
         let node = reply.to;
         let Some(band) = self.open.get(&node).filter(|_| reply.reply && reply.answer == Some(true)) else { return };
@@ -376,7 +375,7 @@ impl Reader {
         }
     }
 
-    /// Returns the first and last lane of each run of adjacent nodes that are in the same minority partition.
+    /// Groups adjacent nodes that are in the same minority partition. Returns the first and the last node of each group.
     fn groups(&self, nodes: &[usize]) -> Vec<(usize, usize)> {
         let joined = |a: usize, b: usize| !self.cut.contains(&(a, b)) || !self.cut.contains(&(b, a));
         let mut parts: Vec<BTreeSet<usize>> = Vec::new();
@@ -422,7 +421,7 @@ impl Reader {
         self.timeline.words.is_raft = self.is_raft;
         self.timeline.arrows.extend(self.in_flight.into_values());
         self.timeline.arrows.sort_by(|a, b| a.sent.total_cmp(&b.sent));
-        // Remove the marks of single links where a partition frame already shows the change.
+        // A partition is drawn as a frame, so remove the symbols for the individual links that the partition cuts or restores.
         let off = &self.timeline.isolations;
         let covered = |at: f64, from: usize, to: usize| {
             let inside = |group: &Partition, node| (group.first..=group.last).contains(&node);

@@ -175,13 +175,13 @@ impl Picture<'_> {
         ));
     }
 
-    /// Returns the role of a band, followed by its term or other facts.
+    /// Returns the text for a role bar: the node's role, followed by its term or other state.
     pub(super) fn describe(&self, band: &Band) -> String {
         let (_, name) = colour::of_role(band.role, &self.window.words);
         [name, &band.text].into_iter().filter(|part| !part.is_empty()).collect::<Vec<_>>().join(", ")
     }
 
-    /// Labels a band with the most detailed text that fits its width.
+    /// Labels a role bar with the most detailed text that fits its width.
     fn band_label(&mut self, band: &Band) {
         let Band { node, role, term, ref text, .. } = *band;
         let (x, y) = (self.x(band.from), self.y(node));
@@ -201,7 +201,7 @@ impl Picture<'_> {
             (Role::Follower, Some(term)) => vec![format!("term {term}"), format!("t{term}")],
             (_, _) => vec![whole, name.to_owned(), text.clone()],
         };
-        // Leave space for the crash or restart symbol at the start of the band.
+        // Leave space for the crash or restart symbol at the start of the role bar.
         let indent = if role == Role::Down || self.starts_at(node, band.from) { 18.0 } else { 7.0 };
         let fits = |label: &&String| !label.is_empty() && width > indent + 8.0 * label.len() as f64;
         if let Some(label) = labels.iter().find(fits) {
@@ -219,7 +219,7 @@ impl Picture<'_> {
         self.window.marks.iter().any(|mark| mark.at == at && mark.what == MarkKind::Start { node })
     }
 
-    /// Draws the log of `node` after each change or commit, and skips states that would overlap. The last state is always drawn.
+    /// Draws the log entries of `node` after each change or commit. Skips a drawing that would overlap a later one.
     fn logs(&mut self, node: usize) {
         let mut changes: Vec<_> = self.window.logs.iter().filter(|log| log.node == node).cloned().collect();
         for (at, ..) in self.window.commits.iter().filter(|(at, of, _)| *of == node && *at >= self.window.from) {
@@ -285,8 +285,8 @@ impl Picture<'_> {
         let (y1, y2) = self.between(from, to);
         let x1 = self.x(sent);
         let end = ended.map_or(self.right(), |ended| self.x(ended));
-        // Lost and in-flight messages end part of the way. A lost message has a minimum length, because it may be lost at the time it is
-        // sent.
+        // The arrow of a lost or in-flight message stops before the receiver. A message can be lost as soon as it is sent, so its arrow
+        // needs a minimum length.
         let (x2, y2) = match lost {
             None if ended.is_none() => (x1 + (end - x1).min(30.0), y1 + (y2 - y1) * 0.25),
             None | Some(Lost::AtReceiver) => (end, y2),
@@ -459,7 +459,7 @@ impl Picture<'_> {
         ));
     }
 
-    /// Draws a commit mark at the bottom of the band. The index goes below the mark, or beside it if logs are drawn.
+    /// Draws a commit symbol at the bottom of a node's role bar. The index goes below the symbol, or beside it if log entries are drawn.
     fn commit(&mut self, x: f64, node: usize, index: u64, label: &str) {
         let y = self.y(node) + BAND + if self.window.logs.is_empty() { 0.0 } else { 11.0 };
         let (text_x, text_y, anchor) =

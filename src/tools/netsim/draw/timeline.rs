@@ -1,6 +1,6 @@
-//! The data of a diagram: one lane per node with bands for its roles, arrows for messages, and marks for events.
+//! The data of a diagram. Each node has a horizontal lane, with coloured bands for its roles. Messages are arrows, other events are marks.
 
-/// Logs are drawn only if no log has more entries than this.
+/// The picture shows the nodes' log entries only if no node has more entries than this.
 pub(super) const MAX_LOG_ENTRIES: usize = 10;
 
 /// The unit of the horizontal axis.
@@ -72,11 +72,11 @@ pub(super) struct Band {
     pub(super) to: f64,
     pub(super) role: Role,
     pub(super) term: Option<u64>,
-    /// The term as text, or other facts about the node.
+    /// Label text: the node's term, or other details of its state.
     pub(super) text: String,
 }
 
-/// An interval in which the adjacent lanes `first..=last` are partitioned from the majority.
+/// A time interval in which the nodes `first..=last` are partitioned from the majority.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Partition {
     pub(super) first: usize,
@@ -94,14 +94,13 @@ pub(super) enum Role {
     PreCandidate,
     Candidate,
     Leader,
-    /// A named state of another protocol, as an index into `Words::states`.
+    /// A named state of a protocol other than Raft, as an index into `Words::states`.
     Other(usize),
-    /// A state that has facts but no name. Such states are numbered in order of appearance, and the number selects the colour.
+    /// A node state that has only field values and no name. The number selects the colour, and is assigned in order of appearance.
     Plain(usize),
     Down,
 }
 
-/// A message.
 #[derive(Clone, Debug)]
 pub(super) struct Arrow {
     pub(super) from: usize,
@@ -125,7 +124,7 @@ pub(super) enum Lost {
     AtReceiver,
 }
 
-/// A category of messages with its own colour. The most important categories come first, and a crowded picture omits them last.
+/// A category of messages with its own colour. The variants are sorted by importance, and a crowded picture omits the last ones first.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Transfer,
@@ -136,7 +135,7 @@ pub(super) enum Kind {
     Forward,
     Read,
     Heartbeat,
-    /// A message type of another protocol, as an index into `Words::types`.
+    /// A message type of a protocol other than Raft, as an index into `Words::types`.
     Other(usize),
 }
 

@@ -6,16 +6,16 @@ use super::timeline::{
 
 /// Maximum number of arrows in a picture. More would make it unreadable.
 const MAX_ARROWS: usize = 400;
-/// Maximum number of arrows if the window is selected automatically.
+/// Maximum number of arrows if the time range is selected automatically, without `--from` and `--to`.
 const MAX_AUTO_ARROWS: usize = 150;
 const MAX_MARKS: usize = 200;
-/// An automatic window is selected so that it has at most this many arrows, not counting routine messages.
+/// Maximum number of arrows in an automatically selected time range, not counting heartbeats and replies to appends.
 const MAX_AUTO_NON_ROUTINE: usize = 90;
-/// Maximum length of an automatic window, as a multiple of the median message delay. In a longer window, arrows would look vertical.
+/// Maximum length of an automatically selected time range, in median message delays. In a longer range, arrows would look vertical.
 const MAX_AUTO_LENGTH_IN_DELAYS: f64 = 120.0;
-/// The length limit that `MAX_AUTO_LENGTH_IN_DELAYS` gives is clamped to this range, in microseconds.
+/// Lower and upper bound, in microseconds, for the length that is computed from `MAX_AUTO_LENGTH_IN_DELAYS`.
 const AUTO_LENGTH_BOUNDS: [f64; 2] = [120e3, 2e6];
-/// Margin on each side of an automatic window, as a fraction of its maximum length.
+/// Margin on each side of an automatically selected time range, as a fraction of the range's maximum length.
 const MARGIN: f64 = 0.06;
 
 /// Returns the part of the timeline between `from` and `to`, or `None` if that range is empty.
@@ -84,8 +84,7 @@ fn logs(all: &[LogAt], from: f64, to: f64) -> Vec<LogAt> {
     if logs.iter().any(|log| log.entries.len() > MAX_LOG_ENTRIES) { Vec::new() } else { logs }
 }
 
-/// Returns the most eventful range of a run that is too long to draw in full. Elections, crashes and partitions count, but heartbeats do
-/// not.
+/// Returns the time range with the most elections, crashes and partitions. Returns `None` if the whole trace can be drawn.
 fn choose(timeline: &Timeline) -> Option<(f64, f64)> {
     if timeline.axis == Axis::Steps || timeline.arrows.len() <= MAX_AUTO_ARROWS {
         return None;
