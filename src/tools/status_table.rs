@@ -17,7 +17,7 @@ pub(super) struct StatusTable {
     pub(super) tool: &'static str,
     /// Names of the fields of `/status`. The JSON output sets these fields to null for a node that does not respond.
     pub(super) fields: &'static [&'static str],
-    /// A `/status` field that only this tool has. It is used to detect a node of another tool.
+    /// A `/status` field that only this tool has. If a response lacks the field, the node runs a different tool.
     pub(super) own_field: &'static str,
     pub(super) id_width: usize,
     /// Headings of the columns between LEADER and HEALTH. Must be as wide as the result of `cells`.

@@ -210,7 +210,7 @@ fn warnings(nodes: &Nodes) -> Vec<String> {
     all.into_iter().map(line).chain(survivor_hint(nodes)).collect()
 }
 
-/// Returns a hint that names the node with the newest data, if there is no leader and at most half of the members respond.
+/// If the cluster has lost its majority and has no leader, returns a hint that names the responding node with the newest data.
 fn survivor_hint(nodes: &Nodes) -> Option<String> {
     let answers: Vec<_> = nodes.values().flatten().collect();
     let members = answers.iter().filter_map(|status| status["members"].as_array().map(Vec::len)).max()?;
@@ -255,8 +255,8 @@ fn leader_in(status: &Value) -> Option<Leader> {
     Some(Leader { id: id.to_owned(), addr: member["addr"].as_str()?.to_owned() })
 }
 
-/// Requests the status of all nodes in `--nodes` concurrently, and of each further member as soon as a response lists it. Each request has
-/// `default_timeout`, unless `--timeout` is set.
+/// Requests the status of all nodes in `--nodes` concurrently, and of any other members that their responses list. Each request times out
+/// after `default_timeout`, unless `--timeout` is set.
 async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     let default_timeout = cluster.given_timeout.unwrap_or(default_timeout);
     let (mut nodes, mut requested, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
@@ -304,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_with_the_same_problem_share_one_line() {
+    fn identical_warnings_are_merged_into_one_line() {
         let (long, short) = ("the same reason ".repeat(10), "no leader");
         let status =
             |id: &str, health: &str| json!({ "nodeId": id, "leaderId": "n1", "health": health, "members": [] });
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn survivor_hint_names_node_with_highest_last_entry_term() {
+    fn recovery_hint_recommends_node_with_newest_data() {
         let status = |id: &str, term: u64, last_term: u64, last_index: u64| {
             let members = vec![json!({}); 5];
             json!({ "nodeId": id, "leaderId": null, "clusterId": "c", "health": "no leader", "members": members,

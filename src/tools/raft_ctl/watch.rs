@@ -15,7 +15,7 @@ use crate::http::client::{Client, ClientError, Stream};
 use crate::tools::encoded;
 use crate::wire::sse::{LAST_EVENT_ID, Message, Parser};
 
-/// A watching client switches to another node if it receives nothing for this time. Two keep-alive messages are due within this time.
+/// `raft-ctl watch` switches to another node if it receives nothing for this time. A healthy node sends two keep-alives in this time.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
 /// Maximum line length that a client accepts in an event stream. It fits the largest key and value, even if JSON escapes every byte as
 /// `\u0000`.
@@ -43,7 +43,7 @@ struct Watch<'a> {
     cluster: &'a Cluster,
     options: &'a Options,
     output: &'a Output,
-    /// The version after which the watch resumes when it reconnects.
+    /// Version of the store from which to resume after a reconnect. Only later changes are requested.
     after: Option<u64>,
     changes: u64,
 }
@@ -73,8 +73,8 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 }
 
 impl Watch<'_> {
-    /// Prints the change stream of one node, and moves to the next node when the stream fails. The first stream must open within the
-    /// request timeout. After that, reconnection attempts continue without a limit.
+    /// Prints the change stream of one node, and moves to the next node when the stream fails. Fails if the first connection does not
+    /// succeed within the request timeout. Later reconnects are retried forever.
     async fn follow(&mut self) -> Result<(), Failure> {
         let (end, mut has_connected) = (Instant::now() + self.cluster.timeout, false);
         let mut pause = *RECONNECT.start();

@@ -34,8 +34,8 @@ impl Args {
         listen.start(may_be_exposed).await
     }
 
-    /// Returns the address at which peers reach this node, which listens on `addr`. `--advertise` takes precedence. For a wildcard `addr`,
-    /// this node's own `--peer` entry is used if there is one.
+    /// Returns the address that peers use to reach this node: `--advertise` if set, and otherwise the listen address `addr`. If `addr` is a
+    /// wildcard, prefers this node's own entry in `--peer`.
     pub(super) async fn server_address(&self, addr: SocketAddr) -> ServerAddress {
         if let Some(advertise) = &self.advertise {
             return ServerAddress::Said(advertise.clone());
@@ -47,7 +47,7 @@ impl Args {
         if let Some(own) = named {
             return ServerAddress::Said(own.addr.clone());
         }
-        // If peers use their host names as IDs, use this node's ID as its host name, provided that it resolves to this computer.
+        // If peers use their host names as IDs, this node's ID may be a host name too. Use it if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
             let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;
@@ -60,8 +60,8 @@ impl Args {
         ServerAddress::Listening(addr)
     }
 
-    /// Rejects a `--join` address that is this node itself, because the join would never finish. Also rejects an address from which this
-    /// node is unreachable.
+    /// Fails if the `--join` address is this node's own address, because the join would never finish. Also fails if the node at that
+    /// address cannot reach this node.
     pub(super) async fn check_join(&self, addr: SocketAddr, place: &ServerAddress) -> Result<(), Failure> {
         let Some(join) = &self.join else { return Ok(()) };
         let option = origin::name("--join", "JOIN");

@@ -14,11 +14,11 @@ use crate::node_id::NodeId;
 use crate::raft::Config;
 use crate::tools::node::names;
 
-/// How long a leader holds back proposals while earlier ones are in flight, so that they share one disk write and one response per
-/// follower. This is longer than a write takes with fast disks and nearby followers, and negligible if the followers are far away.
+/// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
+/// response per follower. The delay exceeds the commit time of a fast local cluster, and is negligible if the followers are far away.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
-/// Delay after which a node writes its commit index to the log, unless another write has included it. This costs at most a few syncs per
-/// second. A node that restarts without its peers can then serve all but the latest commits.
+/// Maximum delay before a node saves its commit index on disk. This costs at most a few syncs per second. A node that restarts without its
+/// peers can then serve all but the latest commits.
 const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 
 /// Run one node of a replicated key-value store (Raft)

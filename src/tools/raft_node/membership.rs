@@ -1,4 +1,4 @@
-//! Membership tasks outside the machine: connecting to the members, joining a cluster and storing the cluster ID.
+//! Background tasks of a Raft node: connecting to the other members, joining a cluster and storing the cluster ID.
 
 use std::pin::pin;
 use std::sync::Arc;
@@ -29,7 +29,7 @@ pub(super) fn on_members_changed(members: &Members, configuration: &Configuratio
         .collect();
     tracing::info!("the members are {}", names.join(", "));
     if let Err(error) = members.set_configuration(configuration.clone()) {
-        tracing::error!("{error}"); // the next start tries again
+        tracing::error!("{error}"); // the node retries this when it restarts
     }
 }
 
@@ -45,7 +45,7 @@ pub(super) async fn follow(dialler: Dialler) {
     dialler.members.follow(keep_up).await;
 }
 
-/// Waits until the peers allow a new node to start, and then starts the machine.
+/// Starts the Raft state machine. At its first start, a node first waits until its peers confirm that they have no data.
 pub(super) async fn begin(machine: Handle<RaftKv>, members: Arc<Members>) {
     node::wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
@@ -60,7 +60,7 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
 }
 
 /// Sends join requests to the node at `at` until this node receives the member list. Reports success only when this node is a member and
-/// has a leader. The node's own log is not enough, because the log may lack a later removal of the node.
+/// also knows a leader. Without a leader, the member list may be outdated, and this node may have been removed.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -101,7 +101,7 @@ async fn retry_join(
             () = &mut attempt => {}
             found = &mut joined => {
                 found?;
-                attempt.await; // the response is still needed: it provides the cluster ID and this node's address
+                attempt.await; // wait for the response anyway, because it provides the cluster ID and this node's address
                 return Ok(());
             }
         }

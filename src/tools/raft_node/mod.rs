@@ -138,14 +138,14 @@ impl Tool for Args {
     }
 }
 
-/// A complete snapshot replaces all earlier records of the log.
+/// Describes the write-ahead log's records to the disk writer: a complete snapshot replaces all earlier records.
 const RECORDS: RecordKind<Record> = RecordKind {
     entries: Record::entries,
     begins: |record| matches!(record, Record::SnapshotBegin(_)),
     completes: |record| matches!(record, Record::SnapshotEnd),
 };
 
-/// With `--json`, prints each change of role or leader. Without `--json`, these changes appear only in the log.
+/// With `--json`, prints each change of role or leader to stdout. Without `--json`, these changes are only logged to stderr.
 fn report_role(output: &Output, event: &Event) {
     if let (true, Event::RoleChanged { role, term, leader }) = (output.is_json(), event) {
         let leader = leader.map(|leader| leader.as_str().to_owned());

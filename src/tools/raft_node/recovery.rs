@@ -22,8 +22,8 @@ use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure, newer_version_failure, replay};
 
 impl Args {
-    /// Restores the log, the machine and the known peers. If the node has not yet taken part in a cluster, the members on the command line
-    /// (if any) replace the stored initial members.
+    /// Restores the Raft log, the state machine and the record of known peers. Until the node has taken part in a cluster, the command line
+    /// can still replace the stored list of initial members.
     pub(super) fn recover(
         &self,
         data_dir: &mut DataDir,
@@ -56,8 +56,8 @@ impl Args {
         Ok((log, machine, known))
     }
 
-    /// Fails if `--peer` names a non-member, because the cluster was then probably founded without that node by mistake. If the members
-    /// have changed since the founding, only logs a warning.
+    /// Fails if `--peer` names a node that is not a member, because that node was probably forgotten when the cluster was created. Only
+    /// logs a warning if members have been added or removed since then.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
             let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);
@@ -115,7 +115,7 @@ fn is_untouched(machine: &RaftKv) -> bool {
     raft.hard_state() == HardState::default() && raft.log().last().index == Index(0)
 }
 
-/// Opens the log and rebuilds the machine from its records. Holds only one log segment in memory at a time.
+/// Opens the Raft log and rebuilds the state machine from its records. Holds only one log segment in memory at a time.
 fn recover(config: Config, snapshot_every: u64, dir: &Path) -> Result<(Log, RaftKv), Failure> {
     let open = || Log::open(dir, Options::new(entropy()?)).map_err(|error| disk_failure(&error));
     let (records, recovery) = replay_log(&config.initial, dir, open, |_| {})?;
@@ -127,7 +127,7 @@ fn recover(config: Config, snapshot_every: u64, dir: &Path) -> Result<(Log, Raft
 /// The result of reading a log without modifying it.
 #[derive(Debug)]
 pub(super) struct LogContents {
-    /// The machine that was rebuilt from the records. It must not be started.
+    /// The Raft state machine that was rebuilt from the log. It is only for reading, and must not be started.
     pub(super) machine: RaftKv,
     /// Index of the last entry that is known to be committed.
     pub(super) committed: Index,

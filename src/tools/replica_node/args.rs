@@ -130,7 +130,7 @@ fn replication(text: &str) -> Result<Replication, String> {
     mode.ok_or_else(|| format!("'{text}' is not a replication mode: use async, semi-sync or sync"))
 }
 
-/// Parses a range, or a single duration, which gets 25 % added as its upper bound: `6s` means `6s..7.5s`.
+/// Parses a range of durations. A single duration is extended by 25 % to a range: `6s` means `6s..7.5s`.
 fn election_timeout(text: &str) -> Result<RangeInclusive<Duration>, String> {
     if text.contains("..") {
         return args::duration_range(text);
@@ -181,7 +181,7 @@ impl Args {
         self.peers.iter().flatten().filter(|peer| peer.id.is_none()).map(|peer| peer.addr.clone()).collect()
     }
 
-    /// Returns the machine's configuration. `unnamed` is the number of peers that were given without an ID.
+    /// Returns the configuration of the replication state machine. `unnamed` is the number of peers that were given without an ID.
     pub(super) fn config(&self, unnamed: usize, seed: u64) -> Config {
         Config {
             unnamed,
@@ -221,7 +221,7 @@ impl Args {
         idle
     }
 
-    /// Returns the settings that must be the same on every node. The roster adds the number of nodes.
+    /// Returns the settings that must be the same on every node, except for the number of nodes, which `Roster` adds.
     pub(super) fn settings(&self) -> Settings {
         let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
         let time = |duration: Duration| humantime::format_duration(duration).to_string();
@@ -257,7 +257,7 @@ impl Args {
                 return Err(Failure::usage(format!("{from} names {addr} twice: name every node only once")));
             }
         }
-        // Without --rule vote, a node uses --min-replicas to decide whether it may lead. This is safe only if the value was never lower.
+        // Without `--rule vote`, `--min-replicas` determines whether a node may become leader. This is unsafe if the value was once lower.
         if self.change_settings && self.replication == Replication::Sync && self.rule != Rule::Vote {
             return Err(Failure::usage(
                 "--change-settings can lose writes with --replication sync and without --rule vote: stop all nodes, and start them \
@@ -273,7 +273,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn election_timeout_parses_range_or_adds_25_percent() {
+    fn election_timeout_accepts_range_or_single_duration() {
         let ms = Duration::from_millis;
         assert_eq!(election_timeout("6s"), Ok(ms(6000)..=ms(7500)));
         assert_eq!(election_timeout("6s..6s"), Ok(ms(6000)..=ms(6000)));

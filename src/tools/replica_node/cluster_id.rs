@@ -1,8 +1,7 @@
 //! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
 //!
-//! A node without data never generates an ID. This protects a follower that has the data of the old cluster but has not stored the
-//! cluster's ID yet. If a wiped node were briefly the leader, it could give that follower a new ID. The other nodes of the old cluster
-//! would then reject both nodes.
+//! A node without data never generates an ID. Otherwise a wiped node that is briefly the leader could give a new ID to a follower that has
+//! data but no stored ID yet. The rest of the cluster would then reject both nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -28,13 +27,13 @@ pub(super) struct ClusterIdTask {
     pub(super) place: ServerAddress,
     /// The random ID to use if this node creates the cluster.
     pub(super) new_id: RandomId,
-    /// True if this node has never followed a leader. No other node can then have a cluster ID for this node's data.
+    /// True if this node has never followed a leader. In that case, no earlier leader can have generated a cluster ID.
     pub(super) is_first: bool,
     /// Notified when the role or the leader of the node changes.
     pub(super) role_changed: Arc<Notify>,
 }
 
-/// The parts of the node's state that determine its cluster.
+/// The node's view of the leader and the peers, which decides where the cluster ID comes from.
 struct LeaderState {
     is_leader: bool,
     leader: Option<NodeId>,
@@ -73,8 +72,8 @@ impl ClusterIdTask {
         let found = match seen.leader {
             None => return true,
             Some(_) if seen.is_leader && self.cluster.info().is_some() => return true,
-            // An earlier leader may have generated an ID, which this node adopts from any connected peer. So use a new ID only if there was
-            // no earlier leader, or if all peers are connected.
+            // An earlier leader may have generated an ID that only a disconnected peer knows. So generate a new ID only if there was no
+            // earlier leader, or if all peers are connected.
             Some(_) if seen.is_leader => {
                 let hears_all = seen.all_peers_alive && self.roster.unnamed().is_empty();
                 Some(self.new_id).filter(|_| self.is_first || hears_all)

@@ -28,11 +28,11 @@ pub(super) struct NameDiscovery {
     pub(super) roster: Arc<Roster<ReplicaProtocol>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: ServerAddress,
-    /// Peer names that were stored during an earlier run.
+    /// Peer names that the node stored before its last restart.
     pub(super) stored_names: PeerNames,
     pub(super) dir: Arc<Mutex<DataDir>>,
     pub(super) has_begun: bool,
-    /// Peer names that are known in this run, by address.
+    /// Peer names that the node knows so far, by address.
     pub(super) names_by_addr: BTreeMap<String, NodeId>,
 }
 
@@ -53,8 +53,8 @@ impl NameDiscovery {
         self.store_names(args, own)
     }
 
-    /// Deletes the known peers of a node that runs without `--rule vote`. Peers may then return with new data directories, even if `--rule
-    /// vote` is enabled again later.
+    /// Deletes the record of the peers' data directories. Without `--rule vote`, a peer may replace its directory, and an outdated record
+    /// would make this node reject that peer once `--rule vote` is enabled again.
     pub(super) fn forget_directories(&self) {
         let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = KnownPeers::forget(dir.path()) {
@@ -75,8 +75,8 @@ impl NameDiscovery {
         }
     }
 
-    /// Requests each missing name once. A duplicate ID or an incompatible version is an error only if `is_first` is true. In later rounds
-    /// the problem may be temporary.
+    /// Requests each missing peer name once. A duplicate ID or an incompatible version is fatal only in the first round of requests
+    /// (`is_first`), because later it may be temporary.
     async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, lookup) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);
@@ -110,7 +110,7 @@ impl NameDiscovery {
         Ok(())
     }
 
-    /// Registers a peer's name. The machine is updated before the roster, because it accepts messages only from peers that it knows.
+    /// Registers a peer's name. The state machine is updated first, because it ignores messages from peers that it does not know.
     async fn introduce(&mut self, addr: &str, name: NodeId) {
         tracing::debug!("{addr} is {name}");
         let _ = self.handle.request(Command::Introduced { peer: name }).await; // fails only if the driver has stopped
@@ -127,7 +127,7 @@ impl NameDiscovery {
         Ok(())
     }
 
-    /// Uses the names from an earlier run for the peers that did not respond.
+    /// Uses the stored names for the peers that did not respond.
     async fn use_stored_names(&mut self) {
         let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
         for addr in unnamed {

@@ -22,7 +22,7 @@ pub(super) struct RecoveredNode {
     pub(super) dir: DataDir,
     pub(super) log: Log,
     pub(super) machine: Replica,
-    /// Set only with `--rule vote`. With the other rules there are no votes to protect, and a wiped node just receives a full copy.
+    /// Record of the peers' data directories. Only `--rule vote` needs it, because only there can a wiped node forget its votes.
     pub(super) known: Option<KnownPeers>,
     pub(super) cluster: Cluster,
     pub(super) names: PeerNames,
@@ -84,7 +84,7 @@ impl Args {
 }
 
 impl RecoveredNode {
-    /// Loads the known peers, for `--rule vote`. A new node is set to wait for its peers before it starts.
+    /// Loads the record of the peers' data directories, for `--rule vote`. Makes a new node wait for its peers before it starts.
     fn load_known_peers(&mut self, args: &Args) -> Result<(), Failure> {
         let (dir, id) = (&self.dir, args.id.as_str());
         let known = BootHistory::begin(dir.path(), RandomId(entropy()?))
@@ -108,8 +108,8 @@ impl RecoveredNode {
     }
 }
 
-/// Compares `members` with the stored members, and stores any change. With `--rule vote`, rejects a change once the node has taken part in
-/// the cluster, because the old and the new majority might not overlap.
+/// Stores `members` if they differ from the stored members. With `--rule vote`, fails instead if the node has already taken part in the
+/// cluster, because the old and the new majority might not overlap.
 pub(super) fn check_members(
     dir: &mut DataDir,
     members: &BTreeMap<String, String>,

@@ -1,4 +1,4 @@
-//! `replica-node restore`: writes the keys of a dump, or of the files in `rejected/`, to the leader.
+//! `replica-node restore`: reads a dump or a file of rolled-back writes, and sends its keys to the leader.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::IntoIter;
@@ -56,7 +56,7 @@ pub(super) struct Options {
     force: bool,
 }
 
-/// A line of a dump, or of a file in `rejected/`.
+/// A line of a dump, or of a file of rolled-back writes.
 #[derive(Deserialize)]
 struct Line {
     key: Option<String>,
@@ -133,7 +133,7 @@ fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Fai
             serde_json::from_str(&line).map_err(|error| bad(&error.to_string()))?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
-            // The highest position wins, not the last file, because the shell sorts 10-5.jsonl before 9-3.jsonl.
+            // Keep the key's newest write, by term and offset. File order is unreliable: the shell sorts 10-5.jsonl before 9-3.jsonl.
             Some(key) if value.is_some() != deleted => {
                 if writes.get(&key).is_none_or(|known| known.position <= position) {
                     writes.insert(key, Write { position, value });
@@ -153,7 +153,7 @@ fn unreadable(file: &Path, error: &io::Error) -> Failure {
 }
 
 async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Result<(), Failure> {
-    leader_of(&options.node).await?; // fail immediately on a wrong address; the writers would retry
+    leader_of(&options.node).await?; // fail at once on a wrong address, which the writer tasks would keep retrying
     let queue = Arc::new(Mutex::new(writes.into_iter()));
     let mut writers = JoinSet::new();
     for _ in 0..RESTORE_WRITERS {

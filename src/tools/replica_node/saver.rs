@@ -1,5 +1,5 @@
-//! Saves writes to a file before they are rolled back. The file I/O runs on a separate thread, and the machine truncates its log only after
-//! the file is durable.
+//! Saves writes to a file before they are rolled back. The file I/O runs on a separate thread. The node truncates its replication log only
+//! after the file is durable.
 
 use std::io;
 use std::sync::Arc;
@@ -13,10 +13,10 @@ use crate::net::driver::Handle;
 use crate::replica::{Command, Event, Position, Rejected, Replica};
 use crate::threads;
 
-/// Delay before replica-node retries saving rejected writes after a disk error.
+/// Delay before `replica-node` tries again to save the writes that it must roll back, after a disk error.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);
 
-/// Saves the writes that the machine is about to roll back.
+/// Saves the writes that the node is about to roll back.
 pub(super) struct Saver {
     pub(super) files: RejectedFiles,
     pub(super) handle: Handle<Replica>,
@@ -28,8 +28,8 @@ pub(super) struct Saver {
 #[derive(Debug)]
 enum Task {
     Save(Arc<Rejected>),
-    /// Makes the saved file permanent, because the log was truncated at this position, where it diverged from the leader's log. `None`
-    /// means that a full copy replaced the log.
+    /// Keeps the file of saved writes permanently, because they have been rolled back. Contains the position at which the node's log was
+    /// truncated, or `None` if a full copy of the leader's data replaced the log.
     Keep(Option<Position>),
 }
 
@@ -57,7 +57,7 @@ impl Saver {
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // Retry until the task succeeds. A new task means that the leader has changed, so it replaces the failing task.
+            // Retry until the task succeeds. If a new task arrives, the leader has changed, so abandon the failing task.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {

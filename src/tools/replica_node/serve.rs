@@ -33,7 +33,7 @@ use crate::tools::node::{
     Listen, first_request, guess_advertised_addr, names, start_writer, wait_for_founding, warn_if_unreachable,
 };
 
-/// A complete snapshot replaces all earlier records of the log.
+/// Describes the write-ahead log's records to the disk writer: a complete snapshot replaces all earlier records.
 const RECORDS: RecordKind<Record> =
     RecordKind { entries: Record::entries, begins: Record::begins, completes: Record::completes };
 
@@ -141,7 +141,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop_on_error = stop.clone();
     tokio::spawn(async move {
         if let Err(why) = start(named, Arc::new(args), own).await {
-            let _ = error_sender.send(why); // read at the end of this function
+            let _ = error_sender.send(why); // the enclosing function reads it before returning
             stop_on_error.cancel();
         }
     });
@@ -166,14 +166,14 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     error_receiver.try_recv().map_or(Ok(()), Err) // a start-up error is sent before the shutdown begins
 }
 
-/// Discovers the names of the peers, checks that no peer rejects this node, and then starts the machine.
+/// Discovers the names of the peers, checks that no peer rejects this node, and then starts the replication state machine.
 async fn start(mut named: NameDiscovery, args: Arc<Args>, own: String) -> Result<(), Failure> {
     named.learn(&args, &own).await?;
     let others = named.roster.peers().len() + named.roster.unnamed().len() - args.named().len();
     tracing::info!("{}", args.config(others, 0).guarantee());
     let (roster, handle): (_, Handle<Replica>) = (Arc::clone(&named.roster), named.handle.clone());
     tokio::spawn(Arc::clone(&roster).follow(named.place.clone()));
-    // Contact every reachable peer first, so that a node whose settings are rejected does not become a leader on its own.
+    // Contact the peers first. If they reject this node's settings, this node must not become the leader of a separate cluster.
     roster.may_start(CONNECT_TIMEOUT).await.map_err(|why| Failure::new(Kind::Peer, why))?;
     match roster.known_peers() {
         Some(known) => wait_for_founding(known).await,

@@ -43,11 +43,11 @@ const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// Maximum number of times in a row that a peer may replace a connection younger than `SHORT_CONNECTION`. A restart causes one replacement.
-/// More than this limit means that two processes use the same key.
+/// Maximum number of times in a row that a peer may reconnect while its previous connection is still open and new (`SHORT_CONNECTION`). A
+/// restart does this once. More frequent reconnects show that two processes use the same key.
 const MAX_TAKEOVERS: u32 = 3;
 const SHORT_CONNECTION: Duration = Duration::from_secs(10);
-/// When two processes use the same key, the current connection is kept for this time and the other process is rejected.
+/// If two processes connect with the same key, the second process is rejected for this time.
 const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
@@ -56,7 +56,7 @@ struct Connection {
     /// True if the device with the smaller id opened the connection.
     is_preferred: bool,
     since: Instant,
-    /// Number of times in a row that a new connection replaced one younger than `SHORT_CONNECTION`.
+    /// Number of times in a row that the peer's connection was replaced within `SHORT_CONNECTION` of being opened.
     takeovers: u32,
 }
 
@@ -127,8 +127,8 @@ impl Connections {
         Failure::new(kind, format!("no peer was reached in time: {}{advice}", tried.join("; ")))
     }
 
-    /// Connects to `addr` and reconnects forever. `is_named` is true for an address from the command line, and false for a possibly
-    /// outdated address that pairing has recorded.
+    /// Connects to `addr` and reconnects forever. `is_named` is true if the user gave the address on the command line. It is false for an
+    /// address that `sync-peer pair` stored, which may be outdated.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
         let mut pause = *RECONNECT_BACKOFF.start();
         self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
@@ -238,7 +238,7 @@ impl Connections {
         Some(number)
     }
 
-    /// Returns the id of the peer if it may connect. The error message must make sense on both sides, because both may show it.
+    /// Returns the id of the peer if it may connect. Both peers may print the error message, so it must make sense to both users.
     fn admit(&self, peer: DeviceId, folder: &[u8], end: End) -> Result<DeviceId, String> {
         if peer == self.home.id() {
             return Err(format!(
@@ -254,7 +254,7 @@ impl Connections {
                 &own[..8]
             ));
         }
-        // Only the listening side checks the folder name, because a rejection by that side is reported to both users.
+        // Only the listening side checks the folder name. That is enough, because both users see its rejection.
         if end == End::Listens {
             self.home.check_folder_name(folder)?;
         }

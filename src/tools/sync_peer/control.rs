@@ -1,5 +1,5 @@
-//! The control socket in `.sync`, through which other commands reach the running `sync-peer`. A request and its response are one JSON line
-//! each.
+//! The Unix socket in `.sync` through which other subcommands send requests to `sync-peer run`. Each request and each response is one JSON
+//! line.
 
 use std::fs::{self, File, Permissions};
 use std::io;

@@ -92,8 +92,8 @@ async fn wait_readable(socket: Option<&UdpSocket>) {
     }
 }
 
-/// Announces that this peer listens on `port`, and connects to the peers that it discovers. Of two peers, the one with the smaller id
-/// connects.
+/// Announces that this peer listens on `port`, and connects to the peers that it discovers. When two peers discover each other, only the
+/// peer with the smaller id opens a connection.
 pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
     let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);
@@ -134,7 +134,7 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
     }
 }
 
-/// Returns the warning for another directory with the same id. Two such directories replace each other's connections.
+/// Returns the warning that another directory has the same device id. Two such directories keep disconnecting each other from their peers.
 fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
     let dir = connections.home().root.display();
     format!(
@@ -151,7 +151,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 
 fn beacon(connections: &Connections) -> Beacon {
     let trusted = connections.home().trusted().unwrap_or_default();
-    // Include the local id, so that a copy of this directory also recognises the announcement.
+    // Address the announcement to this device's own id too, so that a copy of this directory can detect the duplicate id.
     let ids = trusted.into_keys().chain([connections.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
     Beacon::new(&connections.home().key, &keys)

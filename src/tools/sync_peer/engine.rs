@@ -1,4 +1,4 @@
-//! The thread that runs the sync engine: passes inputs to the engine, and forwards its messages and notices.
+//! The thread that runs the synchronisation engine. It passes inputs to the engine, and forwards the engine's messages and notifications.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -30,7 +30,7 @@ use crate::tools::counted;
 const MAX_QUEUE_BYTES: usize = 2 << 20;
 /// Interval between full scans, which find changes that the file watcher has missed.
 const RESCAN_INTERVAL: Duration = Duration::from_secs(3600);
-/// Delay before the first removal of old versions. Later removals run once a day.
+/// Delay from start-up until old file versions are first removed. After that, they are removed once a day.
 const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of inputs that are handled in one batch, in addition to the first input.
@@ -57,7 +57,7 @@ pub(super) enum Input {
         message: Message,
         permit: OwnedSemaphorePermit,
     },
-    /// Changes on the disk, and the time up to which they were collected.
+    /// File system changes from the watcher, and the time up to which the list is complete.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Writable,
@@ -177,7 +177,7 @@ pub(super) fn run(
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
-        // Handle inputs in batches, so that the engine processes their work together. Every input that leaves the channel must be handled.
+        // Handle inputs in batches, so that the engine can combine their work. Every input that is taken from the channel must be handled.
         for input in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
             match input {
                 Input::Joined { peer, outbox } => {
@@ -234,7 +234,7 @@ pub(super) fn run(
     }
 }
 
-/// Reloads the list of trusted peers and disconnects all other peers. If the list cannot be read, no peer is trusted.
+/// Reloads the list of trusted peers and disconnects untrusted peers. If the list cannot be read, no peer is trusted.
 fn reload_trusted(
     home: &Home,
     engine: &mut Engine<Disk>,
@@ -275,8 +275,8 @@ fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a Dev
     }
 }
 
-/// Watches the directory for changes until the engine stops. Blocks the calling thread. While the watcher fails, requests periodic full
-/// scans.
+/// Watches the directory for changes, and blocks the calling thread until the engine stops. If the file watcher does not work, requests
+/// periodic full scans instead.
 pub(super) fn watch(disk: &Disk, to_engine: &Sender<Input>) {
     let mut last_warning = None;
     while let Err(error) = watch_until_it_fails(disk, to_engine) {
@@ -295,7 +295,7 @@ pub(super) fn watch(disk: &Disk, to_engine: &Sender<Input>) {
 
 fn watch_until_it_fails(disk: &Disk, to_engine: &Sender<Input>) -> io::Result<()> {
     let is_ignored = |_: &crate::merge::RelPath| false;
-    Store::make(disk)?; // on the first start, the engine may not have created the store yet
+    Store::make(disk)?; // at the first start, the engine may not have created its storage directory yet
     let mut watcher = crate::folder::Watcher::new(disk, is_ignored)?;
     // Request a full scan to find changes from before the watcher started.
     let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];

@@ -11,15 +11,15 @@ use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
-/// Maximum number of changes that are logged at info level before the directory is up to date. A first synchronisation can have thousands
-/// of changes.
+/// Maximum number of changes that are logged at info level until the directory is up to date again. The limit is needed because a first
+/// synchronisation can have thousands of changes.
 const MAX_LOGGED_CHANGES: usize = 100;
 
 pub(super) enum Event<'a> {
     Notice(&'a Notice),
     Joined(DeviceId),
     Left(DeviceId),
-    /// All files have been compared with the index.
+    /// A scan of all files in the directory has finished.
     Scanned {
         files: usize,
         took: Duration,
@@ -39,9 +39,9 @@ pub(super) struct EventPrinter {
 /// Counters since the start of the process, for the summary.
 #[derive(Clone, Copy, Debug, Default)]
 struct Totals {
-    /// Changes in this directory.
+    /// Number of changes that were made in this directory.
     sent: u64,
-    /// Changes by peers.
+    /// Number of changes that peers have made.
     received: u64,
     /// Bytes of the files that peers have changed.
     bytes: u64,
@@ -54,7 +54,7 @@ impl EventPrinter {
         Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
     }
 
-    /// Prints a JSON `error` event when one of several directories has failed.
+    /// Prints a JSON `error` event for this directory. Used if the process continues to synchronise other directories.
     pub(super) fn failed(&self, Failure { kind, message }: &Failure) {
         self.print_json(|| json!({ "event": "error", "kind": kind.as_str(), "message": message }));
     }

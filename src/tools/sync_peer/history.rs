@@ -1,6 +1,6 @@
 //! The commands that show the history of a directory: `ls`, `diff`, `checkout`, `blame` and `why`.
 //!
-//! They read the log and the locally stored contents. Missing contents are fetched from peers if `sync-peer run` is running.
+//! These commands read the event log and the locally stored file contents. If `sync-peer run` is running, it fetches missing contents.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsStr;
@@ -31,7 +31,7 @@ const MAX_TEXT_BYTES: u64 = 4 << 20;
 /// Maximum number of old versions in one fetch request.
 const FETCH_BATCH: usize = 1000;
 
-/// Returns the tree at the time or event `at`, or the current tree if `at` is `None`.
+/// Returns the directory tree as of `at`, which is a time or an event id. Returns the current tree if `at` is `None`.
 fn tree_at(history: &History, at: Option<&str>) -> Result<Tree, Failure> {
     let Some(at) = at else { return Ok(history.tree().clone()) };
     let moment = parse_moment(history, at).map_err(|why| Failure::new(Kind::No, why))?;
@@ -42,8 +42,8 @@ fn read_error(dir: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| path_error("read", dir, &error)
 }
 
-/// Tries to fetch the missing contents of `entries` from peers, then opens the stored contents. Also returns the message to show for any
-/// content that is still missing.
+/// Fetches missing file contents for `entries` from peers if possible, and returns a reader for the stored contents. Also returns the error
+/// message to show for a file whose content is still missing.
 async fn open_contents<'a>(
     home: &Home,
     disk: &'a Disk,
@@ -119,7 +119,7 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
 }
 
-/// Returns the id of the last event by `device`, which identifies the files it had at that time. Returns `None` if the device is in sync.
+/// Returns the event id of the last change by `device`, to look up which files it had then. Returns `None` if the device is in sync.
 pub(super) async fn last_event_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
     let home = Home::open(dir)?;
     if let Some(Ok(now)) = send_request(&home, &Request::Status).await?
@@ -229,7 +229,7 @@ fn text_of(bytes: Option<Vec<u8>>) -> Option<String> {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).filter(|text| !text.contains('\0'))
 }
 
-/// Writes the files as of `at`, or the latest files in the log, to the separate directory `out`.
+/// Copies the files as of `at`, a time or an event id, to the separate directory `out`. The default is the latest recorded state.
 pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     let tree = tree_at(&history, at)?;
@@ -310,7 +310,7 @@ fn system_time(WallTime(nanos): WallTime) -> SystemTime {
     time.unwrap_or(UNIX_EPOCH)
 }
 
-/// Returns the versions of a file, newest first. Where versions were in conflict, follows the newest of them.
+/// Returns the versions of a file, newest first. Of several conflicting versions, includes only the newest and its predecessors.
 fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     let latest = |ids: &[EventId], path: &RelPath| {
         let events = ids.iter().filter_map(|id| history.get(id)).filter(|event| event.change.path == *path);
@@ -318,7 +318,7 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     };
     let (mut versions, mut seen) = (Vec::new(), BTreeSet::new());
     let heads = history.tree().heads(path);
-    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id))); // the fallback applies to conflict copies, whose events have another path
+    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id))); // a conflict copy has no events, so use an event of the original file
     while let Some(event) = next.take().filter(|event| seen.insert(event.id)) {
         next = latest(&event.change.replaces, &event.change.path);
         if let (None, Some(from), Some(entry)) = (&next, &event.change.moved_from, &event.change.entry) {
@@ -356,7 +356,7 @@ pub(super) async fn blame(dir: &Path, path: &RelPath, output: &Output) -> Result
         )
     })?;
     let lines: Vec<_> = newest.split_inclusive('\n').collect();
-    // `owners` holds the index of the version that added each line. `places` maps the lines of `text` to the lines of the newest version.
+    // For each line of the newest version, `owners` holds the index of the version that added the line.
     let mut owners = vec![0; lines.len()];
     let mut places: Vec<_> = (0..lines.len()).map(Some).collect();
     let (mut text, mut cut_at) = (newest.clone(), None);

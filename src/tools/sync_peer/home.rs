@@ -1,4 +1,4 @@
-//! The metadata in `.sync` other than the log: the key, the trusted peers and the incarnation.
+//! The files in `.sync` that describe this device: its key, its trusted peers and its settings.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -31,7 +31,7 @@ pub(super) struct Home {
 struct Folder {
     format: u32,
     folder: String,
-    /// The incarnation under which this directory writes its events.
+    /// Random number that is stored in each event, to distinguish this directory from a copy of it with the same key.
     incarnation: u64,
     /// Inode and device number of the directory. A mismatch shows that the directory was copied.
     inode: u64,
@@ -46,7 +46,7 @@ struct PeerRecord {
     /// The name that the user has given to the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     name: Option<String>,
-    /// The address at which `pair` reached the peer.
+    /// The address at which `sync-peer pair` reached the peer.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     addr: Option<String>,
 }
@@ -65,8 +65,8 @@ pub(super) struct DirLock {
 }
 
 impl Home {
-    /// Prepares a directory for synchronisation and creates its key. For a prepared directory, changes the folder name or, with `new_id`,
-    /// the key.
+    /// Prepares a directory for synchronisation and creates its key. If the directory is already prepared, only changes its folder name, or
+    /// replaces its key if `new_id` is true.
     pub(super) fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Failure> {
         fs::create_dir_all(root).map_err(|error| path_error("create", root, &error))?;
         let own = root.join(".sync");
@@ -147,7 +147,7 @@ impl Home {
         Err(format!("the folder names '{ours}' and '{theirs}' are different: {advice}"))
     }
 
-    /// Locks the directory and returns the start parameters for the engine. A directory that was copied or restored gets a new incarnation.
+    /// Locks the directory and returns the start parameters for the engine. A copied or restored directory gets a new random `incarnation`.
     pub(super) fn lock_for_engine(&self) -> Result<(DirLock, Life), Failure> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
@@ -155,7 +155,7 @@ impl Home {
         let at = fs::metadata(&self.root).map_err(|error| path_error("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
-            write(&boot, b"elsewhere\n", 0o600)?; // treat a possibly unplugged disk like a power failure, because both can lose data
+            write(&boot, b"elsewhere\n", 0o600)?; // the disk may have been unplugged, which can lose data like a power failure
         }
         if (folder.inode, folder.device) != (at.ino(), at.dev()) {
             (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), crate::tools::entropy()?);
@@ -174,7 +174,7 @@ impl Home {
         write(&self.root.join(".sync/boot"), &boot_id(), 0o600)
     }
 
-    /// Stores the incarnation that the next start will use.
+    /// Stores the `incarnation` number that identifies this copy of the directory from the next start on.
     pub(super) fn set_incarnation(&self, incarnation: u64) -> Result<(), Failure> {
         let folder = read_folder(&self.root)?;
         if folder.incarnation != incarnation {
@@ -192,7 +192,7 @@ impl Home {
         Ok(self.read_peers()?.into_iter().filter_map(|(id, peer)| Some((id, peer.name?))).collect())
     }
 
-    /// Returns the addresses at which `pair` reached peers.
+    /// Returns the peer addresses that `sync-peer pair` has stored.
     pub(super) fn addrs(&self) -> Result<Vec<String>, Failure> {
         Ok(self.read_peers()?.into_values().filter_map(|peer| peer.addr).collect())
     }
@@ -257,7 +257,7 @@ impl DirLock {
     /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
         if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
-            let _ = fs::remove_file(&self.boot); // if this fails, a start after a reboot checks all files
+            let _ = fs::remove_file(&self.boot); // if this fails, the only cost is a check of all files after the next reboot
         }
     }
 }

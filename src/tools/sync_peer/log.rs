@@ -1,4 +1,4 @@
-//! Read-only access to the log of a directory.
+//! Read-only access to the event log, in which a synchronised directory records its changes.
 
 use std::path::Path;
 
@@ -8,7 +8,7 @@ use crate::folder::Disk;
 use crate::merge::History;
 use crate::sync::{self, LogError};
 
-/// Reads the events in the log of `dir`. With `is_strict`, verifies every signature. A running `sync-peer` may append to the log meanwhile.
+/// Reads the event log of `dir`, even while another process appends to it. Verifies every signature if `is_strict` is true.
 pub(super) fn read_log(dir: &Path, is_strict: bool) -> Result<History, Failure> {
     let home = Home::open(dir)?;
     let bad = |what: &dyn std::fmt::Display| Failure::local(format!("{}: {what}", dir.display()));
@@ -16,7 +16,7 @@ pub(super) fn read_log(dir: &Path, is_strict: bool) -> Result<History, Failure> 
     sync::read_log(&disk, is_strict).map_err(|error| bad(&log_error_message(&home, &error)))
 }
 
-/// Returns the message for a log that cannot be read, with advice if the log is damaged.
+/// Returns the error message for an unreadable event log. If the log is damaged, the message includes advice.
 pub(super) fn log_error_message(home: &Home, error: &LogError) -> String {
     match error {
         LogError::Disk(error) => error.to_string(),

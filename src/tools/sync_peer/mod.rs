@@ -49,7 +49,7 @@ use paths::display_path;
 use request::{Request, Response};
 use synchronise::Mode;
 
-/// Interval at which `sync-peer wait` checks whether the synchronisation is blocked.
+/// Interval at which `sync-peer wait` checks whether files that cannot be synchronised prevent further progress.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Tool for Args {
@@ -103,7 +103,7 @@ impl Tool for Args {
                 let mode = Mode { once: None, stop: signals::stop_token()?, shows_progress };
                 synchronise::synchronise(run, mode, output).await
             }
-            // A signal interrupts `once` before the synchronisation is complete, so the command must exit with an error.
+            // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout } => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
                 let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
@@ -221,13 +221,13 @@ fn not_running_error(home: &Home) -> Failure {
     Failure::new(Kind::Unreachable, format!("sync-peer run is not running for {dir}: start it first"))
 }
 
-/// Returns the status once the synchronisation with `peers` has been blocked for `BLOCKED_TIMEOUT`.
+/// Waits until the synchronisation with `peers` has been stuck for `BLOCKED_TIMEOUT`, and returns the status.
 async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
     let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::BLOCKED_TIMEOUT));
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
-        // Warn about skipped files early. They make the wait fail only after all changes have stopped, and users may keep changing files.
+        // Warn early about files that cannot be synchronised. The command fails only once all changes stop, which may never happen.
         if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {

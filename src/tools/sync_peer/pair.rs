@@ -41,7 +41,7 @@ const MAX_HANDSHAKES: usize = 64;
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
 
 pub(super) struct PairOptions {
-    /// Address of the other side. If `None`, this side listens and searches the local network.
+    /// Address of the other device. If `None`, this device listens for connections and searches the local network.
     pub(super) addr: Option<String>,
     pub(super) listen: String,
     /// Name to record for the other device.
@@ -99,7 +99,7 @@ pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> 
         &json!({ "event": "code", "code": format!("{:06}", code.0), "id": connection.peer.to_string() }),
         || format!("{code}\nDoes the other side show the same code? Type yes or no:"),
     )?;
-    // Wait for both answers. A "no" from either side ends the wait at once.
+    // Wait until both users have confirmed the code. A "no" from either user ends the wait at once.
     let mut answer = pin!(read_confirmation());
     let (mut own, mut theirs) = (None, None);
     while own.is_none_or(|own| own) && theirs.is_none_or(|theirs| theirs) && (own, theirs) != (Some(true), Some(true)) {
@@ -214,7 +214,7 @@ async fn find(
     }
 }
 
-/// Logs a possible reason why no peer was found, and saves it for the timeout error. Does not log the same reason twice in a row.
+/// Logs a possible reason why no peer was found, unless it equals the previous reason. Saves the reason for the timeout error.
 fn record_hint(hint: &Mutex<String>, what: &str) {
     let text = format!("; {what}");
     let mut hint = hint.lock().unwrap_or_else(PoisonError::into_inner);

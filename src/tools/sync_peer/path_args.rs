@@ -23,7 +23,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
     let here = std::env::current_dir().unwrap_or_default();
     let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
-    // Treat an argument as DIR if it is a synchronised directory, or an absolute path outside `root`. Counting the arguments is not enough,
+    // Check whether the user gave DIR: a synchronised directory, or an absolute path outside `root`. Counting the arguments is not enough,
     // because a script may pass DIR and omit the next argument.
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
@@ -45,8 +45,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
 
 /// Converts a path argument to a path relative to the synchronised directory `dir`.
 ///
-/// If the user omitted DIR, `path` is relative to `below`, the working directory inside `dir`. Otherwise `path` is relative to `dir`. It
-/// may then also start with `dir`, because shell completion produces such paths.
+/// If the user omitted DIR, `path` is relative to the working directory, which is `below` inside `dir`. Otherwise `path` is relative to
+/// `dir`. A leading `dir/` is also accepted, because shell completion produces such paths.
 pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     if path.is_empty() {
         let why = "the path is empty, perhaps because a variable is not set: use . for the whole directory";
@@ -66,7 +66,7 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     let Ok(rest) = Path::new(path).strip_prefix(dir) else { return whole };
     let rest = normalise(rest, path);
     match (&whole, &rest) {
-        // The path is ambiguous if the log has a subdirectory with the same name as `dir`. Prefer that subdirectory.
+        // `dir/x` can mean the file `x`, or `x` in a subdirectory that is also named `dir`. Prefer the subdirectory if it ever existed.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
             let paths = read_log(dir, false)?.paths();
             let is_known =

@@ -1,4 +1,4 @@
-//! Paths in JSON output. A path that is not UTF-8 is written both as readable text and in Base64, as in the log.
+//! Paths in JSON output. A path that is not UTF-8 is written both as readable text and in Base64, as in the event log.
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;

@@ -1,4 +1,4 @@
-//! A ring buffer of the engine's latest notices, which `sync-peer top` displays.
+//! A ring buffer of the latest notifications from the synchronisation engine, which `sync-peer top` displays.
 
 use std::collections::VecDeque;
 
@@ -27,7 +27,7 @@ impl RecentNotices {
         self.dropped_count + self.notices.len() as u64
     }
 
-    /// Returns the buffered notices that follow the first `count` notices.
+    /// Returns the buffered notices whose sequence number (from 1) is above `count`.
     pub(super) fn after(&self, count: u64) -> impl Iterator<Item = &Notice> {
         self.notices.iter().skip(usize::try_from(count.saturating_sub(self.dropped_count)).unwrap_or(usize::MAX))
     }

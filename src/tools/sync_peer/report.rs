@@ -163,7 +163,7 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     output.results(events, json, text)
 }
 
-/// Returns the path under which the log records `path`. For a conflict copy, which has no events, this is the path of the original file.
+/// Returns the path under which the event log records `path`. For a conflict copy, this is the path of the original file.
 pub(super) fn logged_path<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
     history.tree().at(path).and_then(|node| node.copy_of.as_ref()).unwrap_or(path)
 }

@@ -24,12 +24,12 @@ pub(super) enum Request {
     Status,
     /// Reloads the list of trusted peers.
     Trust,
-    /// Returns the data for `top`: the status, the pending downloads, and all notices except the first `after`.
+    /// Returns the data for `sync-peer top`: the status, the pending downloads, and the notifications with a number above `after`.
     Watch {
         after: u64,
     },
-    /// Waits until `peers` are in sync, or all connected peers if the list is empty. `yes_delete` confirms a mass deletion of up to that
-    /// number of files.
+    /// Waits until `peers` are in sync. An empty list means all connected peers. `yes_delete` is the number of file deletions that the user
+    /// has confirmed.
     Wait {
         peers: Vec<String>,
         yes_delete: Option<usize>,
@@ -38,8 +38,8 @@ pub(super) enum Request {
     Confirm {
         files: usize,
     },
-    /// Restores `path` (in hexadecimal) and everything below it to the time or event `at`. The default is the version before the last
-    /// change.
+    /// Restores `path` (hex-encoded) and everything below it to the state at `at`, which is a time or an event id. The default is the state
+    /// before the last change.
     Restore {
         path: String,
         at: Option<String>,
@@ -75,9 +75,9 @@ pub(super) struct PendingRequest {
 enum RequestState {
     /// Waits until these peers are in sync.
     Peers(BTreeSet<String>),
-    /// Waits for the scan to finish before the restore starts.
+    /// Waits for the directory scan to finish, and then restores `path`.
     ToRestore { path: String, at: Option<String> },
-    /// Waits for the scan to finish before the path is forgotten.
+    /// Waits for the directory scan to finish, and then deletes all versions of `path`.
     ToForget { path: String },
     /// Waits until all versions of these paths are deleted locally.
     Forgetting(Vec<RelPath>),
@@ -91,7 +91,7 @@ enum RequestState {
     Done(Response),
 }
 
-/// Confirms the deletion of up to `files` files, counting both held-back deletions and files that the next scan finds missing.
+/// Confirms up to `files` deletions. Deletions that already wait for confirmation count first, then those that the next scan finds.
 fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
     let held = engine.doubtful_deletes().unwrap_or_default();
     engine.allow_held(files);
@@ -147,7 +147,7 @@ impl PendingRequest {
         Self { state, answer: Some(answer) }
     }
 
-    /// Advances a restore or forget request while the engine is idle. Returns true if the engine has new work.
+    /// Advances a `Restore` or `Forget` request while the engine is idle. Returns true if the engine has new work.
     pub(super) fn advance(&mut self, engine: &mut Engine<Disk>) -> io::Result<bool> {
         if let RequestState::Forgetting(paths) = &self.state {
             if engine.has_forgotten(paths) {
@@ -164,8 +164,8 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
-                // By default, a restore undoes the last change. File damage or a held-back deletion counts as that change, although the log
-                // does not record it.
+                // Without `--at`, undo the last change. That change may be missing from the event log: a file may be corrupted, or its
+                // deletion may still wait for confirmation.
                 let unlogged = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],
@@ -276,7 +276,7 @@ fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
     if bytes.is_empty() { Ok(RelPath::root()) } else { RelPath::new(bytes).map_err(|bad| bad.to_string()) }
 }
 
-/// Returns the entries that `path` and everything below it had at the time or event `at`.
+/// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
 fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, crate::merge::Entry)>, String> {
     let path = path_of(path)?;
     let last = history.before_last_change(&path);
@@ -301,7 +301,7 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
         return Ok(Moment::After(event));
     }
     if let Ok(WallTime(nanos)) = at.parse() {
-        // Times are printed in whole seconds, so a time without a fraction includes all events of that second.
+        // Event times are printed in whole seconds. If the user enters such a time, include all events of that second.
         let rest = if at.contains('.') { 0 } else { 999_999_999 };
         return Ok(Moment::At(WallTime(nanos.saturating_add(rest))));
     }

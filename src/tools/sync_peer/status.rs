@@ -1,4 +1,4 @@
-//! The synchronisation status of a directory, as `status`, `wait`, `once` and `top` use it.
+//! The synchronisation status of a directory, for the subcommands `status`, `wait`, `once` and `top`.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,13 +11,13 @@ use crate::cli::{Failure, Kind};
 pub(super) struct SyncStatus {
     /// For each connected peer, whether it has the same files on its disk.
     pub(super) peers: BTreeMap<String, bool>,
-    /// Connected peers that are blocked: no work remains, but some files cannot be synchronised with them.
+    /// Connected peers with which the synchronisation is stuck: no work remains, but some files cannot be synchronised.
     pub(super) blocked: BTreeSet<String>,
-    /// Connected read-only peers that have made changes, which this directory rejects.
+    /// Connected peers whose changes are rejected, because they are trusted only as read-only.
     pub(super) refused: BTreeSet<String>,
     /// Connected peers that ignore the changes of this directory, because they trust it as read-only.
     pub(super) ignoring: BTreeSet<String>,
-    /// True if the local files match the log, except for files that cannot be synchronised.
+    /// True if the event log records all local changes, and all logged changes are applied. Files that cannot be synchronised do not count.
     pub(super) is_settled: bool,
     /// Paths that cannot be synchronised, as JSON objects with the path and the reason.
     pub(super) skipped: Vec<Value>,
@@ -26,15 +26,15 @@ pub(super) struct SyncStatus {
 }
 
 impl SyncStatus {
-    /// Returns true if no local work remains and all `peers` are in sync. An empty set means all connected peers, and requires at least
-    /// one.
+    /// Returns true if no local work remains and all `peers` are in sync. An empty set means all connected peers, and gives false if no
+    /// peer is connected.
     pub(super) fn are_in_sync(&self, peers: &BTreeSet<String>) -> bool {
         let all_named = peers.iter().all(|peer| self.peers.get(peer) == Some(&true));
         let all_here = !self.peers.is_empty() && self.peers.values().all(|is_in_step| *is_in_step);
         self.is_settled && if peers.is_empty() { all_here } else { all_named }
     }
 
-    /// Returns true if no local work remains, at least one peer is connected, and all connected peers are blocked.
+    /// Returns true if no local work remains and the synchronisation is stuck with every connected peer. Returns false without peers.
     pub(super) fn are_all_blocked(&self) -> bool {
         self.is_settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.blocked.contains(peer))
     }
@@ -47,7 +47,7 @@ impl SyncStatus {
     }
 }
 
-/// Fails with exit code 1 if the status `now` has skipped files. The error lists each path with its reason.
+/// Fails with exit code 1 if the status `now` lists files that cannot be synchronised. The error gives the reason for each file.
 pub(super) fn fail_if_skipped(now: &Value) -> Result<(), Failure> {
     let all = now["skipped"].as_array().into_iter().flatten();
     let lines: Vec<_> =
@@ -58,8 +58,8 @@ pub(super) fn fail_if_skipped(now: &Value) -> Result<(), Failure> {
     Err(Failure::new(Kind::No, format!("some files could not be synchronised:\n{}", lines.join("\n"))))
 }
 
-/// Returns true if no local work remains, at least one of `peers` is blocked, and the rest are in sync. An empty list means all connected
-/// peers.
+/// Returns true if the synchronisation cannot finish: no local work remains, some of `peers` are stuck, and the others are in sync. An
+/// empty list means all connected peers.
 pub(super) fn is_blocked(now: &Value, peers: &[String]) -> bool {
     let lacking: BTreeSet<_> = now["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let connected = now["peers"].as_object().into_iter().flat_map(serde_json::Map::keys);

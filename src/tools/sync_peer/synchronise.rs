@@ -1,5 +1,5 @@
-//! `sync-peer run` and `once`: starts the engine, the file watcher and the connections. Also starts a temporary engine for commands that
-//! change a directory while `run` is not running.
+//! `sync-peer run` and `sync-peer once`: starts the engine, the file watcher and the connections. Other commands that change a directory
+//! get a temporary engine if `sync-peer run` is not running.
 
 use std::collections::BTreeSet;
 use std::os::unix::fs::MetadataExt;
@@ -40,9 +40,9 @@ const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// If no peer has connected after this time, a hint is logged.
 const NO_PEER_HINT_DELAY: Duration = Duration::from_secs(15);
 
-/// The synchronisation must stay blocked for this time before a command fails.
+/// How long the synchronisation must be stuck before `sync-peer wait` or `sync-peer once` fails.
 pub(super) const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
-/// Error message for a synchronisation that is blocked on the side of the peer.
+/// Error message for a synchronisation that is stuck because of a problem at the peer.
 const BLOCKED_ON_PEER: &str =
     "some files could not be synchronised on the other side: sync-peer status there shows the reasons";
 /// Error message for a synchronisation that is blocked because a peer ignores the changes of this directory.
@@ -58,7 +58,7 @@ const MAX_HANDSHAKES: usize = 2000;
 struct Worker {
     dir: PathBuf,
     to_engine: Sender<Input>,
-    /// Completes when the engine has read the log.
+    /// Completes when the engine has read the event log from the disk.
     opened: oneshot::Receiver<()>,
     status: watch::Receiver<SyncStatus>,
     end: oneshot::Receiver<Result<(), String>>,
@@ -165,7 +165,7 @@ pub(super) async fn send_quick_request(home: &Home, request: &Request) -> Result
 /// The options in which `run` and `once` differ.
 #[derive(Clone)]
 pub(super) struct Mode {
-    /// Time limit of `once`, which ends when one peer is in sync. `None` for `run`, which continues until `stop` is cancelled.
+    /// Time limit of `sync-peer once`, which exits when one peer is in sync. `None` for `sync-peer run`.
     pub(super) once: Option<Duration>,
     pub(super) stop: CancellationToken,
     pub(super) shows_progress: bool,
@@ -310,8 +310,8 @@ async fn synchronise_one(
     result
 }
 
-/// Returns the error for a blocked synchronisation. The error lists the locally skipped files. If there are none, it names the peer as the
-/// cause.
+/// Returns the error for a stuck synchronisation. The error lists the local files that cannot be synchronised. If there are no such files,
+/// the error names the peer as the cause.
 pub(super) fn blocked_error(now: &serde_json::Value) -> Failure {
     let peers = |key: &str| now[key].as_array().cloned().unwrap_or_default();
     let (lacking, ignoring) = (peers("lacking"), peers("ignoring"));
@@ -321,7 +321,7 @@ pub(super) fn blocked_error(now: &serde_json::Value) -> Failure {
         .unwrap_or_else(|| Failure::new(Kind::No, if is_read_only { READ_ONLY } else { BLOCKED_ON_PEER }))
 }
 
-/// Waits until the synchronisation with all connected peers has been blocked for `BLOCKED_TIMEOUT`.
+/// Waits until the synchronisation with all connected peers has been stuck for `BLOCKED_TIMEOUT`.
 async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncStatus>) {
     while status_receiver.wait_for(SyncStatus::are_all_blocked).await.is_ok() {
         if timeout(BLOCKED_TIMEOUT, status_receiver.wait_for(|now| !now.are_all_blocked())).await.is_err() {
@@ -331,7 +331,7 @@ async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncStatus>
     std::future::pending::<()>().await; // the engine thread has exited, and `Worker::failed` reports the error
 }
 
-/// Waits until `dir` is moved, removed or replaced. After that, the engine would work on other files than the user does.
+/// Waits until `dir` is moved, removed or replaced. The engine must then stop, because its open directory is no longer at that path.
 async fn wait_until_displaced(dir: &Path) {
     // Include the inode of the lock file, to detect that `.sync` was removed and created again.
     let place = || {

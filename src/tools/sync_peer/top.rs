@@ -176,7 +176,7 @@ fn downloads(now: &Value) -> Vec<String> {
     titled("Missing files", lines)
 }
 
-/// Lists the skipped files and the conflict copies, which the user must resolve.
+/// Lists the files that the user must deal with: conflict copies, and files that cannot be synchronised.
 fn needs_attention(now: &Value) -> Vec<String> {
     let copies = list(&now["copies"]).iter().map(|copy| format!("  {}: conflict copy", text(copy)));
     let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}: {}", display_path(one), text(&one["why"])));

@@ -1,4 +1,4 @@
-//! Converts the changes of a path to a trace for `netsim draw`, with one lane per device and one colour per version.
+//! Converts the history of a file to input for `netsim draw`. The diagram has one row per device and one colour per version.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -16,8 +16,8 @@ use crate::sim::jsonl;
 use crate::sim::observe::{Label, Look, facts};
 use crate::sim::trace::{Flight, Moment, What};
 
-/// Prints the trace for `path`. If device B replaced a version that device A wrote, an arrow from A to B shows the transfer of that
-/// version.
+/// Prints the history of `path` as a trace for `netsim draw`. If device B overwrote a version from device A, an arrow from A to B shows the
+/// transfer of that version.
 pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let path = logged_path(&history, path);

@@ -1,4 +1,4 @@
-//! `sync-peer verify`: checks that the files of a directory match its log.
+//! `sync-peer verify`: checks that the files of a directory match its event log.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,8 +17,8 @@ use crate::tools::counted;
 const MTIME_TOLERANCE: u64 = 2_000_000_000;
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
-/// Returns the number and the total size of the files in `tree` that are missing on the disk or have another size or time. Reads no file
-/// contents.
+/// Counts the files in `tree` that are missing on the disk, or that differ in size or modification time. Returns their number and total
+/// size. Does not read the files.
 pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
     let (rules, _) = IgnoreRules::read(disk)?;
     let (mut files, mut bytes) = (0, 0_u64);
@@ -34,7 +34,7 @@ pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64
     Ok((files, bytes))
 }
 
-/// Verifies every signature in the log, and compares the content of every file with the log.
+/// Verifies every signature in the event log, and checks that every file has the content that the log records.
 pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, true)?;
     let cannot = |error: io::Error| Failure::local(format!("cannot read {}: {error}", dir.display()));
@@ -63,7 +63,7 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let known: BTreeSet<_> = history.tree().iter().map(|(path, _)| path).collect();
     let mut open = vec![RelPath::root()];
     while let Some(directory) = open.pop() {
-        let Ok(names) = disk.list(&directory) else { continue }; // the loop above has reported unreadable paths that are in the log
+        let Ok(names) = disk.list(&directory) else { continue }; // if this directory is synchronised, the loop above has reported its errors
         for (name, stat) in names.into_iter().filter(|(name, _)| !name.eq_ignore_ascii_case(PRIVATE)) {
             let Ok(path) = directory.join(&name) else { continue }; // `sync-peer status` reports invalid names
             if rules.is_ignored(&path, stat.kind == Is::Directory) || matches!(stat.kind, Is::Other(_)) {

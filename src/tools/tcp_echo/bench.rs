@@ -90,10 +90,10 @@ fn interval(text: &str) -> Result<Duration, String> {
 /// Minimum for `--interval`. Each row merges the histograms of all threads, which takes a fraction of a millisecond.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
-/// Maximum number of bytes in flight on one connection. This limits the memory for a window of messages.
+/// Maximum number of bytes in flight on one connection. This limits the memory that a large `--window` can use.
 const MAX_BYTES_IN_FLIGHT: usize = 64 << 20;
 
-/// Maximum number of messages in flight on all connections. This limits the memory for their due times.
+/// Maximum number of messages in flight on all connections. This limits memory use, because a timestamp is stored for each message.
 const MOST_MESSAGES: usize = 16 << 20;
 
 fn size(text: &str) -> Result<usize, String> {
@@ -365,7 +365,7 @@ impl Report {
     }
 }
 
-/// Compares the messages that were due under `--rate` with the messages that were answered.
+/// Compares the number of messages that `--rate` required with the number of replies.
 struct RateCheck {
     messages: u64,
     /// Whether the rate was reached. The tolerance is 1 %, plus the messages that may still be in flight at the end.
@@ -381,7 +381,7 @@ impl RateCheck {
     }
 }
 
-/// Describes a run in which the replies stopped long before the end. The mean rate of such a run would be misleading.
+/// Describes a benchmark in which the replies stopped long before the end, so that the mean rate would be misleading.
 struct Stall {
     /// Seconds from the start of the measurement to the last reply.
     after: f64,

@@ -76,7 +76,7 @@ pub(super) fn place(text: &str) -> Result<String, String> {
     }
 }
 
-/// Returns the path of a `unix:PATH` address. An address such as `unix:7000` means a port on the host "unix", and returns `None`.
+/// Returns the path of a `unix:PATH` address. Returns `None` for an address such as `unix:7000`, which is a port on a host named "unix".
 pub(super) fn unix_path(addr: &str) -> Option<&Path> {
     addr.strip_prefix("unix:").filter(|path| path.parse::<u16>().is_err()).map(Path::new)
 }

@@ -74,8 +74,8 @@ fn encode_in_zlib(latency: &Histogram<u64>) -> Vec<u8> {
     [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat()
 }
 
-/// Returns the V2 encoding of the histogram: a header, then the counts up to the highest latency. A negative number `-n` stands for `n`
-/// counts of zero.
+/// Returns the V2 encoding of the histogram: a header, then the count of each bucket up to the highest latency. A negative count `-n`
+/// stands for `n` empty buckets.
 fn encoded(latency: &Histogram<u64>) -> Vec<u8> {
     let counts: Vec<_> = latency.iter_all().map(|value| value.count_at_value()).collect();
     let last = counts.iter().rposition(|count| *count > 0).unwrap_or(0);

@@ -301,7 +301,7 @@ impl Printer<'_> {
         self.output.line(&event.to_string())
     }
 
-    /// Prints a part of the echoed stream. Raw data is printed unchanged in text mode, and everything else as one line per payload.
+    /// Prints received data. In text mode, unframed data is printed unchanged. In all other cases, each payload gets its own line.
     fn part(&mut self, payload: &Bytes) -> Result<(), Failure> {
         self.notice = is_notice(payload).then(|| payload.clone());
         match self.framing {

@@ -253,7 +253,7 @@ fn log(event: &Event) {
     }
 }
 
-/// Passes an event to `put` as a JSON line. A failed connection gets an additional `error` line.
+/// Formats an event as a JSON line and calls `put` with it. For a failed connection, also calls `put` with an `error` line.
 fn event_lines(event: &Event, put: impl Fn(String)) {
     let line = |event: Value| put(event.to_string());
     match event {

@@ -12,7 +12,7 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
-/// The prefixes of a text line and of a JSON line.
+/// The text with which a datagram's output line starts, in text mode and in JSON mode.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
 
 #[derive(Debug)]
@@ -61,7 +61,7 @@ impl Lines {
         }
     }
 
-    /// Appends the line for `datagram`. In text mode, a stamped datagram shows its number and run instead of its payload.
+    /// Appends the line for `datagram`. For a datagram from `udp-send --stamp`, the text form shows its sequence number, not its payload.
     pub(super) fn append(&mut self, datagram: &Datagram<'_>, stamp: Option<&Stamp>, out: &mut Vec<u8>) {
         let text = if self.hex { None } else { text(datagram) };
         self.scratch.clear();
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn line_formats_are_stable_for_scripts() {
+    fn output_lines_have_exact_expected_format() {
         assert_eq!(line(false, false, &datagram(b"hello")), "Received 5 bytes from 127.0.0.1:40000: hello\n");
         assert_eq!(
             line(true, false, &datagram(b"hello")),
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_datagram_is_marked_and_shows_original_length() {
+    fn output_shows_original_length_of_truncated_datagram() {
         let cut = Datagram { len: 1000, ..datagram("grün".as_bytes()) };
         assert_eq!(line(false, false, &cut), "Received 1000 bytes from 127.0.0.1:40000 (5 kept): grün\n");
         assert!(line(true, false, &cut).ends_with("\"len\":1000,\"truncated\":true,\"text\":\"grün\"}\n"));
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn mapped_address_is_shown_as_ipv4_and_scope_id_is_kept() {
+    fn output_shows_ipv4_mapped_address_as_ipv4() {
         let mapped = Datagram { from: "[::ffff:192.0.2.1]:5".parse().unwrap(), ..datagram(b"") };
         assert!(line(false, false, &mapped).contains("from 192.0.2.1:5:"));
         let scoped = Datagram { from: "[fe80::1%3]:5".parse().unwrap(), ..datagram(b"") };
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn cached_address_is_updated_when_source_changes() {
+    fn output_shows_new_address_when_sender_changes() {
         let mut lines = Lines::new(false, false, 9000);
         let mut out = Vec::new();
         for port in [1, 1, 2, 1] {
@@ -238,7 +238,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn text_is_one_line_without_control_characters(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn text_output_has_no_control_characters(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let shown = line(false, false, &datagram(&bytes));
             prop_assert!(shown.ends_with('\n'));
             prop_assert!(!shown.trim_end_matches('\n').chars().any(char::is_control));
@@ -259,7 +259,7 @@ mod tests {
         }
 
         #[test]
-        fn cached_time_format_matches_uncached_format(
+        fn time_formatter_matches_humantime_crate(
             times in proptest::collection::vec((0..4_102_444_800_u64, 0..1_000_000_000_u32), 1..8),
         ) {
             let mut clock = TimeFormatter::default();

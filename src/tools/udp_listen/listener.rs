@@ -27,7 +27,7 @@ use crate::tools::{at, counted};
 
 /// Under load, udp-listen passes output to its writer thread in chunks of this size, because each handover costs a thread switch.
 const UDP_CHUNK_BYTES: usize = 64 << 10;
-/// How long udp-listen keeps reading buffered datagrams at shutdown. This is enough to empty any buffer, unless a flood continues.
+/// How long udp-listen keeps reading the socket buffer at shutdown. This empties any buffer, unless datagrams keep arriving quickly.
 const UDP_DRAIN: Duration = Duration::from_millis(500);
 
 pub(super) struct Listener<'a> {
@@ -97,7 +97,7 @@ impl<'a> Listener<'a> {
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // A closed stdout is an error only if datagrams are printed to it. Otherwise the reader may close the pipe after the ready line.
+        // If datagrams go to stdout, a closed stdout is an error. Otherwise the reader may close it once the address is printed.
         let prints_to_stdout = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut stdout_closed = pin!(closed::stdout());
         loop {
@@ -115,12 +115,12 @@ impl<'a> Listener<'a> {
                 () = tick(&mut stats) => self.interval()?,
                 () = &mut failed => return Ok(End::Output),
                 () = &mut stdout_closed, if prints_to_stdout => return Err(Failure::new(Kind::ClosedPipe, "")),
-                // Receiving has priority until a chunk of output is full. The output is queued as soon as no datagram is available.
+                // Keep receiving until the output buffer is full or no datagram is waiting. Only then pass the output to the writer.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
                     self.sink.handle(&self.socket, &datagram);
                 }), if self.pending.len() < UDP_CHUNK_BYTES => {
                     received.map_err(|error| cannot_receive(&error))?;
-                    // Kernel timestamps cost time for each datagram, so they are enabled only after a stamped datagram has arrived.
+                    // Kernel timestamps slow down receiving, so enable them only once a datagram from `udp-send --stamp` has arrived.
                     if !self.sink.runs.all().is_empty() {
                         self.receiver.ask_for_times(&self.socket).map_err(|error| cannot_receive(&error))?;
                     }
@@ -177,7 +177,7 @@ impl<'a> Listener<'a> {
         } else if self.args.out_file().is_some() {
             self.output.result(&interval, String::new)?;
         } else if self.pending.lines.len() < UDP_QUEUE_BYTES {
-            // The report is queued in order with the datagram lines. A stalled reader delays the report, but does not block this loop.
+            // Queue the report behind the pending datagram lines. If stdout is blocked, the report is delayed, but receiving continues.
             serde_json::to_writer(&mut self.pending.lines, &interval).expect("a Vec takes all");
             self.pending.lines.push(b'\n');
         }

@@ -56,15 +56,15 @@ impl fmt::Display for Event {
     }
 }
 
-/// Statistics of one run of stamped datagrams, prepared for printing.
+/// Statistics of the datagrams from one `udp-send --stamp` process, prepared for printing.
 #[derive(Debug, Serialize)]
 pub(super) struct RunReport {
     run: String,
     from: String,
-    /// The first sequence number that is counted. Present only if the run started before the listener.
+    /// The first sequence number that is counted. Present only if the sender started before the listener.
     #[serde(skip_serializing_if = "Option::is_none")]
     first: Option<u64>,
-    /// Number of datagrams sent, or `None` until the sender's end marker has arrived.
+    /// Number of datagrams sent, or `None` until the sender has reported this number in its final datagram.
     sent: Option<u64>,
     received: u64,
     lost: u64,
@@ -100,7 +100,7 @@ impl RunReport {
     }
 }
 
-/// Formats the statistics of a run, for example:
+/// Formats the statistics of one `udp-send --stamp` process, for example:
 /// `run 5f3a91c2d0e4b7a6 from 192.0.2.1:40000: 990 of 1000 received, 10 lost (1.00 %), 3 reordered, 2 duplicates; jitter 12.3 us`
 fn text(run: &Run) -> String {
     let expected = run.expected();

@@ -51,10 +51,10 @@ impl Sink {
         if let Some(port) = self.capture_port {
             capture::append(datagram, port, self.snap_len, &mut self.chunk.packets);
         }
-        // An end marker consists only of the stamp. A longer datagram with such a stamp counts as ordinary data.
+        // The final datagram of `udp-send --stamp` is only a header with the end flag. A longer datagram with that flag is ordinary data.
         let stamp = Stamp::read(datagram.bytes).filter(|stamp| !stamp.is_end || datagram.len == STAMP_BYTES);
         if let Some(stamp) = &stamp {
-            // The first datagrams may have no kernel timestamp, because timestamps are enabled only on demand.
+            // Kernel timestamps are enabled only after the first such datagram, so fall back to the current time.
             self.runs.take(stamp, datagram.from, datagram.at.or_else(|| Some(now())));
             if stamp.is_end {
                 return;

@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn table_lists_busiest_first_and_counts_every_datagram() {
+    fn source_table_lists_busiest_sender_first() {
         let mut sources = Sources::default();
         let addr = |number: usize| SocketAddr::from(([127, 0, (number >> 8) as u8, number as u8], 5));
         let all = UDP_SOURCES + 10;

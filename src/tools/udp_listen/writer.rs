@@ -109,7 +109,7 @@ impl Writer {
         let room = Arc::clone(&self.capacity).acquire_many_owned(size).await;
         let lines = std::mem::take(lines);
         if let Ok(room) = room {
-            let _ = self.chunks.send((lines, room)); // if the thread has stopped, `failed` reports that
+            let _ = self.chunks.send((lines, room)); // if the thread has stopped, the method `failed` reports the error
         }
     }
 

@@ -15,7 +15,7 @@ use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
 use crate::tools::udp_failure;
 
-/// Default size of a numbered datagram.
+/// Default size of a datagram with `--stamp`.
 const UDP_STAMPED_BYTES: usize = 64;
 
 /// Send UDP datagrams, and optionally print the replies
@@ -131,7 +131,7 @@ impl Args {
         Err(failed.expect("a name has an address"))
     }
 
-    /// Returns the payloads to send, and their feeder if they come from stdin. Fails if a payload has more than `longest` bytes.
+    /// Returns the payloads to send, and the channel for more lines if stdin is used. Fails if a payload has more than `longest` bytes.
     pub(super) fn payloads(&self, longest: usize) -> Result<(Payloads, Option<Feeder>), Failure> {
         let payloads = match self.filler_size() {
             Some(size) if self.stamp && size < STAMP_BYTES => {

@@ -1,4 +1,4 @@
-//! The payloads of `udp-send`: a repeated text, numbered filler, or the lines of stdin.
+//! The payloads of `udp-send`: a repeated text, generated data with a sequence number, or the lines of stdin.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
@@ -22,7 +22,7 @@ pub(super) type Feeder = mpsc::Receiver<Result<Vec<u8>, Failure>>;
 pub(super) enum Payloads {
     /// One payload that is sent repeatedly.
     Same(Vec<u8>),
-    /// One buffer per datagram of a batch. Each buffer starts with the datagram's number (from 1) or stamp, and is padded with dots.
+    /// Generated payloads, one per datagram of a batch. Each has a sequence number (from 1) or a `--stamp` header, followed by dots.
     Filler(Vec<Vec<u8>>),
     /// Lines from stdin that are not sent yet.
     Lines(VecDeque<Vec<u8>>),
@@ -66,7 +66,7 @@ impl Payloads {
         }
     }
 
-    /// Returns up to `at_most` payloads to send next. Filler is numbered from `sent + 1`, and includes `stamp` if one is given.
+    /// Returns up to `at_most` payloads to send next. Generated payloads are numbered from `sent + 1`, and start with `stamp` if given.
     pub(super) fn next(&mut self, sent: u64, at_most: usize, stamp: Option<Stamp>) -> Vec<&[u8]> {
         match self {
             Self::Same(bytes) => vec![bytes; at_most.min(UDP_SEND_BATCH)],
@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn filler_starts_with_number_truncated_to_fit() {
+    fn generated_payload_starts_with_sequence_number() {
         let mut payloads = Payloads::filler(4);
         assert_eq!(shown(&mut payloads, 0, 3), ["1...", "2...", "3..."]);
         assert_eq!(shown(&mut payloads, 99_998, 2), ["9999", "1000"]);

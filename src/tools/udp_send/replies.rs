@@ -19,7 +19,7 @@ pub(super) struct Inbox {
     /// Output that is not printed yet.
     pub(super) lines: Vec<u8>,
     started: Instant,
-    /// Id of the stamped run, and its round-trip times in nanoseconds.
+    /// With `--stamp`: the random id in this process's datagrams, and their round-trip times in nanoseconds.
     pub(super) round_trips: Option<(u64, Histogram<u64>)>,
 }
 
@@ -39,7 +39,7 @@ struct Reply<'a> {
 }
 
 impl Inbox {
-    /// `run` is the id of the run if the datagrams are stamped. `started` is the start time of the run.
+    /// `run` is the random id that `--stamp` puts into each datagram. `started` is the time at which sending started.
     pub(super) fn new(json: bool, hex: bool, run: Option<u64>, started: Instant) -> Self {
         let histogram = || Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
         let round_trips = run.map(|run| (run, histogram()));
@@ -49,7 +49,7 @@ impl Inbox {
     /// Records a reply. `sent` is the number of datagrams sent so far, and `last` is the time of the last send.
     pub(super) fn record(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
         self.replies += 1;
-        // If more than one datagram was sent, only a stamp can match a reply to its request.
+        // If several datagrams were sent, the round-trip time is known only if the reply echoes the send time that `--stamp` adds.
         let mut rtt = last.filter(|_| sent == 1).map(|last| last.elapsed());
         let mut number = None;
         if let Some((run, times)) = &mut self.round_trips
@@ -77,7 +77,7 @@ impl Inbox {
             serde_json::to_writer(&mut self.lines, &event).expect("a Vec takes all");
             self.lines.push(b'\n');
         } else if number.is_some() {
-            // Text mode does not print stamped replies. The summary reports their round-trip times.
+            // With `--stamp`, text mode prints no replies. The summary reports their round-trip times.
         } else if self.hex {
             hex::push(reply.bytes, &mut digits);
             writeln!(self.lines, "{digits}").expect("a Vec takes all");

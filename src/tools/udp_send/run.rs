@@ -1,4 +1,4 @@
-//! Creates the stamps for the datagrams of one run.
+//! Creates the header that `--stamp` puts into each datagram: a sender id, a sequence number and the send time.
 
 use std::time::{Duration, SystemTime};
 
@@ -6,10 +6,10 @@ use crate::cli::Failure;
 use crate::datagram::stamp::{Machine, Stamp};
 use crate::tools::entropy;
 
-/// One run of stamped datagrams.
+/// The data that all `--stamp` headers of this process share.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Run {
-    /// Random id that distinguishes this run from other runs.
+    /// Random id that distinguishes this process's datagrams from those of other `udp-send` processes.
     pub(super) id: u64,
     machine: Option<u64>,
 }
@@ -20,7 +20,7 @@ impl Run {
         Ok(Self { id, machine: Machine::here().mark(id) })
     }
 
-    /// Returns the stamp for a datagram that is about to be sent. `since` is the time since the start of the run.
+    /// Returns the `--stamp` header for a datagram that is about to be sent. `since` is the time since sending started.
     pub(super) fn stamp(&self, number: u64, since: Duration) -> Stamp {
         #[expect(clippy::disallowed_methods, reason = "a listener compares it with the kernel's time of arrival")]
         let at = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();

@@ -25,8 +25,8 @@ use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
 
-/// Delay before each copy of the end marker, which reports the number of datagrams sent. The delays add up to a third of a second, so that
-/// a full queue can drain before the last copy.
+/// With `--stamp`, a final datagram reports the number of datagrams sent. It is sent once after each of these delays. They add up to a
+/// third of a second, so that a full queue can drain before the last copy.
 const UDP_END_PAUSES: [Duration; 6] = [
     Duration::ZERO,
     Duration::from_millis(10),
@@ -47,7 +47,7 @@ pub(super) struct SendLoop<'a> {
     /// An error from stdin. It is reported after all earlier lines have been sent.
     input_error: Option<Failure>,
     pace: Option<Pace>,
-    /// Creates the stamps. `None` without `--stamp`.
+    /// Creates the header with sequence number and send time for each datagram. `None` without `--stamp`.
     run: Option<Run>,
     receiver: Receiver,
     inbox: Inbox,
@@ -166,7 +166,7 @@ impl<'a> SendLoop<'a> {
         Ok(())
     }
 
-    /// Sends the end marker with the number of stamped datagrams. The marker is repeated, because it can be lost.
+    /// With `--stamp`, sends a final datagram with the number of datagrams sent. Sends several copies, because a copy can be lost.
     async fn send_end_marker(&self) {
         let Some(run) = self.run.filter(|_| self.sent > 0) else { return };
         for pause in UDP_END_PAUSES {
@@ -199,7 +199,7 @@ impl<'a> SendLoop<'a> {
             Err(Failure::new(Kind::Deadline, message))
         };
         match self.inbox.replies {
-            // The kernel tries address resolution for several seconds before it reports an error.
+            // The datagram may still wait for ARP or neighbour discovery. The kernel reports a failure only after several seconds.
             0 if is_unsent(self.sender.socket()) == Some(true) => {
                 let to = self.to;
                 Err(Failure::new(

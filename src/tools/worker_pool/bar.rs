@@ -49,7 +49,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn time_left_needs_both_finished_and_remaining_jobs() {
+    fn remaining_time_is_estimated_from_finished_jobs() {
         let seconds = Duration::from_secs;
         assert_eq!(time_left(seconds(30), 0, 10), None);
         assert_eq!(time_left(seconds(30), 3, 6), Some(seconds(60)));

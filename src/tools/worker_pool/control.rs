@@ -1,4 +1,4 @@
-//! Stops the run on a signal, or when the reader of stdout closes the pipe.
+//! Stops the pool on a signal, or when the reader of stdout closes the pipe.
 
 use std::fs::File;
 use std::future;
@@ -28,16 +28,16 @@ pub(super) struct Control {
     pub(super) urgent: UrgentSignals,
     pub(super) pause: PauseSignals,
     pub(super) interval: Arc<Notify>,
-    /// True with `--json`. The summary event then reports the interruption, and no notice is printed.
+    /// True with `--json`. An interruption is then reported in the `summary` event instead of in a text message.
     pub(super) json: bool,
-    /// Number of the signal that stopped the run.
+    /// Number of the signal that stopped the pool.
     pub(super) signal: Option<u8>,
 }
 
 pub(super) type Printed = (Printer, Result<(), Failure>);
 
 impl Control {
-    /// Handles signals until the printer finishes. Returns `None` if the printer misses its deadline after the jobs were cancelled.
+    /// Handles signals until all job output is printed. Returns `None` if the jobs were cancelled and printing then timed out.
     pub(super) async fn run_until(
         &mut self,
         mut finished: oneshot::Receiver<Printed>,

@@ -1,11 +1,11 @@
-//! Implements `--halt`, which stops the run after jobs fail.
+//! Implements `--halt`, which stops the pool after jobs fail.
 
 /// The value of `--halt`, which has the same syntax as in GNU parallel.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Halt {
     /// Runs all jobs regardless of failures.
     Never,
-    /// Stops the run when the number of failed jobs reaches `failures`.
+    /// Stops the pool when the number of failed jobs reaches `failures`.
     After {
         failures: Failures,
         /// If true, running jobs are terminated. If false, they can finish.
@@ -13,7 +13,7 @@ pub(super) enum Halt {
     },
 }
 
-/// The number of failed jobs that stops the run.
+/// The number of failed jobs that stops the pool.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Failures {
     Count(u64),
@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn percentage_threshold_requires_known_job_total() {
+    fn failure_percentage_applies_only_if_job_count_is_known() {
         let tenth = Failures::Percent(10);
         assert!(tenth.are_reached(2, Some(20)) && !tenth.are_reached(1, Some(20)) && !tenth.are_reached(9, None));
     }

@@ -1,4 +1,4 @@
-//! Shares the progress of the job reader with the other threads.
+//! Shares the progress of reading the job input with the other threads.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use crate::cli::Failure;
 pub(super) struct Intake {
     pub(super) submitted: AtomicU64,
     pub(super) skipped: AtomicU64,
-    /// Number of skipped jobs that the job log lists as failed.
+    /// Number of jobs that were skipped although the job log records that they failed earlier.
     pub(super) skipped_failed: AtomicU64,
     failure: Mutex<Option<String>>,
 }

@@ -27,10 +27,10 @@ use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
 
-/// Maximum delay before a job is retried. If a job depends on a service that is down, it notices the recovery within a minute.
+/// Maximum delay before a job is retried. If the job needs a service that is down, the job resumes soon after the service recovers.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// Time limit for retrying a spawn that hit a process or file limit while no other job is running. Unrelated processes may exit and free
-/// resources in this time.
+/// How long to retry starting a command that hits a process or file limit, if no other job is running. Unrelated processes may exit and
+/// free resources in this time.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Range of the exponential backoff between attempts to start a job after hitting a process or file limit.
 pub(crate) const START_PAUSE: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_millis(500);
@@ -42,7 +42,7 @@ pub(super) struct Job {
     pub(super) input: Input,
 }
 
-/// Settings and state that all jobs of a run share.
+/// Settings and state that all jobs of the pool share.
 #[derive(Debug)]
 pub(super) struct Work {
     pub(super) template: Template,
@@ -71,16 +71,16 @@ pub(super) struct Work {
     pub(super) cancel: Cancel,
     pub(super) running: AtomicU64,
     pub(super) groups: Arc<Groups>,
-    /// Random prefix of the marks that identify the processes of this pool's jobs.
+    /// Random prefix of the environment marker by which the pool recognises its jobs' processes.
     pub(super) mark: String,
     pub(super) spawn_state: SpawnState,
     /// True if only errors are printed to stderr.
     pub(super) quiet: bool,
     pub(super) halted: AtomicBool,
     pub(super) has_winner: AtomicBool,
-    /// True if the run stopped because all hosts were down.
+    /// True if the pool stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// True if Ctrl-C killed a job that uses the terminal. The pool also gets SIGINT, but may handle it too late to stop the next job.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool's own SIGINT may be handled too late to prevent the next job.
     pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
     pub(super) is_stdout_closed: AtomicBool,
@@ -102,17 +102,17 @@ pub(super) enum OutputMode {
 /// State for spawning local commands, and for retrying when the system is out of processes or files.
 #[derive(Debug, Default)]
 pub(super) struct SpawnState {
-    /// Number of spawn attempts so far. Makes the mark of each command unique.
+    /// Number of spawn attempts so far. Gives each command a unique marker in its environment.
     commands: AtomicU64,
-    /// Cancelled as soon as the first command has started.
+    /// Token that is cancelled to signal that the first command has started.
     pub(super) one_started: CancellationToken,
-    /// Ensures that only one waiting job retries at a time.
+    /// Lets only one job at a time retry its start while the system is out of processes or files.
     retry_lock: Mutex<()>,
     /// Notified when a command exits and frees its resources.
     command_exited: Notify,
-    /// True after the warning that jobs must wait for resources was printed.
+    /// True once the pool has warned that jobs must wait for resources.
     has_warned: AtomicBool,
-    /// Error message, set if the run stopped because no command could be spawned.
+    /// Error message, set if the pool stopped because no command could be spawned.
     pub(super) exhausted: OnceLock<String>,
 }
 
@@ -195,8 +195,8 @@ impl Work {
 
     /// Runs `command` until it succeeds or the retries are used up. Returns the start time of the first attempt.
     ///
-    /// A job keeps its worker during the backoff. If all jobs fail because a service is down, the pool therefore slows down and retries do
-    /// not pile up.
+    /// A job occupies its worker while it waits for a retry. If a failed service makes all jobs fail, the pool therefore slows down, and
+    /// retries do not pile up.
     async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
         let (mut backoff, mut start_time) = (self.backoff, Instant::now());
         let streams = match &self.output_mode {
@@ -242,7 +242,7 @@ impl Work {
             if let Some(pace) = &self.throttle {
                 self.stop.run_until_cancelled(pace.wait()).await?;
             }
-            // The connection may have ended during the delay.
+            // The connection to the host may have closed while the job waited for `--delay`.
             if slot.as_ref().and_then(|slot| slot.link.as_ref()).is_none_or(Link::is_open) {
                 break slot;
             }
@@ -262,7 +262,7 @@ impl Work {
         Some(attempt)
     }
 
-    /// Waits for a free slot on a host. Stops the run if all hosts are down.
+    /// Waits for a free slot on a host. Stops the pool if all hosts are down.
     async fn slot<'a>(&self, hosts: &'a Hosts, last: Option<&str>) -> Option<Slot<'a>> {
         let slot = self.stop.run_until_cancelled(hosts.slot(last)).await?;
         if slot.is_none() {
@@ -283,8 +283,8 @@ impl Work {
         Some((at, outcome.into()))
     }
 
-    /// Spawns `command`, retrying while the system is out of resources. Returns `None` if the run stops first. A shortage that persists
-    /// while no other job is running also stops the run.
+    /// Spawns `command`, and retries while the system is out of processes or files. Returns `None` if the pool stops first. Stops the pool
+    /// if the shortage persists although no other job is running.
     async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
         let tried = self.try_start(command, streams);
@@ -351,7 +351,7 @@ impl Work {
                     self.cancel_all();
                 }
             }
-            // Stop the run, because later jobs could not store their output either.
+            // Stop the pool, because later jobs could not store their output either.
             _ if matches!(ending.error, Some(JobError::Output(_))) => self.stop.cancel(),
             Status::Ok | Status::Failed | Status::Timeout | Status::Cancelled | Status::Lost => {}
         }
@@ -368,7 +368,7 @@ impl Work {
 
     /// Prints a message to stderr, overwriting the line of the progress bar. The bar is redrawn below the message.
     ///
-    /// Does not take the bar's lock, because the printer holds that lock while stdout is blocked.
+    /// Does not lock the progress bar, because the thread that prints job output holds that lock while stdout is blocked.
     pub(super) fn print_notice(&self, what: &str) {
         if self.quiet {
             tracing::debug!("{what}");
