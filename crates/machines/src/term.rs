@@ -1,4 +1,4 @@
-//! The election term, which Raft, bully and replica share.
+//! The election term. The protocols `raft`, `bully` and `replica` all use this type.
 
 use std::fmt;
 
@@ -9,8 +9,8 @@ use std::fmt;
 pub struct Term(pub u64);
 
 impl Term {
-    /// Largest accepted increase of the term in one message. No cluster holds this many elections while a node is down. A larger jump is an
-    /// error, and accepting it could exhaust the term numbers.
+    /// Maximum amount by which one message may increase a node's term. No cluster holds this many elections while a node is down. A larger
+    /// jump is an error, and accepting it could exhaust the term numbers.
     const MAX_JUMP: u64 = 1 << 32;
 
     #[must_use]
@@ -18,7 +18,7 @@ impl Term {
         Self(self.0.saturating_add(1))
     }
 
-    /// Returns true if a node whose highest term is `known` may accept a message with this term.
+    /// Returns true if this term is at most `MAX_JUMP` above `known`, the highest term that the receiving node has seen.
     pub(crate) const fn is_plausible_after(self, known: Self) -> bool {
         self.0.saturating_sub(known.0) <= Self::MAX_JUMP
     }

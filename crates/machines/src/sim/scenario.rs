@@ -1,8 +1,10 @@
 //! Defines and runs the simulated test of a protocol.
 //!
-//! A run has two phases. The first phase injects faults that the seed determines. Then all faults end ("healing"), and the nodes must
-//! recover within a time limit. To be simulated, a protocol implements [`Observable`] for its machine, and a [`Scenario`] that acts as its
-//! clients and checks its properties.
+//! A simulation has two phases. The first phase injects random faults, which the seed determines. In the second phase, all faults have
+//! ended and the nodes must recover within a time limit.
+//!
+//! A protocol needs two parts to be simulated: its state machine implements [`Observable`], and a [`Scenario`] acts as its clients and
+//! checks its properties.
 
 use std::any::Any;
 use std::collections::BTreeMap;
@@ -21,7 +23,7 @@ use super::trace::{Keep, Moment};
 use super::world::{Occurrence, Spawn, World};
 use crate::protocol::{Protocol, Time};
 
-/// Limit on the steps per node in one second of virtual time; more steps count as a livelock. A busy node needs less than a fifth of this.
+/// Maximum number of steps per node and virtual second. More steps count as a livelock. A busy node needs less than a fifth of this.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
 
 /// The type that identifies a node in scenario `S`.
@@ -32,10 +34,10 @@ pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
 pub trait Scenario: fmt::Display + Sized + 'static {
     /// The state machine that each node runs.
     type Machine: Observable;
-    /// Statistics of a run. The statistics of several runs are summed.
+    /// Statistics of one simulation. They are summed over all seeds.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// Kinds of faults that the scenario injects itself, in addition to the faults of the world.
+    /// Kinds of faults that the scenario injects itself, in addition to those that the simulator injects.
     const OWN_FAULTS: &'static [Kind] = &[];
     /// Default number of nodes.
     const NODES: usize = 5;
@@ -43,13 +45,13 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     const MOST_NODES: usize = 99;
     /// Time limit for all nodes to recover after the faults end.
     const RECOVERY: Duration;
-    /// Text for reports that describes a successful recovery, such as "served a write".
+    /// The words that a report uses for a successful recovery, such as "served a write".
     const RECOVERED: &'static str = "recovered";
 
     /// Creates the scenario with random parameters. An implementation must call [`Draws::new`].
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self;
 
-    /// Returns the random parameters of the world: its seed and its fault rates.
+    /// Returns the random seed and the fault rates of the simulated network and disks.
     fn draws(&self) -> &Draws;
 
     /// Returns the initial nodes.
@@ -64,7 +66,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Performs the actions that are due, such as client requests.
     fn act(&mut self, world: &mut World<Self::Machine>);
 
-    /// Handles an event of the world and checks the properties of the protocol.
+    /// Handles a simulator event, such as a crash, and checks the properties of the protocol.
     fn on_occurrence(
         &mut self,
         world: &mut World<Self::Machine>,
@@ -79,21 +81,21 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Describes the nodes that have not recovered, for the report of a liveness violation.
     fn missing(&self, world: &World<Self::Machine>) -> String;
 
-    /// Checks the properties that can only be checked at the end of a run.
+    /// Checks the properties that can only be checked at the end of the simulation.
     fn check_end(&self, _world: &World<Self::Machine>) -> Result<(), String> {
         Ok(())
     }
 
     fn figures(&self) -> Self::Figures;
 
-    /// Runs one seed. An implementation can override this method with a call of [`perform`]. The simulation is then compiled once, in the
+    /// Runs the simulation for one seed. Override this method with a call to [`perform`] to compile the simulation only once, in the
     /// scenario's own crate, instead of in every calling crate.
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
 }
 
-/// The options of a simulated run.
+/// The options of a simulation.
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub nodes: usize,
@@ -103,7 +105,7 @@ pub struct Plan {
     pub faults: Option<Vec<Kind>>,
     /// Sync latencies of the disks, assigned to the nodes round-robin. If the list is empty, all disks are fast.
     pub disks: Vec<RangeInclusive<Duration>>,
-    /// Named parameters that override the random choices. Each scenario defines which names it accepts.
+    /// Fixed values, by name, for parameters that are otherwise random. Each scenario defines which names it accepts.
     pub choices: BTreeMap<&'static str, String>,
     /// Level of detail of the trace.
     pub keep: Keep,
@@ -133,16 +135,16 @@ impl Default for Plan {
     }
 }
 
-/// The parameters of the world that the seed of a run determines.
+/// The randomly chosen parameters of the simulated network and disks.
 #[derive(Clone, Debug)]
 pub struct Draws {
-    /// Seed of the world's random number generator.
+    /// Seed of the simulator's random number generator.
     pub seed: u64,
     pub faults: Faults,
 }
 
 impl Draws {
-    /// Draws a world seed and random rates for the faults that `plan` enables.
+    /// Chooses a random seed, and random rates for the faults that `plan` enables.
     pub fn new(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let seed = rng.next_u64();
         Self { seed, faults: Faults::draw(rng).only(|kind| plan.has(kind)) }
@@ -155,11 +157,11 @@ pub struct Report<F> {
     pub faults: Tally,
     /// Time from the end of the faults until all nodes had recovered.
     pub recovery: Duration,
-    /// Hash of the trace. Meaningful only if the plan records the hash.
+    /// Hash of the trace. Meaningless if `Plan::keep` is `Keep::Nothing`.
     pub trace_hash: u64,
-    /// Events of the run. Empty unless the plan records events.
+    /// Events of the simulation. Empty unless `Plan::keep` is `Keep::Moments`.
     pub trace: Vec<Moment>,
-    /// Duration of the run in virtual time.
+    /// Duration of the simulation in virtual time.
     pub virtual_time: Duration,
     /// Statistics that are specific to the scenario.
     pub figures: F,
@@ -170,22 +172,22 @@ pub struct Report<F> {
 pub struct Violation {
     /// Description of the violated property and of the nodes involved.
     pub what: String,
-    /// Events up to the violation. Empty unless the plan records events.
+    /// Events up to the violation. Empty unless `Plan::keep` is `Keep::Moments`.
     pub trace: Vec<Moment>,
 }
 
 /// A simulation that runs from a seed: any [`Scenario`], or a simulation of code that does not implement `Protocol`.
 pub trait Experiment: 'static {
-    /// Statistics of a run. The statistics of several runs are summed.
+    /// Statistics of one simulation. They are summed over all seeds.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// Plural noun for the participants in reports.
+    /// The word that reports use for the participants, in the plural.
     const PARTICIPANTS: &'static str = "nodes";
     /// Default number of participants.
     const COUNT: usize;
     /// Largest number of participants that is worth simulating.
     const MOST: usize;
-    /// Text for reports that describes the successful end of a run.
+    /// The words that a report uses for a simulation that ended successfully.
     const DONE: &'static str;
 
     /// Returns all kinds of faults that this simulation can inject.
@@ -194,7 +196,7 @@ pub trait Experiment: 'static {
     /// Describes the parameters that `seed` chooses.
     fn draws(seed: u64, plan: &Plan) -> String;
 
-    /// Runs one seed and stops at the first violation.
+    /// Runs the simulation for one seed, and stops at the first violated property.
     fn run(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation>;
 }
 
@@ -223,12 +225,12 @@ pub fn draw<S: Scenario>(seed: u64, plan: &Plan) -> S {
     S::draw(&mut ChaCha8Rng::seed_from_u64(seed), plan)
 }
 
-/// Runs one seed and stops at the first violation.
+/// Runs the simulation for one seed, and stops at the first violated property.
 pub fn run<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     S::run_seed(seed, plan)
 }
 
-/// Runs one seed. This is the implementation behind [`Scenario::run_seed`].
+/// Runs the simulation for one seed. This is the implementation behind [`Scenario::run_seed`].
 pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>, Violation> {
     let scenario: S = draw(seed, plan);
     let peers = scenario.peers();

@@ -1,4 +1,4 @@
-//! Runs many seeds in parallel and reports the results in seed order.
+//! Runs a simulation for many seeds in parallel, and reports the results in seed order.
 
 use std::collections::BTreeMap;
 use std::io;
@@ -11,7 +11,7 @@ use std::thread;
 use super::scenario::{Experiment, Plan, Report, Violation};
 use super::trace::Keep;
 
-/// The determinism check runs a seed twice if the seed is a multiple of this number.
+/// Seeds that are multiples of this number are simulated twice, to check that the simulation is deterministic.
 pub const DETERMINISM_EVERY: u64 = 10;
 
 /// Runs the seeds and passes each result to `each` in seed order, until `each` returns false. Uses fewer threads if the system cannot start

@@ -1,4 +1,4 @@
-//! The trace of a run: a hash of all events and, optionally, the list of events.
+//! The trace of a simulation: a hash of all events and, optionally, the list of events.
 
 use std::fmt::{self, Write};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::observe::{Label, Look};
 use crate::protocol::Time;
 
-/// Selects how much of a run the trace records.
+/// Selects how much of a simulation the trace records.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
 pub enum Keep {
     /// Record nothing. This is the fastest mode.
@@ -36,7 +36,7 @@ pub enum What {
     Delivered(Flight),
     /// A message was lost.
     Lost(Flight, Loss),
-    /// The visible state of a node changed.
+    /// The state of a node changed, for example its role.
     Changed {
         node: usize,
         /// The new value of the part of the state that changed.
@@ -104,7 +104,7 @@ impl Loss {
     }
 }
 
-/// Records the events of a run in the detail that `Keep` selects.
+/// Records the events of a simulation. `Keep` selects the level of detail.
 #[derive(Debug)]
 pub struct Trace {
     keep: Keep,
@@ -130,7 +130,7 @@ impl Trace {
         }
     }
 
-    /// Records an event. Calls the closure only if the trace records events.
+    /// Records the event that `what` returns. Does nothing unless the mode is `Keep::Moments`.
     pub fn moment(&mut self, at: Time, what: impl FnOnce() -> What) {
         if self.keeps_moments() {
             self.moments.push(Moment { at: at.since_epoch(), step: self.step, what: what() });

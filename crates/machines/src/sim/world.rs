@@ -34,8 +34,7 @@ pub struct World<P: Observable> {
     last_message_id: u64,
     spawn: Spawn<P>,
     peers: Vec<P::Peer>,
-    /// All peer ids in the order of their first appearance. This order gives the node numbers in the trace. Includes ids that belong to no
-    /// node.
+    /// All peer ids seen so far, including ids that belong to no node. An id's position in this list gives its node number in the trace.
     numbers: RefCell<Vec<P::Peer>>,
     nodes: BTreeMap<P::Peer, SimNode<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
@@ -49,7 +48,7 @@ pub struct World<P: Observable> {
     step_rate: (u64, u64),
 }
 
-/// An event that the world reports to the scenario.
+/// An event that the simulator reports to the `Scenario`.
 #[derive(Debug)]
 pub enum Occurrence<P: Protocol> {
     /// A machine emitted an event to its application.
@@ -68,13 +67,13 @@ struct SimNode<P: Protocol> {
     disk: Vec<P::Record>,
     /// The batch of records that is being written to the disk.
     writing: Option<Vec<P::Record>>,
-    /// Counter that changes at each start and crash. Events scheduled with an older value are ignored.
+    /// Counter that increases at each start and crash of the node. Scheduled events carry this value, and are ignored if it has changed.
     boot: u64,
     paused_until: Time,
     /// True if the node is stopped permanently.
     retired: bool,
     wake_at: Option<Time>,
-    /// The visible state that the trace last recorded.
+    /// The node state that was last recorded in the trace.
     last_looks: Vec<Look>,
 }
 
@@ -120,7 +119,7 @@ impl<P: Observable> World<P> {
         self.now
     }
 
-    /// Returns the world's random number generator, for use by the scenario.
+    /// Returns the simulator's random number generator, for use by the `Scenario`.
     pub const fn rng(&mut self) -> &mut ChaCha8Rng {
         &mut self.rng
     }
@@ -149,7 +148,7 @@ impl<P: Observable> World<P> {
         self.trace.take_moments()
     }
 
-    /// Returns all nodes that are not retired.
+    /// Returns all nodes, except those that `retire` has stopped permanently.
     pub fn peers(&self) -> &[P::Peer] {
         &self.peers
     }
@@ -174,7 +173,7 @@ impl<P: Observable> World<P> {
         std::mem::take(&mut self.occurrences)
     }
 
-    /// Sets the sync latency of the node's disk for all later writes.
+    /// Sets how long later syncs take on the node's disk.
     pub fn set_disk(&mut self, node: P::Peer, sync: RangeInclusive<Duration>) {
         self.disks.insert(node, sync);
     }
@@ -226,7 +225,7 @@ impl<P: Observable> World<P> {
         self.occurrences.push(Occurrence::Crashed { node });
     }
 
-    /// Restarts `node` from its disk, unless the node is running or retired.
+    /// Restarts `node` from its disk, unless the node is running or was stopped permanently.
     pub fn restart(&mut self, node: P::Peer) {
         let state = self.nodes.get_mut(&node).expect("a node");
         if state.host.is_some() || state.retired {
@@ -393,7 +392,7 @@ impl<P: Observable> World<P> {
         }
     }
 
-    /// Does the driver's work after a step: schedules the next timer, starts a disk write, sends messages and reports events.
+    /// Carries out the effects of a node's last step: schedules the next timer, starts a disk write, sends messages and reports events.
     fn settle(&mut self, node: P::Peer) {
         let state = self.nodes.get_mut(&node).expect("a node");
         let host = state.host.as_mut().expect("it is up");
@@ -469,7 +468,7 @@ impl<P: Observable> World<P> {
         Flight { id, from: self.number(from), to: self.number(to), label: P::label(message) }
     }
 
-    /// Records changes of the node's visible state in the trace. Does nothing while the node has records that are not durable.
+    /// Records changes of the node's state in the trace. Does nothing until all records of the node are durable.
     fn record_changes(&mut self, node: P::Peer) {
         if !self.trace.keeps_moments() {
             return;

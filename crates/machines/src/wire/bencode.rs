@@ -219,7 +219,7 @@ impl Sink for BytesMut {
     }
 }
 
-/// A sink that fills a preallocated slice. The slice must be large enough for the whole output.
+/// Writes the encoder's output into a preallocated slice. The slice must be large enough for the whole output.
 #[derive(Debug)]
 pub struct Room<'a>(pub &'a mut [u8]);
 
@@ -232,7 +232,7 @@ impl Sink for Room<'_> {
     }
 }
 
-/// A sink that only counts the bytes.
+/// Counts the bytes of the encoder's output without storing them.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Length(pub usize);
 
@@ -278,7 +278,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn dictionary_is_decoded_in_one_pass() {
+    fn decoder_reads_dictionary_in_one_pass() {
         let text = b"d1:bi-7e1:ali1e3:xyze1:cd1:xleee rest";
         let mut from = Decoder::new(text);
         assert!(from.dictionary().unwrap());
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn non_canonical_value_decodes_but_fails_canonical_check() {
+    fn only_strict_check_rejects_non_canonical_values() {
         for good in ["0:", "12:Hello World!", "i0e", "i-1e", "i99999999999999999999e", "le", "d1:ai1e2:aale1:b0:e"] {
             assert_eq!(check_canonical(good.as_bytes()), Ok(()), "{good}");
         }
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn depth_and_number_of_values_are_limited() {
+    fn decoder_rejects_too_deep_or_too_long_lists() {
         let nested = |depth| ["l".repeat(depth), "e".repeat(depth)].concat();
         assert!(Decoder::new(nested(MAX_DEPTH).as_bytes()).raw().is_ok());
         assert!(Decoder::new(nested(MAX_DEPTH + 1).as_bytes()).raw().is_err());

@@ -1,4 +1,4 @@
-//! The envelope around each message between peers: a [length frame](super::frame) whose first byte is the format version.
+//! The envelope around each message between peers: a [length-prefixed frame](super::frame) whose first byte is the format version.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
@@ -64,7 +64,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn envelopes_are_reassembled_from_any_split(
+        fn envelopes_can_arrive_in_pieces_of_any_size(
             frames in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..100), 0..10),
             split in 1usize..50,
         ) {
@@ -85,7 +85,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_never_reserve_more_than_the_limit(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn buffer_stays_small_if_input_is_random(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let mut buffer = BytesMut::from(&bytes[..]);
             while let Ok(Some(_)) = take(&mut buffer, 1000) {}
             prop_assert!(buffer.capacity() <= 4096);
@@ -103,7 +103,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_version_and_empty_frame_are_rejected() {
+    fn envelope_without_known_version_is_rejected() {
         assert_eq!(take(&mut BytesMut::from(&[0, 0, 0, 9, 7][..]), 100), Err(EnvelopeError::Version(7)));
         assert_eq!(take(&mut BytesMut::from(&[0, 0, 0, 0][..]), 100), Err(EnvelopeError::Empty));
     }

@@ -110,11 +110,10 @@ impl Scanner {
         }
     }
 
-    /// Returns the total size and the number of the complete frames in `arrived`. The caller must pass the remaining bytes again, as for
-    /// [`Scanner::first`].
+    /// Returns `(total bytes, count)` of the complete frames in `arrived`. The next call must start with the remaining bytes.
     ///
     /// # Errors
-    /// If the first frame is too large. A later oversized frame is reported once it has become the first.
+    /// If the first frame is too large. An oversized frame further back is reported by a later call.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
         let (mut end, mut frames) = (0, 0);
         loop {
@@ -159,7 +158,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn frames_are_reassembled_from_any_split(
+        fn frames_can_arrive_in_pieces_of_any_size(
             framing in framing(),
             payloads in proptest::collection::vec(proptest::collection::vec(any::<u8>(), 0..100), 0..20),
             cuts in proptest::collection::vec(any::<usize>(), 0..40),
@@ -180,7 +179,7 @@ mod tests {
         }
 
         #[test]
-        fn bulk_and_incremental_scans_find_same_frames(
+        fn all_ways_of_scanning_find_same_frames(
             framing in framing(),
             bytes in proptest::collection::vec(prop_oneof![Just(0u8), Just(b'\n'), Just(1), any::<u8>()], 0..200),
             cuts in proptest::collection::vec(any::<usize>(), 0..10),
@@ -227,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn unterminated_line_is_rejected_above_limit() {
+    fn incomplete_line_is_rejected_if_too_long() {
         let mut scanner = Scanner::new(Framing::Lines, 10);
         assert_eq!(scanner.first(&[b'x'; 10]), Ok(None));
         assert_eq!(scanner.first(&[b'x'; 11]), Err(FrameError::TooLarge { len: 11, max: 10 }));
@@ -235,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn newline_search_resumes_at_previous_position() {
+    fn scanner_does_not_search_same_bytes_twice() {
         let mut scanner = Scanner::new(Framing::Lines, 1 << 20);
         assert_eq!(scanner.first(b"abc"), Ok(None));
         assert_eq!(scanner.searched, 3);

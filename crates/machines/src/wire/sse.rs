@@ -10,7 +10,7 @@ use thiserror::Error;
 /// The header in which a reconnecting client sends the last event id that it received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 
-/// The event id that a server sends after `event: gone`, which means that the missed events are unavailable. A browser reconnects
+/// The event id that a server sends after it has reported that missed events are no longer available (`event: gone`). A browser reconnects
 /// automatically with this id. The server recognises the id and stops the browser from reconnecting again.
 pub const GONE: &str = "gone";
 
@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn messages_are_reassembled_from_any_split(
+        fn messages_can_arrive_in_pieces_of_any_size(
             sent in proptest::collection::vec((any::<u64>(), proptest::option::of(".*")), 0..10),
             split in 1usize..50,
         ) {
@@ -146,7 +146,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_input_does_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
+        fn parser_does_not_panic_on_random_input(bytes in proptest::collection::vec(any::<u8>(), 0..300)) {
             let mut parser = Parser::new(100);
             parser.push(&bytes);
             while let Ok(Some(_)) = parser.next_message() {}
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn unterminated_line_is_rejected_above_limit() {
+    fn incomplete_line_is_rejected_if_too_long() {
         let mut parser = Parser::new(100);
         parser.push(&[b'x'; 100]);
         assert_eq!(parser.next_message(), Ok(None));

@@ -41,7 +41,7 @@ const fn after(nanos: u64) -> Time {
 }
 
 #[test]
-fn raft_message_encoding_is_unchanged() {
+fn raft_messages_keep_their_wire_format() {
     use raft::{Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Message, Payload, Position, Round, Term};
     let at = |term, index| Position { term: Term(term), index: Index(index) };
     let message = |body| Message { term: Term(7), body };
@@ -102,7 +102,7 @@ fn raft_message_encoding_is_unchanged() {
 }
 
 #[test]
-fn forwarded_request_encoding_is_unchanged() {
+fn forwarded_requests_keep_their_wire_format() {
     use raft_kv::{Message, RequestId};
     let (id, term) = (RequestId(3), raft::Term(7));
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
@@ -144,7 +144,7 @@ fn forwarded_request_encoding_is_unchanged() {
 }
 
 #[test]
-fn replica_message_encoding_is_unchanged() {
+fn replica_messages_keep_their_wire_format() {
     use replica::{Append, Base, Body, Chunk, Entry, Epoch, Message, Offset, Payload, Position, StateHash, Term};
     let epoch = Epoch { term: Term(2), history: 0xabc };
     let at = |offset| Position { epoch, offset: Offset(offset) };
@@ -210,7 +210,7 @@ fn replica_message_encoding_is_unchanged() {
 }
 
 #[test]
-fn bully_message_encoding_is_unchanged() {
+fn bully_messages_keep_their_wire_format() {
     use bully::{Body, Message, Reason, Term};
     let message = |body| Message { term: Term(7), body };
     let sent = after(1000);

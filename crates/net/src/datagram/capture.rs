@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_gets_ipv6_header_and_mapped_address_gets_ipv4() {
+    fn ip_header_matches_address_family() {
         let six = packet("[2001:db8::1]:40000", "2001:db8::2", b"hi", 100);
         assert_eq!(six[16..24], [0x6b, 0x80, 0, 0, 0, 10, 17, 63]);
         assert_eq!(complement(sum(&six[56..]) + sum(&six[24..56]) + 17 + 10), 0);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_capture_keeps_its_complete_packets() {
+    fn complete_packets_are_kept_if_file_is_truncated() {
         let whole = |bytes: &[u8]| whole_length(BufReader::new(io::Cursor::new(bytes)), bytes.len() as u64);
         let (first, second) = (packet("192.0.2.1:1", "192.0.2.2", b"", 9), packet("[::1]:1", "::1", b"hello", 2));
         let file = [&file_header()[..], &first, &second].concat();

@@ -41,7 +41,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn group_is_parsed_with_optional_interface() {
+    fn multicast_group_may_name_an_interface() {
         let group = |text: &str| text.parse::<Group>();
         assert_eq!(group("239.1.2.3"), Ok(Group { address: "239.1.2.3".parse().unwrap(), interface: None }));
         let on_lo = group("ff15::1%lo").unwrap();

@@ -6,7 +6,7 @@
 //! - [`reply`]: rules and rate limits that prevent the abuse of replies;
 //! - [`sender`]: sends batches of datagrams at a fixed rate;
 //! - [`stamp`]: a header with a sequence number and the send time;
-//! - [`runs`]: counts lost, reordered and duplicate datagrams by their stamps;
+//! - [`runs`]: counts lost, reordered and duplicate datagrams by their sequence numbers;
 //! - [`capture`]: writes datagrams to a pcap file.
 //!
 //! UDP (RFC 768) can lose or duplicate a datagram without any notification. Only counters can reveal this, so these modules keep counts.

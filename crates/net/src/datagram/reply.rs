@@ -32,8 +32,8 @@ pub enum Withheld {
     UnknownDestination,
 }
 
-/// Checks whether the addresses of a datagram allow a reply. Returns the datagram's destination, from which the reply must be sent. `own`
-/// lists the addresses of this machine, and `port` is the local port.
+/// Checks whether a datagram may get a reply, given its source and destination. Returns the address from which to send the reply. `own`
+/// lists the addresses of this host, and `port` is the local port.
 pub fn may_answer(
     from: SocketAddr,
     to: Option<Destination>,
@@ -61,7 +61,7 @@ pub fn answer<'a>(text: Option<&'a [u8]>, datagram: &Datagram<'a>) -> &'a [u8] {
     &text[..text.len().min(datagram.len)]
 }
 
-/// Limits the replies per second for each source with a token bucket. A burst can use the tokens of one second.
+/// Limits the replies per second for each source address with a token bucket. A bucket holds one second's worth of tokens.
 ///
 /// Sources are hashed into a table of fixed size, so a flood from forged addresses needs no extra memory. Sources with the same hash share
 /// a bucket. The hash has a random seed, so that an attacker cannot choose collisions.
@@ -106,7 +106,7 @@ impl RateLimit {
     }
 }
 
-/// Returns the rate limit key of a source: the IPv4 address, or the /64 prefix of an IPv6 address, because one machine can own a whole /64.
+/// Returns the key under which a source is rate-limited: its IPv4 address or its IPv6 /64 prefix. One host can own a whole /64.
 fn network(source: IpAddr) -> u128 {
     match source.to_canonical() {
         IpAddr::V4(v4) => u128::from(v4.to_bits()),
@@ -158,7 +158,7 @@ mod tests {
     }
 
     #[test]
-    fn low_port_own_address_and_multicast_get_no_reply() {
+    fn datagram_gets_no_reply_if_address_is_unsafe() {
         assert_eq!(check("198.51.100.7:19", unicast("192.0.2.1")), Err(Withheld::LowPort));
         assert_eq!(check("198.51.100.7:1023", unicast("192.0.2.1")), Err(Withheld::LowPort));
         for own in ["127.0.0.1:9000", "127.9.9.9:9000", "192.0.2.1:9000", "[::1]:9000", "[::ffff:192.0.2.1]:9000"] {
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn ipv6_addresses_with_same_prefix_share_rate_limit() {
+    fn rate_limit_applies_to_whole_ipv6_prefix() {
         let mut limit = RateLimit::new(10, 4096, 7);
         let from = |number: u64| IpAddr::V6(Ipv6Addr::from_bits(0x2001_0db8 << 96 | u128::from(number)));
         assert_eq!((0..1000).filter(|number| limit.allows(from(*number), Duration::ZERO)).count(), 10);
@@ -207,7 +207,7 @@ mod tests {
         }
 
         #[test]
-        fn reply_is_never_allowed_for_unsafe_addresses(
+        fn reply_is_allowed_only_for_safe_addresses(
             source in any::<[u8; 4]>(), port in any::<u16>(), to in any::<[u8; 4]>(), own in any::<u16>(),
         ) {
             let from = SocketAddr::from((source, port));
@@ -220,7 +220,7 @@ mod tests {
         }
 
         #[test]
-        fn replies_to_flood_are_limited_by_total_bucket_capacity(
+        fn replies_are_limited_even_if_flood_has_many_sources(
             sources in proptest::collection::vec(any::<[u8; 4]>(), 1..500), seed in any::<u64>(),
         ) {
             let mut limit = RateLimit::new(3, 8, seed);

@@ -1,7 +1,8 @@
-//! Computes loss, reordering, duplicates, jitter and latency for each run of stamped datagrams.
+//! Computes loss, reordering, duplicates, jitter and latency for each run. A run is one sender's series of numbered datagrams.
 //!
-//! Each run has a unique id. Counting starts at sequence number 1, so that losses at the start are detected. If the listener started after
-//! the run, counting starts at the first datagram received. Losses at the end are known only after the end marker has arrived.
+//! Each run has a unique id. Counting starts at sequence number 1, so that losses at the start are detected. If the sender started before
+//! the listener, counting starts at the first datagram received. Losses at the end are known only after the sender's end marker has
+//! arrived, which contains the number of datagrams sent.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -10,36 +11,36 @@ use hdrhistogram::Histogram;
 
 use super::stamp::{Machine, Stamp};
 
-/// Maximum number of runs (sequences of numbered datagrams) that udp-listen tracks separately.
+/// Maximum number of runs (series of numbered datagrams) that `udp-listen` tracks separately.
 const UDP_RUNS: usize = 256;
-/// Size of the window of sequence numbers in which a late datagram can be distinguished from a duplicate. It covers two seconds at 500,000
-/// datagrams per second, and needs 128 KiB per run. Must be a multiple of 64.
+/// Number of recent sequence numbers that are remembered, to distinguish a late datagram from a duplicate. This covers two seconds at
+/// 500,000 datagrams per second, and needs 128 KiB per sender. Must be a multiple of 64.
 const UDP_LATE: u64 = 1 << 20;
 
-/// Statistics of the most recently active runs.
+/// Statistics of the most recently active runs. A run is one sender's series of numbered datagrams.
 #[derive(Debug)]
 pub struct Runs {
-    /// Start of tracking, since the Unix epoch. A run that started later is counted from sequence number 1.
+    /// Unix time at which tracking started. If a sender started later, its datagrams are counted from sequence number 1.
     tracked_since: Duration,
     machine: Machine,
-    /// Ordered by the arrival of each run's first datagram.
+    /// One element per series of datagrams, ordered by the arrival of its first datagram.
     runs: Vec<Run>,
 }
 
 impl Runs {
-    /// `tracked_since` is the start time of the listener, since the Unix epoch.
+    /// `tracked_since` is the Unix time at which the listener started.
     pub fn new(tracked_since: Duration) -> Self {
         Self { tracked_since, machine: Machine::here(), runs: Vec::new() }
     }
 
-    /// Records a stamped datagram. `at` is its arrival time since the Unix epoch, if known.
+    /// Records a datagram whose header is `stamp`. `at` is the Unix time of its arrival, if known.
     pub fn take(&mut self, stamp: &Stamp, from: SocketAddr, at: Option<Duration>) {
         let known = self.runs.iter().position(|run| run.id == stamp.run);
         if known.is_none() {
             let tracked_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
             let is_whole = stamp.since <= tracked_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
-                return; // ignore the end marker of a run that was not tracked
+                return; // only the end marker arrived, and the sender started before tracking did
             }
             self.evict_if_full();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
@@ -56,24 +57,24 @@ impl Runs {
         }
     }
 
-    /// Returns all runs, ordered by the arrival of their first datagram.
+    /// Returns the statistics of each series of datagrams, ordered by the arrival of its first datagram.
     pub fn all(&self) -> &[Run] {
         &self.runs
     }
 
-    /// Returns the runs that have received a datagram since the last call.
+    /// Returns the statistics of each series of datagrams that was active since the last call.
     pub fn news(&mut self) -> impl Iterator<Item = &Run> {
         self.runs.iter_mut().filter_map(|run| std::mem::take(&mut run.is_updated).then_some(&*run))
     }
 
-    /// Evicts the least recently active run if the limit of runs is reached.
+    /// Removes the least recently active entry if `runs` is full.
     fn evict_if_full(&mut self) {
         if self.runs.len() < UDP_RUNS {
             return;
         }
         let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(index, _)| index);
         if let Some(index) = oldest {
-            // If the evicted run continues, its earlier datagrams must not count as lost.
+            // If the evicted sender continues, its earlier datagrams must not count as lost.
             self.tracked_since = self.tracked_since.max(self.runs.remove(index).last_arrival);
         }
     }
@@ -84,9 +85,9 @@ pub struct Run {
     pub id: u64,
     /// Source address of the first datagram received.
     pub from: SocketAddr,
-    /// The first sequence number that is counted. Greater than 1 if the listener started after the run.
+    /// The first sequence number that is counted. Greater than 1 if the sender started before the listener.
     pub first: u64,
-    /// Number of datagrams sent, known after the end marker has arrived.
+    /// Number of datagrams sent. `None` until the sender has reported this number in its end marker.
     pub sent: Option<u64>,
     /// Number of datagrams received, without duplicates.
     pub received: u64,
@@ -234,7 +235,7 @@ mod tests {
     const START: Duration = Duration::from_secs(1_000_000);
     const FROM: ([u8; 4], u16) = ([192, 0, 2, 1], 5);
 
-    /// Returns a stamp that was sent `number` milliseconds after the start of the run.
+    /// Returns the header of datagram `number`, which is sent `number` milliseconds after `START`.
     fn stamp(run: u64, number: u64) -> Stamp {
         let since = Duration::from_millis(number);
         Stamp { is_end: false, run, number, at: START + since, since, machine: Machine::here().mark(run) }
@@ -244,7 +245,7 @@ mod tests {
         Stamp { is_end: true, ..stamp(run, sent) }
     }
 
-    /// Delivers each stamp to `runs`, `delay` after its send time.
+    /// Passes each datagram header to `runs`, with an arrival time of `delay` after its send time.
     fn deliver(runs: &mut Runs, stamps: &[Stamp], delay: Duration) {
         for stamp in stamps {
             runs.take(stamp, FROM.into(), Some(stamp.at + delay));
@@ -261,7 +262,7 @@ mod tests {
     }
 
     #[test]
-    fn loss_reordering_and_duplicates_are_counted_separately() {
+    fn listener_counts_lost_reordered_and_duplicate_datagrams() {
         let mut runs = Runs::new(START);
         let numbers = [2, 3, 5, 4, 4, 3, 8]; // 1, 6 and 7 are missing
         deliver(&mut runs, &numbers.map(|number| stamp(1, number)), Duration::from_millis(1));
@@ -281,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn datagrams_sent_before_listener_start_are_not_lost() {
+    fn listener_counts_no_losses_from_before_its_start() {
         let mut runs = Runs::new(START + Duration::from_millis(500));
         deliver(&mut runs, &[end(2, 3)], Duration::ZERO);
         assert!(runs.all().is_empty());
@@ -290,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn least_recently_active_run_is_evicted_first() {
+    fn longest_idle_sender_is_evicted_first() {
         let mut runs = Runs::new(START);
         for run in 0..=UDP_RUNS as u64 {
             deliver(&mut runs, &[stamp(run, 1 + run), stamp(0, 1 + run)], Duration::ZERO);
@@ -299,7 +300,7 @@ mod tests {
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
         let count_updated = |runs: &mut Runs| runs.news().count();
         assert_eq!((count_updated(&mut runs), count_updated(&mut runs)), (UDP_RUNS, 0));
-        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted run resumes; its earlier datagrams are not losses
+        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted sender resumes without losses
         assert_eq!(runs.all().last().unwrap().lost(), 0);
         assert_eq!(count_updated(&mut runs), 1);
     }
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn latency_is_measured_only_with_same_clock() {
+    fn latency_is_measured_only_if_sender_is_on_same_host() {
         let mut runs = Runs::new(START);
         deliver(&mut runs, &[stamp(1, 1), stamp(1, 2)], Duration::from_micros(50));
         deliver(&mut runs, &[stamp(1, 2)], Duration::from_secs(1)); // a duplicate adds no latency sample
@@ -341,7 +342,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn sequence_numbers_in_any_order_are_classified_correctly(
+        fn window_distinguishes_late_datagrams_from_duplicates(
             steps in proptest::collection::vec((0..3 * UDP_LATE, 1..200_u64), 1..20),
         ) {
             let mut seen = SequenceWindow::new(1);

@@ -49,7 +49,7 @@ pub struct Sender {
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     use_gso: Cell<bool>,
-    /// Whether the next datagram is sent alone. Set after a partly sent batch, because the kernel has discarded that batch's error.
+    /// Whether to send the next datagram alone. Set if only part of a batch was sent, because the kernel does not report the error then.
     send_single: Cell<bool>,
 }
 
@@ -217,7 +217,7 @@ pub const fn longest(to: IpAddr) -> usize {
     }
 }
 
-/// The schedule for sending at a fixed rate. Late datagrams are due immediately and do not shift the schedule, so the average rate is kept.
+/// The schedule for sending at a fixed rate. A sender that falls behind catches up immediately, so the average rate stays the same.
 #[derive(Clone, Copy, Debug)]
 pub struct Pace {
     per_second: f64,
@@ -257,7 +257,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn datagram_becomes_due_within_1ms_of_its_time(
+        fn schedule_is_accurate_to_one_millisecond(
             rate in 0.1..1000.0_f64, number in 1..1_000_000_u64,
         ) {
             let pace = Pace::new(rate);
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn batch_is_sent_in_one_call_and_arrives_in_order() {
+    async fn one_call_sends_whole_batch_in_order() {
         let receiver = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let sender = Sender::open(receiver.local_addr().unwrap(), &Options::default(), 64).unwrap();
         let datagrams: Vec<_> = (0..50_u8).map(|number| [number]).collect();
@@ -284,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn gso_groups_equal_sizes_up_to_size_and_batch_limits() {
+    fn segmentation_offload_groups_datagrams_of_equal_size() {
         let count = |sizes: &[usize]| {
             let datagrams: Vec<_> = sizes.iter().map(|size| vec![0; *size]).collect();
             gso_prefix(&datagrams.iter().map(|bytes| &bytes[..]).collect::<Vec<_>>()).len()
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn batches_to_closed_port_report_connection_refused() {
+    async fn sending_batches_fails_if_port_is_closed() {
         // This socket reserves the port. It is connected to another address, so the port appears closed to the sender.
         let reserved = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         reserved.connect("127.0.0.1:1").await.unwrap();

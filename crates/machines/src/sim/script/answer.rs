@@ -16,7 +16,7 @@ pub enum Answer {
     Told(Facts),
     /// Number of messages that the command delivered, dropped, duplicated or reordered.
     Moved(usize),
-    /// A request was submitted. [`Script::take_late`](super::Script::take_late) returns its response when the response has arrived.
+    /// A request was submitted. Its response arrives later, through [`Script::take_late`](super::Script::take_late).
     Asked,
     Refused(Refusal),
     /// The node states to print.
@@ -44,7 +44,7 @@ pub enum Refusal {
     Mistake(String),
     #[error("not leader")]
     NotLeader {
-        /// The leader that the node knows, if any.
+        /// The current leader, if the rejecting node knows it.
         leader: Option<usize>,
     },
     /// The command is impossible in the current state, for example because the node is down or is already running.
@@ -60,10 +60,10 @@ pub struct Late {
     pub facts: Facts,
 }
 
-/// An acknowledged write that no running node has.
+/// A write that was acknowledged to a client but is missing on every running node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LostWrite {
-    /// The write, the node that acknowledged it, the stopped nodes that have it, and the nodes that saved it as a rejected write.
+    /// Details for the output: the write, and the nodes that acknowledged it, hold it while stopped, or saved it in a rollback.
     pub facts: Facts,
     /// A sentence that describes the lost write.
     pub text: String,

@@ -11,10 +11,10 @@ pub enum Command<S: Scripted> {
     /// Creates a cluster of `count` nodes.
     Nodes {
         count: usize,
-        /// Node options, each with the number of its node, or with `None` if the option applies to all nodes.
+        /// Node options as `(node number, option)`. An option without a node number applies to all nodes.
         settings: Vec<(Option<usize>, S::Setting)>,
     },
-    /// Expires a timer of a node immediately.
+    /// Makes a node's timer fire immediately.
     Fire(usize, Alarm<<S::Machine as Protocol>::Timer>),
     /// Advances the clock of one node, or of all nodes.
     Elapse(Duration, Option<usize>),
@@ -39,7 +39,7 @@ pub enum Command<S: Scripted> {
     Heal,
     /// Blocks all writes to a node's disk until the next `sync` command.
     HoldDisk(usize),
-    /// Releases a held disk and completes its pending writes.
+    /// Ends `hold-disk` on a node and completes the node's pending disk writes.
     Sync(usize),
     /// Crashes a node, which loses all state that is not durable.
     Crash(usize),
@@ -190,7 +190,7 @@ fn alarm<S: Scripted>(words: &mut Words<'_>) -> Result<Alarm<<S::Machine as Prot
     S::alarm(word).ok_or_else(|| words.wrong(word, "a timer"))
 }
 
-/// Parses the arguments of `expect`, such as `term=2 data=a b,c`. A word that starts no new field continues the previous text value.
+/// Parses the arguments of `expect`, such as `term=2 data=a b,c`. The value of a text field may contain spaces.
 fn expectations<S: Scripted>(words: &mut Words<'_>) -> Result<Vec<(Field, String)>, String> {
     let mut fields: Vec<(Field, String)> = Vec::new();
     let known = |name: &str| S::FIELDS.iter().find(|field| field.name == name).copied();
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn every_usage_text_parses_as_command() {
+    fn parser_accepts_every_documented_command_form() {
         for usage in usages::<RaftScript>() {
             for form in usage.split(" | ") {
                 let line = form
@@ -251,7 +251,7 @@ mod tests {
     }
 
     #[test]
-    fn proposal_text_keeps_inner_spaces() {
+    fn parser_keeps_spaces_inside_proposed_text() {
         let Ok(Some(Command::Own(proposal))) = Line::parse(" propose 2  set x#1  to 1  # a comment") else {
             panic!("it is one");
         };
@@ -260,7 +260,7 @@ mod tests {
     }
 
     #[test]
-    fn parser_accepts_node_names_and_values_with_spaces() {
+    fn parser_accepts_spaces_in_expected_value() {
         let Ok(Some(Command::Expect(2, fields))) = Line::parse("expect n2 data=set x 1,y term=1") else {
             panic!("it is expected of n2");
         };
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn parse_error_names_bad_word_and_shows_usage() {
+    fn parse_error_describes_the_mistake() {
         for (line, expected) in [
             ("frie 1", "unknown command 'frie'"),
             ("fire 1 lunch", "'lunch' is not a timer (usage: fire N election|heartbeat)"),

@@ -1,10 +1,10 @@
 //! Runs the machines of any protocol under the control of a script, one command at a time and without random faults.
 //!
-//! Messages stay in flight until the script delivers them. Disk writes complete immediately, unless the script holds the disk. Each node
-//! has its own clock, which advances only on command. The invariants are checked after each command.
+//! Messages stay in flight until the script delivers them. Disk writes complete immediately, unless `hold-disk` blocks them. Each node has
+//! its own clock, which only script commands advance. The invariants are checked after each command.
 //!
-//! From the outside, a node behaves like a slow computer with synchronous disk writes. The command `hold-disk` delays the writes of a node.
-//! Until they are durable, the node shows no message or decision that depends on them.
+//! From the outside, a node behaves like a slow computer with synchronous disk writes. While `hold-disk` blocks a write, the node also
+//! holds back every message and decision that depends on this write.
 //!
 //! - `words` and `command` parse a line, `play` executes the command, and `answer` defines its result;
 //! - `nodes`: the trait [`Scripted`], which each protocol implements, and the simulated nodes;

@@ -19,8 +19,8 @@ const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
-/// The protocol-specific part of scripts. The implementing type holds the state that all nodes share, such as a checker or the pending
-/// requests. Each `String` error describes a violated property, except in `command`.
+/// The protocol-specific part of the script interpreter. The implementing type holds the state that all nodes share, such as the pending
+/// requests. Except in `command`, a `String` error describes a violated property.
 pub trait Scripted: Default {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -28,7 +28,7 @@ pub trait Scripted: Default {
     type Setting;
     /// All options of a node.
     type Settings: Clone + Default;
-    /// Volatile state that a running node has in addition to its machine. A crash discards this state.
+    /// In-memory state of the code that uses a node's state machine. A crash discards this state.
     type Application;
     /// A script command that is specific to this protocol.
     type Own;
@@ -50,12 +50,12 @@ pub trait Scripted: Default {
 
     fn number(peer: PeerOf<Self>) -> usize;
 
-    /// Returns true if `message` has the type that scripts call `name`.
+    /// Returns true if `message` is of the type `name`, which is one of `MESSAGE_TYPES`.
     fn is_called(message: &<Self::Machine as Protocol>::Message, name: &str) -> bool {
         <Self::Machine as Observable>::label(message).kind == name
     }
 
-    /// Returns the timer that the `fire` command calls `name`.
+    /// Parses a timer name in the `fire` command.
     fn alarm(name: &str) -> Option<Alarm<TimerOf<Self>>>;
 
     /// Parses the option `name=value`. Returns `None` if the option is unknown.
@@ -83,13 +83,13 @@ pub trait Scripted: Default {
     /// Executes a protocol-specific command.
     fn obey(nodes: &mut Nodes<Self>, own: &Self::Own) -> Result<Answer, String>;
 
-    /// Rebuilds the machine and the application of a node from its disk.
+    /// Rebuilds a node's state machine and application state from the node's disk.
     fn recover(nodes: &Nodes<Self>, node: usize) -> (Self::Machine, Self::Application);
 
     /// Returns the output of the `state` command for a node. If the node is down, returns the state on its disk.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts;
 
-    /// Returns the value of an `expect` field that `state` omits or formats differently.
+    /// Returns the value of a field for the `expect` command, if the `state` command omits the field or formats it differently.
     fn field(_nodes: &Nodes<Self>, _node: usize, _name: &str) -> Option<String> {
         None
     }
@@ -116,12 +116,12 @@ pub trait Scripted: Default {
         Ok(())
     }
 
-    /// Returns an extra [`Look`] for the trace, such as the node's log. Called when all records of the node are durable.
+    /// Returns extra node state to show in the trace, such as the node's log. Called when all records of the node are durable.
     fn look(&mut self, _node: usize, _machine: &Self::Machine) -> Option<Look> {
         None
     }
 
-    /// Called when all records of a node are durable, so that its state may be visible to other nodes and to clients.
+    /// Called when all records of a node are durable. Other nodes and clients can observe the node's state from then on.
     fn on_settled(
         &mut self,
         _node: usize,
@@ -135,12 +135,12 @@ pub trait Scripted: Default {
 
     fn on_wiped(&mut self, _node: usize) {}
 
-    /// Removes and returns the responses to earlier requests that have arrived since the last call.
+    /// Removes and returns the responses that have arrived since the last call.
     fn take_late(&mut self) -> Vec<Late> {
         Vec::new()
     }
 
-    /// Returns the acknowledged writes that no running node has. Only a protocol that may lose such writes reports any.
+    /// Returns the acknowledged writes that are missing on every running node. Empty unless the protocol is allowed to lose such writes.
     fn lost_writes(_nodes: &Nodes<Self>) -> Vec<LostWrite> {
         Vec::new()
     }
@@ -153,7 +153,7 @@ pub trait Scripted: Default {
 #[derive(Clone, Copy, Debug)]
 pub struct Alarm<T> {
     pub timer: T,
-    /// Error text for firing the timer while it is not set. The text follows a prefix such as `node 1`.
+    /// Error message if a script fires the timer while the timer is not set. It is printed after a prefix such as `node 1`.
     pub unset: &'static str,
 }
 
@@ -204,11 +204,11 @@ pub struct Up<S: Scripted> {
     /// The node's machine and its timers.
     pub host: Host<S::Machine>,
     pub application: S::Application,
-    /// The node's visible state. Updated only when all its records are durable.
+    /// The node state that the trace shows. Updated only when all records of the node are durable.
     last_looks: Vec<Look>,
 }
 
-/// All nodes of a script. Each `String` error of its methods describes a violated property.
+/// All nodes of a script. A `String` error from a method of this type describes a violated property.
 pub struct Nodes<S: Scripted> {
     pub(super) nodes: BTreeMap<usize, Node<S>>,
     /// Protocol-specific state that all nodes share.
@@ -311,7 +311,7 @@ impl<S: Scripted> Nodes<S> {
         self.step(node, Input::Started)
     }
 
-    /// Does the driver's work until the node is idle: fires due timers, writes records, sends messages and handles events.
+    /// Runs a node until it is idle: fires due timers, writes records, sends messages and handles events.
     pub(super) fn settle(&mut self, node: usize) -> Result<(), String> {
         loop {
             let state = self.node_mut(node);
@@ -349,7 +349,7 @@ impl<S: Scripted> Nodes<S> {
         self.record_changes(node)
     }
 
-    /// Records the node's visible state in the trace and checks it. Does nothing while the node has records that are not durable.
+    /// Checks the node's state and records its changes in the trace. Does nothing until all records of the node are durable.
     fn record_changes(&mut self, node: usize) -> Result<(), String> {
         let Self { nodes, own, recorder, .. } = self;
         let up = nodes.get_mut(&node).and_then(|node| node.up.as_mut());

@@ -7,8 +7,8 @@ use super::nodes::{Nodes, Scripted};
 use crate::sim::scenario::catch_panic;
 use crate::sim::trace::{Keep, Moment, What};
 
-/// Maximum number of deliveries in one `deliver all`; more count as a livelock. No timer fires during the command, so correct nodes stop
-/// sending long before this limit.
+/// Maximum number of messages that one `deliver all` command delivers. More messages count as a livelock. No timer fires during the
+/// command, so correct nodes stop sending long before this limit.
 const MAX_DELIVERIES: usize = 100_000;
 
 /// A simulated cluster that a script controls.
@@ -24,7 +24,7 @@ impl<S: Scripted> Script<S> {
 
     /// Executes one command and then checks the invariants.
     pub fn run(&mut self, line: usize, text: &str, command: &Command<S>) -> Result<Answer, Violation> {
-        // A command that only displays or checks state does not start a new step.
+        // A command that only displays or checks state does not start a new step in the trace.
         let only_looks = matches!(command, Command::State(_) | Command::Pending | Command::Expect(..))
             || matches!(command, Command::Own(own) if S::only_looks(own));
         if !only_looks {
@@ -36,12 +36,12 @@ impl<S: Scripted> Script<S> {
             .map_err(Violation)
     }
 
-    /// Removes and returns the responses to earlier requests that have arrived since the last call.
+    /// Removes and returns the responses that have arrived since the last call.
     pub fn take_late(&mut self) -> Vec<Late> {
         self.nodes.own.take_late()
     }
 
-    /// Returns the acknowledged writes that no running node has.
+    /// Returns the acknowledged writes that are missing on every running node.
     pub fn lost_writes(&self) -> Vec<LostWrite> {
         S::lost_writes(&self.nodes)
     }

@@ -3,7 +3,7 @@
 use crate::protocol::Time;
 use crate::sim::trace::{Trace, What};
 
-/// A trace and its clock. The clock advances only when time elapses for all nodes.
+/// A trace and the clock for its timestamps. This clock advances only when the script advances the clocks of all nodes.
 pub(super) struct Recorder {
     pub(super) trace: Trace,
     pub(super) now: Time,

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Maximum virtual time that one command may advance.
+/// Maximum time by which one command may advance a clock.
 pub(super) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
 
 pub const MOST_NODES: usize = 99;
@@ -59,7 +59,7 @@ impl<'a> Words<'a> {
         Ok((self.number(node)?, text.trim_start().to_owned()))
     }
 
-    /// Consumes the word `all` and returns true if it is the only remaining word.
+    /// If the rest of the line is exactly `all`, consumes it and returns true.
     pub(super) fn take_all_keyword(&mut self) -> bool {
         let all = self.rest.trim() == "all";
         if all {

@@ -22,22 +22,22 @@ pub(crate) struct Scope {
     /// If true, every message arrives exactly once, and no timeout fires while a message is in flight. If false, a message may arrive at
     /// any later time, any number of times, or never.
     pub(crate) prompt: bool,
-    /// If true, the `Alive` messages of non-leaders are delivered. Otherwise they are lost.
+    /// If true, the `Alive` messages of nodes other than the leader are delivered. Otherwise they are lost.
     pub(crate) greetings: bool,
     /// Highest term to explore.
     pub(crate) terms: u64,
     pub(crate) budget: Budget,
 }
 
-/// Maximum number of actions of each kind in one run. Without these limits, the state space would be infinite.
+/// Maximum number of actions of each kind in one execution. Without these limits, the state space would be infinite.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Hash)]
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) heartbeats: u8,
-    /// Expiries of `Timer::Silence`, the timeout for a message from another node.
+    /// Maximum number of timeouts while a node waits for a message (`Timer::Silence`).
     pub(crate) silences: u8,
     pub(crate) resigns: u8,
-    /// Clock jumps, each of which advances one node's clock by an hour.
+    /// Maximum number of clock jumps. Each jump advances one node's clock by an hour.
     pub(crate) hours: u8,
 }
 
@@ -69,7 +69,7 @@ pub(crate) enum Action {
 }
 
 impl Scope {
-    /// Creates a scope with `nodes` nodes in quorum mode, one term, and a budget of only three timeouts.
+    /// Creates a cluster of `nodes` nodes that elect by majority. The search is limited to one term and three timeouts.
     pub(crate) fn of(nodes: u64) -> Self {
         Self {
             name: "",

@@ -9,7 +9,7 @@
 //! - *Time.* Any timer that is set may fire next. Each node has its own clock, which may jump by an hour and so pass all of the node's
 //!   deadlines. Real clocks allow fewer runs. The guarantee that two commands never run at once depends on clocks, so it is tested in
 //!   `crates/machines/src/bully/tests` instead.
-//! - *Greetings* ([`Body::Alive`](netbelt_machines::bully::Body)) are lost, unless the scope enables them.
+//! - *`Alive` messages* ([`Body::Alive`](netbelt_machines::bully::Body)) of non-leaders are lost, unless `Scope::greetings` is set.
 //! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
 //!
 //! `cargo test -p netbelt-machines --test protocols bully_model:: -- --nocapture` prints the numbers of states. With `--release` and
@@ -28,7 +28,7 @@ use cluster::{Budget, Scope};
 use netbelt_machines::bully::Rule;
 use stateright::{Checker, HasDiscoveries, Model};
 
-/// Checks the properties in every state of `scope`.
+/// Checks the properties in every reachable state within the bounds of `scope`.
 fn check(scope: Scope) {
     let name = scope.name;
     #[expect(clippy::disallowed_methods, reason = "reports how long it took; nothing depends on it")]
@@ -115,14 +115,14 @@ fn with_quorum_a_term_never_has_two_leaders() {
 }
 
 #[test]
-fn without_quorum_checker_finds_two_leaders_in_one_term() {
+fn term_can_have_two_leaders_if_quorum_is_off() {
     let steps = shortest_violation(&Scope { name: "classic, messages are lost", ..classic() }, ONE_LEADER_A_TERM);
     assert_eq!(steps.len(), 3, "the shortest way");
     shortest_violation(&bridge(), ONE_LEADER_A_TERM);
 }
 
 #[test]
-fn split_brain_scripts_in_docs_are_shortest_counterexamples() {
+fn example_scripts_reach_split_brain_in_fewest_steps() {
     for (name, scope) in [("bully-shortest", classic()), ("bully-bridge", bridge())] {
         let steps = shortest_violation(&scope, ONE_LEADER_A_TERM).len();
         let walked = script::replay(name, &scope, ONE_LEADER_A_TERM);
@@ -131,14 +131,14 @@ fn split_brain_scripts_in_docs_are_shortest_counterexamples() {
 }
 
 #[test]
-fn classic_bully_is_safe_under_assumptions_of_paper() {
+fn classic_bully_is_safe_if_network_is_reliable() {
     // Assumptions 8 and 9 of the Bully paper: no message is lost, and no timeout fires while a message is in flight.
     check(Scope { name: "classic, assumptions 8 and 9", prompt: true, terms: 2, ..classic() });
 }
 
 #[test]
 #[ignore = "millions of states: some minutes, with --release"]
-fn properties_hold_in_large_scope() {
+fn bully_is_safe_in_large_state_space() {
     let custom_bounds = std::env::var("NETBELT_MODEL");
     check(parse_scope(custom_bounds.as_deref().unwrap_or("nodes=3 silences=2 crashes=1")));
 }

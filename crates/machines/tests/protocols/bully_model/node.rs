@@ -1,4 +1,4 @@
-//! One node of the Bully model: the real machine, a disk with pending writes, a clock that jumps, and timers without durations.
+//! One node of the Bully model. It runs the real state machine with a simulated disk, clock and timers.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -12,9 +12,9 @@ pub(crate) struct ModelNode {
     pub(crate) timers: BTreeSet<Timer>,
     /// Number of hours by which the node's clock has jumped.
     hours: u8,
-    /// Unsynced records, and the outputs that wait for them, in order. The first element is always a record.
+    /// Queue of unsynced records and of the outputs that must wait until they are synced. The first element is always a record.
     waiting: Vec<Waiting>,
-    /// The durable vote, which a restart recovers.
+    /// The vote on the node's disk, which survives a crash.
     pub(crate) disk: Option<Promise>,
 }
 
@@ -84,7 +84,7 @@ impl ModelNode {
     }
 
     pub(crate) fn step(&mut self, input: Input<Bully>, outputs: &mut Vec<Output>) {
-        // Inputs arrive one second after the start. By then the node's initial wait is over, but no timeout has expired.
+        // Every input arrives one second after the node's start. By then the node's start-up delay is over, but no timeout has expired.
         let second = Duration::from_secs(u64::from(!matches!(input, Input::Started)));
         let now = Time::after_epoch(Duration::from_secs(3600) * u32::from(self.hours) + second);
         let mut effects = Effects::new();

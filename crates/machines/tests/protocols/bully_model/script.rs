@@ -1,4 +1,4 @@
-//! Runs a `netsim bully` script both in the model and in the script player, and checks that both reach the same result.
+//! Runs a `netsim bully` script both in the model and in the script interpreter, and checks that both reach the same result.
 
 use netbelt_machines::bully::{Bully, Id, RoleName, Timer, invariants};
 use netbelt_machines::sim::bully::script::BullyScript;
@@ -8,9 +8,8 @@ use stateright::Model;
 
 use crate::bully_model::cluster::{Action, Scope};
 
-/// Replays the script `name` from `docs/` until the named property is violated, and returns the number of model steps. A step is the end of
-/// a node's initial 500 ms wait, a timeout, or the delivery of a message. Dropping a message is not a step, because the model simply never
-/// delivers it.
+/// Replays the script `name` from `docs/` until the named property is violated. Returns the number of `elapse`, `fire` and `deliver`
+/// commands up to then. A `drop` command does not count, because the model simply never delivers that message.
 pub(crate) fn replay(name: &str, scope: &Scope, property_name: &str) -> usize {
     let path = crate::in_repository("docs").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));

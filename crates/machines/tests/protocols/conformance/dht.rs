@@ -35,7 +35,7 @@ fn bep5_messages_round_trip_byte_for_byte() {
 }
 
 #[test]
-fn bep42_ids_are_valid_only_for_their_own_address() {
+fn bep42_node_id_is_valid_for_only_one_address() {
     let rows = examples("bep42");
     let rows = rows.as_array().expect("a list");
     for row in rows {
@@ -50,7 +50,7 @@ fn bep42_ids_are_valid_only_for_their_own_address() {
 }
 
 #[test]
-fn bep44_items_have_expected_targets_and_valid_signatures() {
+fn stored_items_match_bep44_test_vectors() {
     let bep44 = examples("bep44");
     let value = Bytes::copy_from_slice(text(&bep44["immutable"]["value"]).as_bytes());
     let target = |row: &Value| -> Id { text(&row["target"]).parse().expect("an id") };

@@ -1,4 +1,4 @@
-//! Replays etcd's cluster transcripts on netbelt's Raft machine.
+//! Replays etcd's recorded cluster tests (transcripts) on netbelt's Raft state machine.
 //!
 //! A transcript is a list of commands with etcd's output. After each command, the roles, logs, hard states (term, vote, commit index) and
 //! match indices must equal those of etcd. Individual messages are not compared, because the two implementations send different numbers of
@@ -64,7 +64,7 @@ const TRANSCRIPTS: &[(&str, Result<(), &str>)] = &[
 ];
 
 #[test]
-fn roles_logs_and_hard_states_match_etcd_transcripts() {
+fn raft_reaches_same_states_as_etcd() {
     let Some(folder) = vectors("etcd-raft/interaction") else { return };
     let entries = fs::read_dir(&folder).expect("a folder");
     let found: BTreeSet<_> = entries.map(|entry| entry.unwrap().file_name().into_string().unwrap()).collect();
@@ -108,7 +108,7 @@ struct TestNode {
     now: Time,
     /// Effects that have not been processed yet.
     ready: Vec<Effect<Raft>>,
-    /// The last commit index that this node sent to its followers as leader.
+    /// The last commit index that this node sent to its followers while it was the leader.
     sent_commit: Index,
 }
 
@@ -169,8 +169,8 @@ impl TestNode {
         format!("{number}: {role} ({voter}) Term:{} Lead:{lead}", self.raft.hard_state().current_term.0)
     }
 
-    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. The leader's own index is
-    /// omitted, because netbelt advances it immediately and etcd only after the sync.
+    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. Omits the leader's own index,
+    /// because netbelt advances this index immediately, whereas etcd waits for the disk sync.
     fn matched(&self) -> Vec<String> {
         let followers = self.raft.progress().into_iter().flatten();
         followers.map(|(id, progress)| format!("{}: match={}", number_of(*id), progress.match_index.0)).collect()
@@ -276,7 +276,7 @@ impl Cluster {
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
             let mut node = TestNode { raft, now: Time::ZERO, ready: Vec::new(), sent_commit: base };
             if voters.len() > 1 {
-                node.step(Input::Started); // skipped for a single voter, which would elect itself before `campaign`
+                node.step(Input::Started); // a single voter would elect itself here, before `campaign`
                 node.ready.clear();
             }
             self.nodes.push(node);

@@ -1,7 +1,7 @@
 //! Checks the majority calculations against etcd's vectors for simple and joint quorums.
 //!
-//! netbelt changes one member at a time, so it has no joint quorums. The tests still use the joint vectors, by computing the majority of
-//! each half and combining the two results.
+//! netbelt changes one member at a time, so it has no joint quorums. The tests still use the joint vectors: they compute the majority of
+//! each of the two voter sets, and combine the results.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -11,7 +11,7 @@ use super::transcript::{Case, read};
 use super::{print_uncaptured, vectors};
 
 #[test]
-fn commit_indices_and_vote_results_match_etcd() {
+fn majority_calculations_match_etcd_test_vectors() {
     let Some(folder) = vectors("etcd-raft/quorum") else { return };
     let mut checked = 0;
     for file in ["majority_commit.txt", "majority_vote.txt", "joint_commit.txt", "joint_vote.txt"] {
@@ -30,7 +30,7 @@ fn commit_indices_and_vote_results_match_etcd() {
     assert!(checked > 100, "the files hold {checked} cases only");
 }
 
-/// Maps each voter to its value in the list `key`. The list has the same order as the voters in the configurations.
+/// Pairs each voter with its value in the list option `key`. The values are in the same order as the voters in `cfg` and `cfgj`.
 fn values_by_voter<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
     let voters = case.list("cfg").into_iter().chain(case.list("cfgj")).flatten().filter(|voter| *voter != "zero");
     let mut seen = BTreeSet::new();
@@ -38,7 +38,7 @@ fn values_by_voter<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> 
     each.filter_map(|(voter, value)| Some((voter, value?))).collect()
 }
 
-/// Returns the voter sets of a case. A joint configuration has two sets, and either may be empty.
+/// Returns the voter sets of a test case. A joint configuration has two sets, and either may be empty.
 fn halves(case: &Case) -> Vec<Vec<&str>> {
     let half = |key| case.list(key).into_iter().flatten().filter(|voter| *voter != "zero").collect();
     if case.option("cfgj").is_some() { vec![half("cfg"), half("cfgj")] } else { vec![half("cfg")] }

@@ -18,12 +18,12 @@ fn replay(name: &str, check: fn(&[u8])) {
 }
 
 #[test]
-fn canonical_bencode_check_agrees_with_bendy() {
+fn strict_bencode_check_agrees_with_bendy_crate() {
     replay("bencode", checks::bencode);
 }
 
 #[test]
-fn dht_message_encoding_round_trips() {
+fn dht_messages_round_trip() {
     replay("krpc", checks::krpc);
 }
 

@@ -1,4 +1,4 @@
-//! The application of the Raft model. It records every applied entry, so that the properties can detect a wrong entry.
+//! The application that runs on top of Raft in the model. It records every applied entry, so that the checker can detect a wrong entry.
 
 use bytes::Bytes;
 use netbelt_machines::raft::{Entry, Payload, Position, Term};
@@ -41,7 +41,7 @@ pub(crate) fn last(applied: &[Applied]) -> Option<Position> {
     applied.last().map(|last| Position { term: Term(last.term), index })
 }
 
-/// Returns chunk `number` of a two-chunk snapshot of `applied`, and whether it is the last chunk.
+/// Splits a snapshot of `applied` into two chunks. Returns chunk `number`, and true if it is the last chunk.
 pub(crate) fn snapshot_chunk(applied: &[Applied], number: u64) -> (Bytes, bool) {
     let (first, second) = applied.split_at(applied.len() / 2);
     let part = if number == 0 { first } else { second };

@@ -19,7 +19,7 @@ use crate::model::properties;
 
 /// The time at which all messages arrive, except vote requests.
 const SOON: Time = Time::ZERO;
-/// A time so long after `SOON` that no node has had recent contact with any peer.
+/// A time so long after `SOON` that every earlier contact with a peer has timed out.
 const LATE: Time = Time::after_epoch(Duration::from_secs(3600));
 
 const ELECTION: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
@@ -38,7 +38,7 @@ pub(crate) struct Scope {
     pub(crate) one_by_one: bool,
     /// If true, applied entries are dropped from memory as early as possible, without a snapshot.
     pub(crate) forgets: bool,
-    /// If true, nodes persist their commit index together with appended entries.
+    /// If true, a node saves its commit index to disk whenever it saves new entries.
     pub(crate) notes: bool,
     /// If true, `Effect::Meanwhile` messages, which bypass a busy disk, are delivered. Otherwise they are lost.
     pub(crate) meanwhile: bool,
@@ -51,7 +51,7 @@ pub(crate) struct Scope {
     pub(crate) budget: Budget,
 }
 
-/// The contents of a node's disk at the start of a run. `log` holds the term of each entry.
+/// The initial contents of a node's disk. `log` holds the term of each entry.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct InitialDisk {
     pub(crate) term: u64,
@@ -59,31 +59,31 @@ pub(crate) struct InitialDisk {
     pub(crate) log: Vec<u64>,
 }
 
-/// Maximum number of actions of each kind in one run. Without these limits, the state space would be infinite.
+/// Maximum number of actions of each kind in one execution. Without these limits, the state space would be infinite.
 #[derive(Clone, Copy, Debug, Default, Hash)]
 pub(crate) struct Budget {
     pub(crate) proposals: u8,
     pub(crate) crashes: u8,
-    /// Messages that arrive twice.
+    /// Maximum number of duplicated messages.
     pub(crate) repeats: u8,
     pub(crate) heartbeats: u8,
     pub(crate) snapshots: u8,
-    /// Members added or removed.
+    /// Maximum number of membership changes.
     pub(crate) changes: u8,
-    /// Leadership transfers.
+    /// Maximum number of leadership transfers.
     pub(crate) transfers: u8,
-    /// Election timeouts. They are counted only with pre-votes, because otherwise the term limit bounds them.
+    /// Maximum number of election timeouts if pre-vote is enabled. Without pre-vote, the limit on the term already bounds them.
     pub(crate) pre_votes: u8,
 }
 
 #[derive(Clone)]
 pub(crate) struct State {
     pub(crate) nodes: Vec<Arc<ModelNode>>,
-    /// Messages in flight, sorted by fingerprint and without duplicates.
+    /// Messages in flight, sorted by hash and without duplicates.
     network: Vec<Arc<Envelope>>,
-    /// The budget that remains in this run.
+    /// How many more actions of each kind are allowed.
     pub(crate) remaining: Budget,
-    /// The longest sequence of committed entries that any node has reported to its application, after the required disk writes.
+    /// The longest sequence of entries that any node has reported as committed. A report counts once its disk writes are done.
     pub(crate) committed: Arc<Vec<Applied>>,
     /// True if a node has reported entries that conflict with `committed`.
     pub(crate) has_conflict: bool,
@@ -119,7 +119,7 @@ pub(crate) enum Action {
 }
 
 impl Scope {
-    /// Creates a scope with `nodes` voters, one term and an empty budget.
+    /// Creates a cluster of `nodes` voters. The search is limited to one term, and all limits in `Budget` are zero.
     pub(crate) fn of(nodes: usize) -> Self {
         Self {
             name: String::new(),
@@ -137,7 +137,7 @@ impl Scope {
         }
     }
 
-    /// Returns true if this scope allows leaders of two different terms at the same time.
+    /// Returns true if the bounds allow two simultaneous leaders, each in a different term.
     pub(crate) fn allows_two_leaders(&self) -> bool {
         self.voters > 2 && self.terms > self.nodes.iter().map(|node| node.term).max().unwrap_or(0) + 1
     }
@@ -318,7 +318,7 @@ impl Model for Scope {
                 next.network.remove(place);
             }
         }
-        // Skip actions that change nothing but the budget.
+        // Skip an action if it changes neither the nodes nor the messages in flight.
         let nodes = |state: &State| state.nodes.iter().map(|node| node.fingerprint).collect::<Vec<_>>();
         let messages = |state: &State| state.network.iter().map(|envelope| envelope.fingerprint).collect::<Vec<_>>();
         let same = nodes(&next) == nodes(state) && messages(&next) == messages(state);

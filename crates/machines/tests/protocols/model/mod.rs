@@ -43,14 +43,14 @@ fn everything_that_can_happen_in_small_clusters_is_safe() {
 
 #[test]
 #[ignore = "millions of states: a minute or two, with --release"]
-fn properties_hold_in_large_scope() {
+fn raft_is_safe_in_large_state_space() {
     let custom_bounds = std::env::var("NETBELT_MODEL");
     let bounds = custom_bounds.as_deref().unwrap_or("terms=2 log=2 in_flight=2 crashes=1 proposals=1");
     let states = check(parse_scope(bounds), 2);
     assert!(custom_bounds.is_ok() || states >= 5_000_000, "{states} states are fewer than it had");
 }
 
-/// Checks the properties in every state of `scope`, and returns the number of states.
+/// Checks the properties in every reachable state within the bounds of `scope`. Returns the number of states.
 fn check(scope: Scope, threads: usize) -> usize {
     let name = scope.name.clone();
     #[expect(clippy::disallowed_methods, reason = "reports how long it took; nothing depends on it")]
@@ -67,7 +67,7 @@ fn check(scope: Scope, threads: usize) -> usize {
     checker.unique_state_count()
 }
 
-/// Returns scopes that each focus on one feature, and that take only a few seconds to check.
+/// Returns search bounds that each focus on one feature. Each search takes only a few seconds.
 fn small_scopes() -> Vec<Scope> {
     let three = || Scope::of(3);
     vec![

@@ -1,5 +1,4 @@
-//! One node of the Raft model: the real machine, a disk with pending writes, timers without durations, and an application that records the
-//! applied entries.
+//! One node of the Raft model. It runs the real state machine with a simulated disk, timers and application.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
@@ -16,23 +15,23 @@ use netbelt_machines::raft::{
 
 use crate::model::application::{self, Applied};
 
-/// A node and its fingerprint. States share their nodes, so a step copies and hashes only the node that changes.
+/// A node and the hash of its state. Cluster states share unchanged nodes, so a step copies and hashes only one node.
 #[derive(Clone, Debug)]
 pub(crate) struct ModelNode {
     pub(crate) raft: Raft,
     /// Entries that the application has applied or restored from a snapshot.
     pub(crate) applied: Vec<Applied>,
-    /// Application state of each snapshot in progress, by recipient. The node's own id stands for a snapshot to its own disk.
+    /// The contents of each snapshot in progress, by recipient. A snapshot for the node's own disk is stored under the node's own id.
     views: BTreeMap<NodeId, Vec<Applied>>,
     /// Snapshot chunks received from a leader.
     received_chunks: Vec<Bytes>,
     pub(crate) timers: BTreeSet<Timer>,
-    /// Unsynced records, and the outputs that wait for them, in order. The first element is always a record.
+    /// Queue of unsynced records and of the outputs that must wait until they are synced. The first element is always a record.
     waiting: Vec<Waiting>,
     disk: Disk,
     /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
     sends_meanwhile: bool,
-    /// Hash of the whole configuration. The hash of `raft` includes only the node's name, and no other setting.
+    /// Hash of all the node's settings. It is needed because the hash of `raft` covers no setting except the node's name.
     config_hash: u64,
     pub(crate) fingerprint: u64,
 }
@@ -44,7 +43,7 @@ struct Disk {
     /// Records written since the start of an unfinished snapshot.
     unfinished_snapshot: Vec<Record>,
     chunks: Vec<Bytes>,
-    /// The machine that a restart would recover.
+    /// The Raft state that the node would have after a restart.
     raft: Raft,
     applied: Vec<Applied>,
 }
@@ -87,7 +86,7 @@ pub(crate) enum NodeEvent {
 pub(crate) type Step = (Arc<ModelNode>, Arc<[Output]>);
 
 thread_local! {
-    /// Caches steps by the fingerprints of the node and the event. This is valid because a step depends on nothing else.
+    /// Caches the result of each step by the hashes of the node and the event. A step depends on nothing else.
     static STEP_CACHE: RefCell<HashMap<(u64, u64), Step>> = RefCell::default();
 }
 
@@ -125,7 +124,7 @@ impl ModelNode {
         node
     }
 
-    /// Returns the machine that a restart would recover.
+    /// Returns the Raft state that the node would have after a restart.
     pub(crate) const fn durable(&self) -> &Raft {
         &self.disk.raft
     }
@@ -206,7 +205,7 @@ impl ModelNode {
         node.finish_step(outputs)
     }
 
-    /// Computes the node's fingerprint and returns the finished step. For the disk, only the recovered state is hashed.
+    /// Hashes the node's state, and returns the node with its `outputs`. The disk is hashed by the state that a restart would recover.
     fn finish_step(mut self, outputs: Vec<Output>) -> Step {
         let disk =
             (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);

@@ -10,7 +10,7 @@ use super::{cluster_size, seeds};
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_bully_runs_one_command_at_a_time_and_converges() {
+fn every_seed_of_bully_is_safe_under_faults() {
     let seeds = seeds();
     let mut sum = Figures::default();
     for seed in 0..seeds {
@@ -27,7 +27,7 @@ fn every_seed_of_bully_runs_one_command_at_a_time_and_converges() {
 }
 
 #[test]
-fn without_quorum_only_faults_cause_two_leaders() {
+fn classic_bully_has_two_leaders_only_under_faults() {
     let figures = |quorum: &str, faults: Option<Vec<_>>| {
         let choices = [("quorum", quorum.to_owned())].into();
         let plan = Plan { faults, choices, ..Plan::default() };
@@ -43,7 +43,7 @@ fn without_quorum_only_faults_cause_two_leaders() {
 }
 
 #[test]
-fn elections_do_not_multiply_in_large_cluster() {
+fn large_cluster_recovers_from_faults() {
     for seed in 0..3 {
         let plan = Plan { nodes: 25, faults_for: Duration::from_secs(10), ..Plan::default() };
         run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes 25)"));

@@ -13,7 +13,7 @@ use super::seeds;
 
 /// Set `NETBELT_SEEDS` to run more seeds. This test runs only a quarter of them, because a DHT has more nodes than a cluster.
 #[test]
-fn every_seed_of_dht_finds_surviving_values_and_no_forged_ones() {
+fn every_seed_of_dht_returns_correct_values() {
     let seeds = seeds().div_ceil(4);
     let mut sum = nodes::Figures::default();
     for seed in 0..seeds {
@@ -70,7 +70,7 @@ fn lookup_finds_eight_closest_nodes_with_few_messages() {
 }
 
 #[test]
-fn values_are_found_quickly_with_half_of_nodes_dead() {
+fn lookups_stay_fast_if_half_of_nodes_are_down() {
     let figures = measure(Setup { dead: 0.5, trips: RoundTrips { spread: 0.6, ..healthy().trips }, ..healthy() });
     assert!(figures.gets > 190 && figures.found == figures.gets, "{figures:?}");
     assert!(
@@ -80,13 +80,13 @@ fn values_are_found_quickly_with_half_of_nodes_dead() {
 }
 
 #[test]
-fn malicious_nodes_near_target_do_not_hide_value() {
+fn lookups_succeed_despite_malicious_nodes() {
     let figures = measure(Setup { liars: 0.1, ..healthy() });
     assert!(100 * figures.found >= 98 * figures.gets, "{figures:?}");
 }
 
 #[test]
-fn put_and_get_reach_mostly_same_nodes_under_churn() {
+fn reads_reach_most_written_nodes_despite_churn() {
     let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
     let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..healthy() });
     assert!(mean(&figures.overlap) > 6.4, "{figures:?}");

@@ -21,9 +21,9 @@ fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Fi
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
 
-/// If timeouts do not adapt to the disk, syncs of 120 ms cause 23 terms in 13 s, and syncs of 250 ms prevent any election.
+/// Timeouts must adapt to the disk. Otherwise, 120 ms syncs cause 23 terms in 13 s, and 250 ms syncs prevent any election.
 #[test]
-fn cluster_with_slow_disks_has_stable_leader() {
+fn leader_is_stable_if_disks_are_slow() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {
         let mut leaders = 0;
         for seed in 0..SEEDS {
@@ -39,7 +39,7 @@ fn cluster_with_slow_disks_has_stable_leader() {
 
 /// A candidate with a fast disk must not time out in every term while it waits for voters with slow disks.
 #[test]
-fn cluster_with_slow_and_fast_disks_has_stable_leader() {
+fn leader_is_stable_if_disk_speeds_differ() {
     let (fast, slow) = (ms(0, 1), ms(250, 250));
     for disks in [[fast.clone(), slow.clone(), slow.clone()], [fast.clone(), fast, slow]] {
         for seed in 0..SEEDS {

@@ -32,7 +32,7 @@ fn every_seed_of_replicas_keeps_configured_guarantees() {
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_with_voting_and_majority_copies_loses_no_writes() {
+fn every_seed_of_quorum_replication_keeps_all_writes() {
     for mode in ["semi-sync", "sync"] {
         let seeds = seeds() / 2;
         let sum = run_seeds(seeds, &[("rule", "vote"), ("replication", mode)]);
@@ -42,7 +42,7 @@ fn every_seed_with_voting_and_majority_copies_loses_no_writes() {
 }
 
 #[test]
-fn async_replication_without_voting_reports_lost_writes() {
+fn async_replication_can_lose_acknowledged_writes() {
     let sum = run_seeds(20, &[("rule", "lowest"), ("replication", "async")]);
     assert!(sum.lost > 100 && sum.seen_and_gone > 20 && sum.rejected > 100, "{sum}");
 }

@@ -1,4 +1,4 @@
-//! Runs the netsim scripts in the docs and the scripts of scenarios from the literature, and checks their `expect` lines.
+//! Runs `netsim` scripts and checks their `expect` lines. The scripts are examples from the docs and scenarios from the literature.
 
 use netbelt_machines::sim::bully::script::BullyScript;
 use netbelt_machines::sim::raft::script::RaftScript;
@@ -10,12 +10,12 @@ use netbelt_machines::sim::trace::Keep;
 pub(crate) const SCENARIOS: &str = "crates/machines/tests/protocols/simulation/scripts";
 
 #[test]
-fn scenario_scripts_meet_their_expectations() {
+fn all_scenario_scripts_pass() {
     assert!(play_all::<RaftScript>(SCENARIOS, "") >= 8, "the scenarios are there");
 }
 
 #[test]
-fn scripts_in_docs_meet_their_expectations() {
+fn all_scripts_in_docs_pass() {
     assert!(play_all::<RaftScript>("docs", "raft-") >= 4, "Raft's pictures are there");
     assert!(play_all::<BullyScript>("docs", "bully-") >= 8, "Bully's are, the failures beside their cures");
     assert!(play_all::<ReplicaScript>("docs", "replica-") >= 21, "and those of what replicas lose, with their cures");

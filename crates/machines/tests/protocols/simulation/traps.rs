@@ -25,14 +25,14 @@ fn script(text: &str) {
 
 /// The commit index must not advance until an entry of the current term is on a majority (Raft §5.4.2, Figure 8).
 #[test]
-fn old_term_entry_is_not_committed_by_counting_replicas() {
+fn majority_alone_does_not_commit_entry_of_older_term() {
     scenario("figure-8.netsim");
     scenario("figure-8-e.netsim");
 }
 
-/// A second vote in the same term could elect a second leader. The random runs also check that each term has at most one leader.
+/// A second vote in the same term could elect a second leader. The random simulations also check that no term has two leaders.
 #[test]
-fn vote_is_kept_when_stepping_down_in_same_term() {
+fn candidate_keeps_its_vote_after_losing_election() {
     script(
         "nodes 5 prevote=off checkquorum=off
 fire 1 election
@@ -56,7 +56,7 @@ expect 1 state=candidate term=2 voted_for=1",
 
 /// Acknowledged data must survive a crash that loses all unsynced records.
 #[test]
-fn node_persists_before_it_replies() {
+fn node_syncs_its_disk_before_replying() {
     scenario("held-disk.netsim");
     script(
         "nodes 3 prevote=off checkquorum=off
@@ -124,13 +124,13 @@ expect 2 data=a,b first=4 last=3 commit=3",
 
 /// A follower that crashes while it installs a snapshot must catch up within ten election timeouts after its restart.
 #[test]
-fn follower_catches_up_after_crash_during_snapshot_install() {
+fn follower_recovers_from_crash_while_installing_snapshot() {
     scenario("snapshot-to-a-straggler.netsim");
 }
 
-/// A leader rejects membership changes until it has committed an entry of its own term, and allows only one at a time (Raft thesis §4.1).
+/// A leader accepts membership changes only one at a time, and only after it has committed an entry of its own term (Raft thesis §4.1).
 #[test]
-fn membership_change_right_after_election_is_rejected() {
+fn leader_rejects_membership_change_before_first_commit() {
     scenario("change-after-election.netsim");
 }
 
@@ -142,7 +142,7 @@ fn rejoining_node_does_not_disrupt_leader() {
 
 /// If the link between the leader and one follower fails, the leader changes at most once and the cluster stays available.
 #[test]
-fn cluster_tolerates_broken_link_from_leader_to_follower() {
+fn cluster_stays_available_if_one_link_fails() {
     scenario("one-cut-link.netsim");
 }
 
@@ -153,7 +153,7 @@ fn single_node_cluster_acknowledges_only_after_fsync() {
 
 /// A new member becomes a voter only after it has caught up (Raft thesis §4.2.1).
 #[test]
-fn member_that_never_started_does_not_raise_quorum() {
+fn quorum_does_not_grow_if_new_member_is_down() {
     script(
         "nodes 3
 fire 1 election
