@@ -1,8 +1,8 @@
 //! Load generator for `benches/replica.sh` and `benches/etcd.sh`: writes values of one size. Each client has one connection and one
 //! request in flight. All servers get the same loop, so the generator costs the same for each of them.
 //!
-//! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, the
-//! 99th percentile and the maximum of their durations in microseconds. It exits with 1 at the first error.
+//! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, 99th
+//! percentile and maximum write latency in microseconds. The exit code is 1 if a write fails.
 
 use std::cell::RefCell;
 use std::error::Error;
@@ -21,7 +21,7 @@ use tokio::time::Instant;
 
 const USAGE: &str = "usage: write_load replica|raft|etcd|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
 const KEYS: u64 = 10_000;
-/// Initial period whose writes are not counted, because connections are still being opened. At most half of SECONDS is used.
+/// Initial period whose writes are not counted, because connections are still being opened. Capped at half of the benchmark's duration.
 const WARM_UP: Duration = Duration::from_secs(1);
 /// Request timeout, far above the latency of the slowest successful write.
 const TIMEOUT: Duration = Duration::from_secs(10);
@@ -34,7 +34,7 @@ enum Server {
     Raft,
     /// `POST /v3/kv/put`, the JSON gateway of etcd.
     Etcd,
-    /// `SET`, and `WAIT 1` after it if `wait` is true.
+    /// The Redis command `SET`, followed by `WAIT 1` if `wait` is true.
     Redis { wait: bool },
 }
 

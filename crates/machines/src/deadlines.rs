@@ -1,11 +1,11 @@
-//! Multiplexes many deadlines of a machine onto a single timer.
+//! Lets a state machine track many deadlines with a single timer.
 
 use crate::protocol::{Effects, Protocol, Time};
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///
-/// If the earliest deadline is removed or postponed, the timer is not reset and fires early. This is cheap: most deadlines never expire,
-/// and each of those costs only a comparison.
+/// If the earliest deadline is removed or postponed, the timer is not reset and fires early. This is cheap, because most deadlines are
+/// removed before they expire and so cost only one comparison.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn take_due_returns_expired_keys_and_rearms_timer() {
+    fn timer_moves_to_next_deadline_after_firing() {
         let mut bench = Alarms::start();
         set(&mut bench, 'a', 1);
         set(&mut bench, 'b', 5);

@@ -8,27 +8,28 @@ pub const HEARTBEAT: Duration = Duration::from_millis(50);
 /// The election timeout that Raft §9.3 recommends. It is short enough for a quick failover, and long enough that a busy computer triggers
 /// no election.
 pub const ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
-/// Maximum payload of one append. Large enough to amortise the frame overhead, and small enough not to delay the next heartbeat.
+/// Maximum payload of one AppendEntries message. Large enough to amortise the framing, and small enough not to delay the next heartbeat.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Default number of bytes of entries applied between two snapshots. This much log is written in a few seconds at the highest write rate,
-/// and is quick to replay after a restart.
+/// Default number of bytes of Raft log entries between two snapshots. At the highest write rate, a node writes this much in a few seconds.
+/// A restarted node replays it quickly.
 pub const SNAPSHOT_EVERY: u64 = 64 << 20;
 /// Smallest allowed number of bytes between two snapshots, because each snapshot costs several disk writes.
 pub const MIN_SNAPSHOT_EVERY: u64 = 4 << 10;
-/// Delay between writing two chunks of a snapshot, during which client writes continue. The resulting 64 MiB/s is more than twice the
-/// highest write rate, but adds little processor and disk load.
+/// Delay between writing two chunks of a snapshot, so that client writes can continue. This limits a snapshot to 64 MiB/s, which adds
+/// little load but is still more than twice the highest client write rate.
 pub const SNAPSHOT_PAUSE: Duration = Duration::from_millis(4);
-/// Maximum number of backups that a node sends concurrently. Each backup retains the old values of changed keys, up to the whole state.
+/// Maximum number of backups that a node sends concurrently. A running backup keeps overwritten values in memory, at worst a copy of all
+/// data.
 pub const MAX_BACKUPS: usize = 2;
-/// A disk counts as stalled if a write takes longer than this timeout. The value is 100 times the latency of a slow disk. It is still short
-/// enough that clients get a response from a new leader within a few seconds.
+/// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk, but still lets a new
+/// leader take over within a few seconds.
 pub const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Heartbeat interval of bully-elect. It causes little traffic, and two heartbeats fit into a leader's lease.
 pub const BULLY_HEARTBEAT: Duration = Duration::from_millis(500);
 /// bully-elect considers a node dead after this time without a message, which is three heartbeat intervals.
 pub const BULLY_TIMEOUT: Duration = Duration::from_millis(1500);
-/// Time that bully-elect gives the leader's command to exit after the node has lost leadership. It is a third of `BULLY_TIMEOUT`.
+/// Time that bully-elect gives its child process to exit after the node has lost leadership. It is a third of `BULLY_TIMEOUT`.
 pub const BULLY_GRACE: Duration = Duration::from_millis(500);
 
 /// Heartbeat interval of replica-node.
@@ -38,7 +39,7 @@ pub const REPLICA_HEARTBEAT: Duration = Duration::from_secs(2);
 pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_millis(7500);
 /// Bytes of log that replica-node keeps for followers that reconnect. This holds about 250,000 writes of 256 bytes.
 pub const REPLICA_BACKLOG: u64 = 128 << 20;
-/// Number of writes between two state hashes. All nodes of replica-node compute these hashes.
+/// Default number of writes after which replica-node followers compare a hash of their data with the leader's hash.
 pub const REPLICA_HASH_EVERY: u64 = 10_000;
 
 pub const MAX_KEY_BYTES: usize = 1024;
@@ -56,9 +57,9 @@ pub const MAX_CLIENT_BYTES: usize = 128;
 pub const STATUS_TIMEOUT: Duration = Duration::from_secs(1);
 /// Interval at which `bully-elect wait` polls the node.
 pub const WAIT_PAUSE: Duration = Duration::from_millis(20);
-/// Approximate size of one chunk of a view. Reading a chunk delays writes by a few hundred microseconds.
+/// Approximate size of one chunk of a snapshot or backup. Reading a chunk delays writes by a few hundred microseconds.
 pub const CHUNK_BYTES: usize = 256 << 10;
-/// Number of concurrent writes during a restore. This is enough to fill the disk batches.
+/// Number of concurrent writes while a backup is restored. This is enough to make full use of group commit.
 pub const RESTORE_WRITERS: usize = 64;
 
 /// Default time that a request may wait for a leader and for its result.
@@ -73,15 +74,14 @@ pub const MAX_UNCOMMITTED_BYTES: u64 = 256 << 20;
 
 /// Range of the exponential backoff for reconnecting to a peer. A peer that returns is reached within about one election timeout.
 pub const RECONNECT: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(200);
-/// A connection that has lasted this long counts as accepted by the peer. If such a connection ends, the node logs the loss and reconnects
-/// immediately.
+/// A connection counts as stable after this time. If a stable connection ends, the node logs the loss and reconnects immediately.
 pub const LINK_STABLE_AFTER: Duration = Duration::from_secs(1);
-/// Interval at which a starting node repeats its request to join, or checks whether its cluster has an id yet.
+/// Interval at which a starting node checks whether it has been admitted to the cluster, or repeats its request to join.
 pub const JOIN_PAUSE: Duration = Duration::from_millis(100);
 /// Timeout for opening a TCP connection. A peer on a local network responds much faster.
 pub const CONNECT_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// A client that reads nothing of a response for this time is disconnected, because the node must buffer the unread data.
+/// A client is disconnected if it stops reading a response for this long, because the node must buffer the unread data.
 pub const CLIENT_STALL: Duration = Duration::from_secs(20);
 /// Delay before the server accepts connections again after running out of file descriptors.
 pub const ACCEPT_PAUSE: Duration = Duration::from_millis(50);
@@ -108,8 +108,8 @@ pub const UDP_RCVBUF: usize = 4 << 20;
 /// Default limit on replies per second to one source. This is plenty for interactive use, but too little for a reflection attack.
 pub const UDP_REPLY_RATE: u32 = 100;
 
-/// With ordered output, the number of results per worker that may be buffered until an earlier job finishes. With this window, one slow job
-/// rarely blocks the other workers, and memory stays bounded.
+/// Number of results per worker that worker-pool may buffer to print them in input order. One slow job then rarely blocks the other
+/// workers, and memory stays bounded.
 pub const WINDOW_PER_WORKER: usize = 16;
 /// Maximum size of one job. This is eight times the Linux limit for a single command argument.
 pub const MAX_JOB_BYTES: usize = 1 << 20;

@@ -26,20 +26,20 @@ use crate::mutant;
 pub struct Introduction {
     /// The random id of the sender's data directory.
     pub incarnation: u64,
-    /// True if the sender has passed the founding check, and so may have data.
+    /// True if the sender has been admitted to the cluster, and so may have data.
     pub has_begun: bool,
-    /// The incarnation that the sender remembers for the receiver.
+    /// The id of the receiver's data directory, as the sender remembers it.
     pub knows: Option<u64>,
 }
 
-/// The meaning of a peer's introduction for a new node.
+/// What a node with an empty data directory concludes from the first message of a peer.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// The peer knows this node under its current incarnation.
+    /// The peer has stored the current id of this node's data directory.
     Vouched,
-    /// The peer is new too, and has not yet stored this node's incarnation.
+    /// The peer has no data either, and has not yet stored the id of this node's data directory.
     NotYet,
-    /// The peer may have data, and remembers a different incarnation for this node, or none.
+    /// The peer may have data, and does not know the current id of this node's data directory.
     HasData,
 }
 
@@ -47,7 +47,7 @@ pub enum Verdict {
 #[doc(hidden)]
 pub use Verdict as Word;
 
-/// Returns whether a peer's introduction vouches for a new node with the incarnation `own`.
+/// Checks whether the sender of `introduction` knows `own`, the id of this node's data directory.
 pub fn verdict(own: u64, introduction: &Introduction) -> Verdict {
     match (introduction.knows, introduction.has_begun) {
         (Some(known), _) if known == own => Verdict::Vouched,
@@ -57,22 +57,22 @@ pub fn verdict(own: u64, introduction: &Introduction) -> Verdict {
 }
 crate::renamed!(word(own: u64, introduction: &Introduction) -> Verdict => verdict);
 
-/// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's incarnation.
+/// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's directory id.
 ///
-/// `has_begun` is the state of this node. `known` is the incarnation that this node remembers for the peer. `is_awaited` is true if an
-/// operator has declared that the peer never had data.
+/// `has_begun` is true if this node has been admitted to the cluster. `known` is the directory id that this node remembers for the peer.
+/// `is_awaited` is true if an operator has declared that the peer never had data.
 pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool {
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
         Some(known) => known == introduction.incarnation,
-        // This node has never met the peer. A peer that has begun is accepted, because other nodes have vouched for it.
+        // This node has never met the peer. Accept the peer if other nodes have already admitted it to the cluster.
         None => introduction.has_begun || is_awaited,
     }
 }
 crate::renamed!(takes(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool => accepts_peer);
 
-/// Returns true if every peer has vouched for this new node. Each pair holds the incarnation that this node remembers for a peer, and the
-/// incarnation with which that peer vouched. The two must be equal.
+/// Returns true if every peer has confirmed this new node, so that it may take part in the cluster. Each pair holds two directory ids of
+/// one peer, which must be equal: the id that this node has stored, and the id in the peer's confirmation.
 pub fn may_begin(peers: impl IntoIterator<Item = (Option<u64>, Option<u64>)>) -> bool {
     mutant!("wiped_node_votes") || peers.into_iter().all(|(known, vouched)| known.is_some() && known == vouched)
 }
@@ -85,7 +85,7 @@ mod tests {
     const BEGUN: Introduction = Introduction { incarnation: 2, has_begun: true, knows: None };
 
     #[test]
-    fn peer_vouches_only_if_it_knows_current_incarnation() {
+    fn peer_confirms_node_only_if_it_knows_its_directory_id() {
         for introduction in [NEW, BEGUN] {
             assert_eq!(verdict(1, &Introduction { knows: Some(1), ..introduction }), Verdict::Vouched);
         }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn wiped_peer_is_accepted_only_by_new_node() {
+    fn node_rejects_wiped_peer_unless_it_is_new_itself() {
         assert!(accepts_peer(false, Some(7), false, &NEW) && accepts_peer(false, None, false, &BEGUN));
         assert!(accepts_peer(true, Some(2), false, &NEW) && accepts_peer(true, Some(2), false, &BEGUN));
         assert!(!accepts_peer(true, Some(7), true, &NEW) && !accepts_peer(true, Some(7), false, &BEGUN));
@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn node_begins_only_after_all_known_peers_vouch() {
+    fn new_node_starts_only_after_all_peers_confirm_it() {
         assert!(may_begin([]) && may_begin([(Some(2), Some(2)), (Some(3), Some(3))]));
         for missing in [(Some(2), None), (Some(2), Some(7)), (None, None), (None, Some(2))] {
             assert!(!may_begin([(Some(3), Some(3)), missing]), "{missing:?}");

@@ -1,4 +1,4 @@
-//! The part of every driver that does no I/O: a machine with its timers and its durability barrier.
+//! Runs a state machine without doing any I/O. Manages its timers, and holds back its outputs until earlier records are on disk.
 //!
 //! A driver owns a [`Host`] and passes it the inputs and the current time. The driver also
 //!
@@ -22,27 +22,27 @@ use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 /// responses for long.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
-/// A machine with its running timers and the effects that wait for a disk write.
+/// A state machine with its running timers and the outputs that wait for a disk write.
 pub struct Host<P: Protocol> {
     machine: P,
     timers: BTreeMap<P::Timer, Time>,
     jitter: ChaCha8Rng,
     effects: Effects<P>,
-    /// Records persisted by the machine and not yet taken by the driver.
+    /// Records that the state machine has requested to write, and that `take_batch` has not returned yet.
     records: Vec<P::Record>,
-    /// Running totals of the records that the machine has persisted, that the driver has taken, and that are durable.
+    /// Total numbers of records that have been queued for writing, passed to the disk, and synced.
     persisted: u64,
     taken: u64,
     durable: u64,
-    /// When the driver took the batch that is being written.
+    /// Time when the current disk write started.
     taken_at: Time,
-    /// The queued outputs, each with the value that `durable` must reach before the output is released. These values never decrease.
+    /// Outputs that wait for the disk. Each has the number of records that must be durable before its release. The numbers never decrease.
     outputs: VecDeque<(u64, Output<P>)>,
     /// Outputs that do not wait for any record to become durable.
     immediate: VecDeque<Output<P>>,
 }
 
-/// An effect that the driver must carry out.
+/// A message to send or an event to report.
 #[derive(Debug)]
 pub enum Output<P: Protocol> {
     Send {
@@ -54,7 +54,7 @@ pub enum Output<P: Protocol> {
 }
 
 impl<P: Protocol> Host<P> {
-    /// Creates a host whose timer jitter is derived from `seed`. The driver must then step the host with [`Input::Started`].
+    /// Creates a host whose timer jitter is derived from `seed`. The caller must then pass [`Input::Started`] to `step`.
     pub fn new(machine: P, seed: u64) -> Self {
         Self {
             machine,
@@ -118,7 +118,7 @@ impl<P: Protocol> Host<P> {
         }
     }
 
-    /// Cancels a timer so that the driver can fire it early. Returns false if the timer was not running.
+    /// Cancels a timer so that the caller can fire it early. Returns false if the timer was not running.
     pub fn stop_timer(&mut self, timer: P::Timer) -> bool {
         self.timers.remove(&timer).is_some()
     }
@@ -161,7 +161,7 @@ impl<P: Protocol> Host<P> {
         self.outputs.pop_front().map(|(_, output)| output)
     }
 
-    /// Returns true if all persisted records are durable, so that a crash cannot lose anything that the machine's state depends on.
+    /// Returns true if all records are on disk, so that a crash would lose nothing.
     pub const fn is_settled(&self) -> bool {
         self.durable == self.persisted
     }
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn only_effects_after_persist_wait_for_disk() {
+    fn output_waits_only_for_earlier_disk_writes() {
         let mut host = Host::new(Probe, 0);
         host.step(Time::ZERO, Input::Requested((1, true)));
         assert_eq!(outputs(&mut host), ["send 1"]);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn effects_after_second_persist_wait_for_second_batch() {
+    fn first_disk_sync_does_not_release_later_outputs() {
         let mut host = Host::new(Probe, 0);
         host.step(Time::ZERO, Input::Requested((1, true)));
         assert_eq!(host.take_batch(Time::ZERO), Some(vec![1]));
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_fire_in_order_and_in_range_unless_cancelled() {
+    fn timers_fire_on_time_unless_cancelled() {
         for seed in 0..100 {
             let mut host = Host::new(Probe, seed);
             host.step(Time::ZERO, Input::Started);

@@ -20,13 +20,13 @@ pub struct Config {
     pub rule: Rule,
     /// Enables quorum mode: a leader needs durable votes from a majority, and steps down if it loses contact with the majority.
     pub quorum: bool,
-    /// If true, a returning node with a better id does not take over from the current leader.
+    /// If true, the current leader stays in office even if a higher-ranked node joins.
     pub sticky: bool,
     /// Interval between heartbeats.
     pub heartbeat: Duration,
     /// Time without a message after which a peer counts as down.
     pub timeout: Duration,
-    /// Time that the leader's command may take to exit.
+    /// Time that the leader's child process may take to exit after the leader steps down.
     pub grace: Duration,
 }
 
@@ -34,10 +34,10 @@ pub struct Config {
 pub enum ConfigError {
     #[error("node {0} lists itself as a peer: give every node its own ID")]
     OwnPeer(Id),
-    /// Without heartbeats, the peers would consider this node dead.
+    /// The heartbeat interval is zero, so the peers would consider this node dead.
     #[error("the heartbeat must be longer than zero, such as 500ms")]
     NoHeartbeat,
-    /// A partitioned leader could not stop its command before another node becomes the leader.
+    /// The timeout is too short for a partitioned leader to stop its child process before another node becomes the leader.
     #[error(
         "the heartbeat ({heartbeat:?}) and the grace ({grace:?}) together must be shorter than the timeout ({timeout:?}): raise \
          --timeout, or lower --heartbeat or --grace"
@@ -53,7 +53,7 @@ impl Hash for Config {
 }
 
 impl Config {
-    /// Creates a configuration for classic mode with the default timeouts.
+    /// Creates a configuration with the default timeouts and without quorum mode.
     pub fn new(id: Id, peers: impl IntoIterator<Item = Id>) -> Self {
         Self {
             id,
@@ -85,8 +85,8 @@ impl Config {
     /// Returns the length of the leader's lease, `timeout - grace`.
     ///
     /// The lease starts when the leader sends a message that a majority then acknowledges. When the lease ends, the leader steps down, and
-    /// its command exits within `grace`. The followers vote for no other node during [`Config::silence`], which is longer than the lease
-    /// and the grace together. Heartbeats renew the lease, so the lease must be longer than `heartbeat`.
+    /// its child process exits within `grace`. The followers vote for no other node during the election timeout ([`Config::silence`]),
+    /// which is longer than the lease plus `grace`. Heartbeats renew the lease, so the lease must be longer than `heartbeat`.
     pub fn lease(&self) -> Duration {
         if mutant!("bully_lease_without_grace") { self.timeout } else { self.timeout - self.grace }
     }

@@ -1,4 +1,4 @@
-//! Leader election (the paper's procedures Recovery, Timeout and Election).
+//! Leader election (the procedures Recovery, Timeout and Election in Garcia-Molina's paper).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -9,14 +9,14 @@ use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Maximum backoff before a leader steps down again for a node with a better id that keeps failing to take over.
+/// Maximum interval between a leader's attempts to hand over to a higher-ranked node that never wins the election.
 const MAX_YIELD_BACKOFF: Duration = Duration::from_mins(5);
 
 impl Bully {
     /// Starts the node and schedules its first election (the paper's procedure Recovery).
     ///
     /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout instead if `sticky` is
-    /// set, or if a leader may depend on a vote from before the restart.
+    /// set, or if it voted before the restart. That vote may still support a leader's lease.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let may_back_lease = self.config.quorum && self.vote.is_some();
         if may_back_lease && !mutant!("bully_promises_right_after_a_restart") {
@@ -74,7 +74,7 @@ impl Bully {
         out.set_timer(Timer::Silence, rest..=rest + self.config.margin());
     }
 
-    /// Sends `Election` to all peers with a better id (first part of the paper's procedure Election). The node does not wait for peers that
+    /// Sends `Election` to all higher-ranked peers (first part of the paper's procedure Election). The node does not wait for peers that
     /// have already timed out. In quorum mode, the message also goes to all other peers as a pre-vote.
     pub(super) fn start_election(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if !matches!(self.role, Role::Candidate { .. } | Role::AwaitingVotes { .. }) {
@@ -98,7 +98,7 @@ impl Bully {
         self.advance_election(now, out);
     }
 
-    /// Handles a peer's `Election`. If this node has the better id, it responds with `Answer` and starts its own election.
+    /// Handles a peer's `Election`. If this node ranks higher than the sender, it responds with `Answer` and starts its own election.
     pub(super) fn on_election(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         let outranks_sender = !self.is_better(from);
         match self.role {
@@ -133,11 +133,11 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader should step down for a node with a better id. In quorum mode, the leader doubles a backoff each time,
-    /// because the other node may never win and stepping down always stops the leader's command.
+    /// Returns true if this leader should step down for a higher-ranked node. That node may never win, and each attempt stops the leader's
+    /// child process. In quorum mode, the interval between attempts therefore doubles each time.
     fn decide_to_yield(&mut self, now: Time) -> bool {
         let backoff = match self.yield_backoff {
-            _ if !self.config.quorum => return true, // in classic mode, the better node becomes the leader anyway
+            _ if !self.config.quorum => return true, // without quorum mode, the higher-ranked node becomes the leader anyway
             Some((at, backoff)) if now.since(at) < backoff => return false,
             Some((_, backoff)) => Duration::min(2 * backoff, MAX_YIELD_BACKOFF),
             None => 2 * self.config.timeout,
@@ -146,7 +146,7 @@ impl Bully {
         true
     }
 
-    /// Leaves the election to the peer with the better id. This node starts a new election if no leader appears in time.
+    /// Leaves the election to the higher-ranked peer that sent `Answer`. This node starts a new election if no leader appears in time.
     pub(super) fn on_answer(&mut self, from: Id, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Candidate { .. }) && self.is_better(from) {
             self.wait_for_leader(Reason::NoCoordinator, out);
@@ -161,7 +161,7 @@ impl Bully {
         }
     }
 
-    /// Continues the election once no response from a peer with a better id is pending. In classic mode, this node becomes the leader. In
+    /// Continues the election once all higher-ranked peers have responded or timed out. In classic mode, this node becomes the leader. In
     /// quorum mode, it requests votes if a majority has granted the pre-vote.
     fn advance_election(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Candidate { reason, pending, grants } = &self.role else { return };
@@ -183,12 +183,12 @@ impl Bully {
         self.count_votes(now, out);
     }
 
-    /// Handles a vote request. Grants at most one vote per term, and no vote while a leader's lease may depend on this node.
+    /// Handles a vote request. Grants at most one vote per term, and none while the current leader's lease may still be valid.
     pub(super) fn on_vote_request(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let vote = Promise { term, to: from };
         let is_new = term > self.term() || (mutant!("bully_two_promises_a_term") && term == self.term());
         let is_busy = matches!(self.role, Role::Leader { .. } | Role::Leaving { .. }) || self.is_vote_blocked(now);
-        // Repeat the vote for the same candidate, because the first response may be lost. This is unnecessary once a leader is known.
+        // A candidate that asks again gets the vote again, because the first response may be lost. This stops once a leader is known.
         let is_repeated_request = self.vote == Some(vote) && self.leader().is_none();
         if !is_repeated_request && (is_busy || !is_new) {
             return;

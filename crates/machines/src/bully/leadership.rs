@@ -59,7 +59,7 @@ impl Bully {
         }
     }
 
-    /// Records that a message from the peer has arrived. If the peer was down, sends it a heartbeat at once so that it learns the term.
+    /// Records that a message from the peer has arrived. A peer that was down gets a heartbeat at once, so that it learns the term.
     pub(super) fn record_contact(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.last_contact = peer.last_contact.max(now);
@@ -128,8 +128,8 @@ impl Bully {
         }
     }
 
-    /// Handles a leader's heartbeat in quorum mode. This node follows the leader and extends its lease, unless this node has voted in a
-    /// later term. A node that has a better id and reaches a majority also asks the leader to step down.
+    /// Handles a leader's heartbeat in quorum mode. This node acknowledges the heartbeat, unless it has voted in a later term. If this node
+    /// outranks the leader and can reach a majority, it also asks the leader to step down.
     pub(super) fn on_coordinator(
         &mut self,
         now: Time,
@@ -143,10 +143,10 @@ impl Bully {
             return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
         if !self.awaited_peers.is_empty() {
-            return self.follow(from, term, reason, out); // no acknowledgement, because this node may have lost earlier votes
+            return self.follow(from, term, reason, out); // do not acknowledge, because this node may have lost earlier votes
         }
         if term > self.term() {
-            self.record_vote(Promise { term, to: from }, out); // persists the term for a restart; the leader already has its majority
+            self.record_vote(Promise { term, to: from }, out); // only saves the term for a restart; the leader is already elected
         }
         self.block_votes(now);
         self.follow(from, term, reason, out);
@@ -157,7 +157,7 @@ impl Bully {
         }
     }
 
-    /// Blocks voting for one election timeout, because a leader's lease may depend on this node.
+    /// Blocks voting for one election timeout, so that no new leader is elected while the current leader's lease is valid.
     pub(super) fn block_votes(&mut self, now: Time) {
         self.no_vote_until = self.no_vote_until.max(now + *self.config.silence().start());
     }
@@ -184,8 +184,8 @@ impl Bully {
         }
     }
 
-    /// Steps down at the application's request. The node then starts no election for the duration `rest`, or for the time that its peers
-    /// need to elect a leader if that is longer.
+    /// Steps down at the application's request. The node then starts no election for the duration `rest`, and at least long enough for its
+    /// peers to elect a new leader.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let failover_time = self.config.grace + self.config.timeout + self.config.margin();
@@ -194,8 +194,8 @@ impl Bully {
         }
     }
 
-    /// Gives up the leadership. The node does not vote until its command has exited, and then notifies its peers. In classic mode, a node
-    /// that another leader has replaced becomes a follower at once.
+    /// Gives up the leadership. The node waits for its child process to exit before it votes or notifies its peers. In classic mode, the
+    /// node skips this wait if another leader has already replaced it.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if mutant!("bully_no_step_down") && reason == Reason::LostQuorum {
             return;
@@ -212,7 +212,7 @@ impl Bully {
         }
     }
 
-    /// Notifies all peers that the leader's command has exited, so that they can start an election at once.
+    /// Notifies all peers that this former leader's child process has exited, so that they can start an election at once.
     pub(super) fn on_ended(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leaving { reason, .. } = self.role {
             self.no_vote_until = now;
@@ -221,7 +221,7 @@ impl Bully {
         }
     }
 
-    /// Starts an election as soon as allowed, after the leader of the current term has announced that it has stepped down.
+    /// Handles the current leader's announcement that it has stepped down. Starts an election as soon as that is allowed.
     pub(super) fn on_released(&mut self, now: Time, from: Id, term: Term, reason: Reason, out: &mut Effects<Self>) {
         let Role::Follower { leader, .. } = self.role else { return };
         if leader.map_or(term == self.term(), |leader| leader == (from, term)) {

@@ -19,12 +19,12 @@ pub struct Message {
 /// Each `sent` field is a time on the clock of the candidate or leader. Responses return it unchanged, and no other node interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Asks if a node with a better id is alive. In quorum mode, this message also serves as a pre-vote, and goes to all peers. It then
-    /// also asks a leader with a worse id to step down.
+    /// Asks if a higher-ranked node is alive. In quorum mode, this message goes to all peers and also serves as a pre-vote. A lower-ranked
+    /// leader takes it as a request to step down.
     Election,
-    /// Response to `Election` from a node with a better id, which continues the election itself.
+    /// Response to `Election` from a higher-ranked node, which continues the election itself.
     Answer,
-    /// Pre-vote grant: a non-binding response to `Election`. A node with a better id sends it if that node cannot be a candidate at the
+    /// Non-binding consent to an `Election` (a pre-vote grant). A higher-ranked node sends it if that node cannot be a candidate at the
     /// moment. In quorum mode, every node that would vote for the candidate also sends it.
     Willing,
     /// Vote request for the term of the message (quorum mode only).
@@ -48,7 +48,7 @@ pub enum Body {
     },
     /// Heartbeat of a node that is not the leader.
     Alive,
-    /// Announces that the leader has stepped down and its command has exited, so the peers can start an election at once.
+    /// Announces that the leader has stepped down and its child process has exited. The peers can start an election at once.
     Released { reason: Reason },
 }
 
@@ -59,11 +59,11 @@ pub enum Reason {
     Start,
     /// No heartbeat arrived from the leader within the timeout.
     HeartbeatTimeout,
-    /// A node with a better id than the leader has joined.
+    /// A node that outranks the leader has joined.
     BetterIdStarted,
-    /// A node with a worse id has started an election.
+    /// A lower-ranked node has started an election.
     WorseIdAsked,
-    /// A node with a better id responded, but did not become the leader in time.
+    /// A higher-ranked node responded, but did not become the leader in time.
     NoCoordinator,
     /// The application told the leader to resign.
     Resigned,
@@ -71,7 +71,7 @@ pub enum Reason {
     LostQuorum,
     /// A peer has a higher term than the leader.
     HigherTerm,
-    /// The leader's command could not be started, or the guard process stopped it.
+    /// The leader's child process failed to start, or a watchdog process stopped it.
     CommandLost,
 }
 
@@ -88,7 +88,7 @@ impl Reason {
         Self::CommandLost,
     ];
 
-    /// Returns the name that is used in events. `rule` decides whether a better id is called "higher" or "lower".
+    /// Returns the name of this reason in printed events. Some names contain "higher" or "lower", depending on which id wins under `rule`.
     pub const fn name(self, rule: Rule) -> &'static str {
         match (self, rule) {
             (Self::Start, _) => "start",
@@ -116,14 +116,14 @@ pub struct Promise {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Makes the leader step down and start no election for at least one timeout. Other nodes ignore this command.
+    /// Makes the leader step down and start no election for at least one timeout. Has no effect on a node that is not the leader.
     Resign,
-    /// Reports that the leader's command was stopped or failed to start. The leader steps down.
+    /// Reports that the leader's child process was stopped or failed to start. The leader steps down.
     Lose {
         /// Time during which the node starts no election. The node always waits at least one timeout.
         rest: Duration,
     },
-    /// Reports that all processes of the leader's command have exited, so the next election need not wait for the grace period.
+    /// Reports that all child processes of the former leader have exited, so the next election need not wait for the grace period.
     Ended,
 }
 
@@ -139,11 +139,11 @@ pub enum Event {
         /// Reason why the leader started its election.
         reason: Reason,
     },
-    /// This node has stepped down. The application must stop the leader's command within the grace period.
+    /// This node has stepped down as the leader. The application must stop its child process within the grace period.
     StepDown { term: Term, reason: Reason },
     /// No message has arrived from the peer within the timeout.
     PeerDown { peer: Id },
-    /// A message has arrived from a peer that was down or not yet contacted.
+    /// A message has arrived from a peer for the first time, or after the peer was down.
     PeerUp { peer: Id },
 }
 
@@ -158,14 +158,14 @@ pub enum Timer {
     Silence,
 }
 
-/// Role of a node, as shown by `status`.
+/// Role of a node, as shown by `bully-elect status`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
     /// The node follows a leader or waits for a leader.
     Follower,
     Candidate,
     Leader,
-    /// The node has stepped down as the leader, and waits for its command to exit.
+    /// The node has stepped down as the leader, and waits for its child process to exit.
     Leaving,
 }
 

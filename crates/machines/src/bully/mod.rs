@@ -1,8 +1,8 @@
 //! The bully algorithm, which elects a leader by its id, as a state machine without I/O.
 //!
 //! The source is Garcia-Molina, "Elections in a Distributed Computing System" (IEEE Transactions on Computers C-31, 1982). Comments use the
-//! paper's names for its assumptions, assertions and procedures. A node is "better" than another node if the configured rule prefers its
-//! id.
+//! paper's names for its assumptions, assertions and procedures. A node is "higher-ranked" or "better" than another node if the configured
+//! rule prefers its id. The application may run a child process (the "command") while its node is the leader.
 //!
 //! | in the paper | implementation |
 //! |---|---|
@@ -28,13 +28,13 @@
 //! two leaders, and each new leader has a higher term than all earlier leaders. It would not be enough to *reach* a majority: if A and B
 //! are disconnected and both reach C, each reaches two of three nodes.
 //!
-//! After a node grants a vote or receives a heartbeat from the leader, it votes for no other node during [`Config::silence`]. The leader's
-//! lease ends earlier: [`Config::lease`] after it *sent* the acknowledged message (see [`Bully::leads_until`]). The difference is the grace
-//! period in which the leader's command must exit. A restarted node also waits before it votes, because it does not remember its last
-//! heartbeat.
+//! After a node grants a vote or receives a heartbeat from the leader, it votes for no other node during the election timeout
+//! ([`Config::silence`]). The leader's lease ends earlier: [`Config::lease`] after the leader *sent* the acknowledged message (see
+//! [`Bully::leads_until`]). The difference is the grace period in which the leader's child process must exit. A restarted node also waits
+//! before it votes, because it does not remember when it last received a heartbeat.
 //!
 //! The lease requires that the clock rates differ by at most a tenth. It needs no synchronised clocks and no bound on message delays. If
-//! the leader's *computer* pauses, the command cannot be stopped in time. The term serves as a fencing token for that case.
+//! the leader's *computer* pauses, the child process cannot be stopped in time. The term serves as a fencing token for that case.
 //!
 //! A node requests votes only if no better node is a candidate and a majority has granted its pre-vote. So a partitioned node does not
 //! raise the term, and does not disrupt the cluster when it returns.

@@ -14,20 +14,20 @@ use crate::quorum::{majority, reached_by_majority};
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Bully {
     pub(super) config: Config,
-    /// Latest vote (quorum mode only). It is stored on disk before any message depends on it.
+    /// This node's latest vote (quorum mode only). The vote is written to disk before it is sent.
     pub(super) vote: Option<Promise>,
     pub(super) highest_term: Term,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<Id, Peer>,
-    /// The node does not vote before this time, because a leader's lease may depend on it (quorum mode only).
+    /// The node does not vote before this time, because the current leader's lease may still be valid (quorum mode only).
     pub(super) no_vote_until: Time,
-    /// Peers from which this node must receive a message before it votes, because it may have lost earlier votes (quorum mode only).
+    /// Peers whose term this node must still learn before it may vote. Filled only if the node starts with an empty disk in quorum mode.
     pub(super) awaited_peers: BTreeSet<Id>,
     /// The node starts no election before this time, because it has just started or resigned.
     pub(super) no_election_until: Time,
     /// Time when this node last started or retried an election.
     pub(super) last_election: Option<Time>,
-    /// Time when this node last stepped down for a node with a better id, and the backoff before it does so again (quorum mode only).
+    /// Time when this node last stepped down for a higher-ranked node, and the minimum wait before it does so again (quorum mode only).
     /// Cleared when this node follows another leader.
     pub(super) yield_backoff: Option<(Time, Duration)>,
     pub(super) counters: Counters,
@@ -44,13 +44,13 @@ pub(super) struct Peer {
 pub(super) enum Role {
     /// Follows `leader`, or waits for a leader. If the timeout expires, the node starts an election and reports `reason`.
     Follower { leader: Option<(Id, Term)>, reason: Reason },
-    /// Has sent `Election`. `pending` holds the better peers that have not responded, and `grants` the peers that granted the pre-vote.
+    /// Has sent `Election`. `pending` holds the higher-ranked peers that have not responded. `grants` holds the pre-votes received.
     Candidate { reason: Reason, pending: BTreeSet<Id>, grants: BTreeSet<Id> },
     /// Has sent vote requests. `votes` maps each voter to the send time of the request.
     AwaitingVotes { reason: Reason, votes: BTreeMap<Id, Time> },
-    /// Is the leader. In quorum mode, `acks` maps each follower to the send time of the newest message that it has acknowledged.
+    /// Is the leader. In quorum mode, `acks` holds the send time of the newest message that each follower has acknowledged.
     Leader { term: Term, reason: Reason, acks: BTreeMap<Id, Time> },
-    /// Has stepped down as the leader, and waits for its command to exit.
+    /// Has stepped down as the leader, and waits for its child process to exit.
     Leaving { term: Term, reason: Reason },
 }
 
@@ -90,8 +90,8 @@ impl Bully {
         })
     }
 
-    /// Marks a node whose data directory is empty, so that it may have lost earlier votes. The node does not vote until it has received a
-    /// message from every peer, because the peers still know the terms of those votes. Afterwards it votes only in higher terms.
+    /// Tells the node that its data directory is empty, which means that earlier votes may be lost. The node does not vote until it has
+    /// learnt the term of every peer. Afterwards it votes only in higher terms.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         if self.config.quorum && self.vote.is_none() {
@@ -113,8 +113,8 @@ impl Bully {
         }
     }
 
-    /// Returns the current term. A leader returns the term that it leads. Other nodes return the term of their latest vote in quorum mode,
-    /// and the highest term seen in classic mode.
+    /// Returns the current term. For a leader, this is the term in which it was elected. Other nodes return the term of their latest vote
+    /// in quorum mode, and the highest term seen in classic mode.
     pub fn term(&self) -> Term {
         match self.role {
             Role::Leader { term, .. } | Role::Leaving { term, .. } => term,
@@ -157,7 +157,7 @@ impl Bully {
         self.counters
     }
 
-    /// Returns the end of the lease, counted from the latest send time that a majority, including this node, has acknowledged.
+    /// Returns the end of the lease. The lease starts at the send time of the newest message that a majority has acknowledged.
     pub(super) fn lease_end(&self, acks: &BTreeMap<Id, Time>) -> Option<Time> {
         if !self.config.quorum || self.peers.is_empty() {
             return None;
@@ -173,12 +173,12 @@ impl Bully {
         peers + 1 >= majority(self.peers.len() + 1)
     }
 
-    /// Returns true if the rule prefers `peer` to this node.
+    /// Returns true if `peer` would win an election against this node.
     pub(super) fn is_better(&self, peer: Id) -> bool {
         self.config.rule.prefers(peer, self.config.id)
     }
 
-    /// Returns true if this node must not vote, because a leader's lease may depend on it or because it may have lost earlier votes.
+    /// Returns true if this node must not vote. Either a leader's lease may still be valid, or this node may have lost earlier votes.
     pub(super) fn is_vote_blocked(&self, now: Time) -> bool {
         let may_back_lease = now < self.no_vote_until && !mutant!("bully_promises_while_it_hears");
         self.config.quorum && (may_back_lease || !self.awaited_peers.is_empty())

@@ -117,7 +117,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn message_round_trips_in_at_most_18_bytes(message in message()) {
+        fn message_encoding_round_trips(message in message()) {
             let bytes = encoded(&message);
             prop_assert!(bytes.len() <= 18);
             prop_assert_eq!(Message::decode(bytes), Ok(message));
@@ -130,7 +130,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_rejected_or_round_trip(tag in 0u8..12, rest in proptest::collection::vec(any::<u8>(), 0..20)) {
+        fn decoder_accepts_only_canonical_encodings(tag in 0u8..12, rest in proptest::collection::vec(any::<u8>(), 0..20)) {
             let bytes = Bytes::from([vec![tag], rest].concat());
             if let Ok(message) = Message::decode(bytes.clone()) {
                 prop_assert_eq!(encoded(&message), bytes.clone());
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn reason_code_equals_its_index_in_reason_all() {
+    fn reasons_are_listed_in_order_of_their_codes() {
         assert!(Reason::ALL.iter().zip(0..).all(|(reason, place)| *reason as u8 == place));
     }
 }

@@ -1,9 +1,9 @@
-//! Splits a value that exceeds one item into chunks. Each chunk is an immutable item, and an index lists the chunks.
+//! Splits a value that is too large for one DHT item into chunks. Each chunk is an immutable item, and an index lists the chunks.
 //!
-//! The index is stored in place of the value. It is a string, because some programs store no other type. It contains a magic prefix, the
-//! length of the value, the SHA-256 of the value, and the ids of the chunks. If there are too many chunks, the index contains the ids of
-//! chunk lists instead, which are immutable items too. The number of ids follows from the length. Each chunk and list is verified by its
-//! id, and the whole value by its digest.
+//! The index is stored in place of the value. It is a bencoded string, because some DHT implementations store no other type. It contains a
+//! magic prefix, the length of the value, the SHA-256 of the value, and the ids of the chunks. If there are too many chunks, their ids go
+//! into further immutable items (chunk lists), and the index contains the ids of these lists. The number of ids follows from the length.
+//! Each chunk and list is verified by its id, and the whole value by its digest.
 //!
 //! A small value that starts with the magic prefix is stored as a large value, so that it cannot be mistaken for an index.
 
@@ -15,7 +15,7 @@ use sha2::{Digest, Sha256};
 use super::{MAX_STRING, string};
 use crate::kademlia::{Id, Item};
 
-/// Maximum length of a value. The index of a value of this length still fits into one item.
+/// Maximum length of a value. The limit ensures that the list of its chunks (the index) fits into one DHT item.
 pub const MAX_VALUE: usize = 2 << 20;
 
 /// The prefix of every index. No text starts this way, because the byte 0xff never occurs in UTF-8.
@@ -66,7 +66,7 @@ fn append_items<'a>(pieces: impl Iterator<Item = &'a [u8]>, parts: &mut Vec<Item
     parts[first..].iter().map(Item::target).collect()
 }
 
-/// The index of a large value.
+/// Describes a value that is split into chunks: its length, its digest and the ids of its chunks.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Index {
     length: usize,
@@ -103,7 +103,7 @@ impl Index {
         self.length
     }
 
-    /// Returns the ids of the chunk lists. The result is empty if the index holds the chunk ids directly.
+    /// Returns the ids of the items that list the chunk ids. The result is empty if the index holds the chunk ids directly.
     pub fn lists(&self) -> &[Id] {
         if self.chunk_count() > MAX_IDS_PER_INDEX { &self.ids } else { &[] }
     }
@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn value_with_magic_prefix_is_not_mistaken_for_index() {
+    fn value_round_trips_even_if_it_resembles_chunk_index() {
         let index = unquoted(&split(&noise(5000)).value).unwrap();
         for value in [&MAGIC[..], &index] {
             let stored = split(value);
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_that_do_not_match_index_are_rejected() {
+    fn reordered_or_missing_chunks_are_rejected() {
         let index = Index::read(&unquoted(&split(&noise(2000)).value).unwrap()).unwrap().unwrap();
         let mut chunks: Vec<_> = noise(2000).chunks(MAX_STRING).map(Bytes::copy_from_slice).collect();
         assert!(index.join(&chunks).is_ok());
@@ -207,14 +207,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn small_value_is_stored_without_index(value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING)) {
+        fn small_value_is_stored_in_one_item(value in proptest::collection::vec(any::<u8>(), 0..MAX_STRING)) {
             let stored = split(&value);
             prop_assert_eq!(reassemble(&stored), Ok(value.clone()));
             prop_assert_eq!(unquoted(&stored.value).unwrap(), value);
         }
 
         #[test]
-        fn arbitrary_index_is_parsed_or_rejected(tail in proptest::collection::vec(any::<u8>(), 0..200), length in 0u64..5000) {
+        fn chunk_index_parser_does_not_panic_on_random_bytes(tail in proptest::collection::vec(any::<u8>(), 0..200), length in 0u64..5000) {
             let bytes = [&MAGIC[..], &length.to_be_bytes(), &tail].concat();
             if let Ok(index) = Index::read(&bytes.into()) {
                 let index = index.expect("it has the mark");

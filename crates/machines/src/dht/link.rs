@@ -80,7 +80,7 @@ mod tests {
     const HASH: &str = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
 
     #[test]
-    fn info_hash_parses_from_hex_base32_and_magnet_link() {
+    fn info_hash_parses_from_all_supported_formats() {
         let forms = [
             HASH.to_owned(),
             "L67374IMLVVE5SFIRZGGVNGCROK65ZAB".to_owned(),

@@ -1,5 +1,5 @@
-//! Values built on the items of [`kademlia`](crate::kademlia): named values, values larger than one item, and items saved in files for
-//! renewal.
+//! Builds on the items of [`kademlia`](crate::kademlia): names for values, values larger than one item, and files of saved items that can
+//! be republished.
 
 pub mod large;
 pub mod link;
@@ -12,7 +12,7 @@ use serde_json::{Map, Value, json};
 use crate::wire::bencode::{self, Decoder};
 use crate::wire::{WireError, hex};
 
-/// Maximum length of a string in one item. All programs accept 1,000 bytes, including the bencode length prefix (BEP 44).
+/// Maximum length of a string in one DHT item. With its bencode length prefix, the string fits the 1,000-byte limit of BEP 44.
 pub const MAX_STRING: usize = 995;
 
 /// Encodes bytes as a bencoded string, for use as the value of an item.
@@ -70,7 +70,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_bencoded_strings_are_unquoted() {
+    fn string_decoder_accepts_only_bencoded_strings() {
         for bytes in [&b""[..], b"hello", &[0xff; MAX_STRING]] {
             assert_eq!(unquoted(&string(bytes)).as_deref(), Some(bytes));
         }

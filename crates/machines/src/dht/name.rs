@@ -16,13 +16,13 @@ use crate::wire::hex;
 /// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;
 
-/// Hashed together with a public name to derive its key. This prefix keeps the key distinct from keys made for other purposes.
+/// Prefix that is hashed with a world-writable name to derive its signing key. It keeps the key distinct from keys for other purposes.
 const PUBLIC_KEY_DOMAIN: &[u8] = b"netbelt public name\0";
 
 /// The prefix of a salt that is written in hexadecimal.
 const HEX_PREFIX: &str = "hex:";
 
-/// A name that an owner gives to a value.
+/// The human-readable name of a value in the DHT.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Name(String);
 
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn text_parses_as_key_target_address_or_name_by_form() {
+    fn parser_recognises_each_kind_of_item_reference() {
         let digits = "0123456789abcdefABCDEF00000000000000000000000000000000000000beef";
         assert_eq!(wanted(digits), Wanted::Key(key(digits).unwrap()));
         assert_eq!(wanted(&digits[..40]), Wanted::Target(digits[..40].parse().unwrap()));
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn public_name_key_is_deterministic_and_differs_per_name() {
+    fn each_public_name_has_its_own_fixed_key() {
         let key = |name: &str| name.parse::<Name>().unwrap().public_key();
         assert_eq!(key("board"), key("board"));
         assert_ne!(key("board"), key("board2"));

@@ -32,7 +32,7 @@ struct Line {
 pub enum InvalidRecord {
     #[error("it is not a saved value: {0}")]
     Form(String),
-    /// The signature or the target does not match the value.
+    /// The signature or the item's id does not match the value.
     #[error("it was changed: its signature or its target does not match its value")]
     Forged,
 }
@@ -52,7 +52,7 @@ pub fn line(item: &Item) -> String {
     serde_json::to_string(&line).expect("a record has string keys")
 }
 
-/// Parses a line, and verifies the signature and the target of the item.
+/// Parses a JSON line, and verifies the signature and the id of the item.
 pub fn item(line: &str) -> Result<Item, InvalidRecord> {
     let form = |why: String| InvalidRecord::Form(why);
     let line: Line = serde_json::from_str(line).map_err(|error| form(error.to_string()))?;
@@ -80,7 +80,7 @@ pub fn item(line: &str) -> Result<Item, InvalidRecord> {
     if is_it { Ok(item) } else { Err(InvalidRecord::Forged) }
 }
 
-/// Returns the newest version of each item, sorted by target.
+/// Returns the newest version of each item, sorted by id.
 pub fn newest(items: impl IntoIterator<Item = Item>) -> Vec<Item> {
     let mut newest: BTreeMap<Id, Item> = BTreeMap::new();
     for item in items {
@@ -95,7 +95,7 @@ pub fn newest(items: impl IntoIterator<Item = Item>) -> Vec<Item> {
 /// A value with all items that belong to it.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Value {
-    /// The item under the name of the value: the value itself, or the index of a large value.
+    /// The main item. It holds the value itself, or the chunk index if the value is large.
     pub head: Item,
     /// The chunks and chunk lists of a large value, without duplicates.
     pub parts: Vec<Item>,
@@ -115,7 +115,7 @@ impl Value {
     }
 }
 
-/// Returns the index in an item, if the item is the head of a large value.
+/// Returns the chunk index that `item` holds, or `None` if `item` holds anything else.
 pub fn index(item: &Item) -> Option<Index> {
     Index::read(&unquoted(&item.value)?).ok()?
 }
@@ -144,7 +144,7 @@ mod tests {
     }
 
     #[test]
-    fn modified_record_is_rejected() {
+    fn saved_item_is_rejected_if_it_was_modified() {
         let line = line(&mutable(b"", 7, b"hello"));
         for (from, to) in
             [("\"seq\":7", "\"seq\":8"), ("68656c6c6f", "68656c6c70"), ("\"target\":\"", "\"target\":\"0")]

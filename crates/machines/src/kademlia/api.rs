@@ -85,7 +85,7 @@ pub struct Place {
     pub contact: Contact,
     /// The write token that the node requires.
     pub token: Bytes,
-    /// Sequence number (0 if immutable) and value of the item that the node returned, if any.
+    /// Sequence number and value of the item that the node returned, if any. The sequence number of an immutable item is 0.
     pub has: Option<(i64, Bytes)>,
 }
 
@@ -108,7 +108,7 @@ pub struct Found {
     pub answered: usize,
     /// Number of nodes that timed out or returned an error.
     pub silent: usize,
-    /// Number of nodes that timed out and are close enough to have the item, or a newer version of it.
+    /// Number of nodes that timed out although they are close to the target. They may have the item, or a newer version of it.
     pub silent_closest: usize,
     /// Number of hops from this node to the closest node that responded.
     pub hops: u32,
@@ -149,7 +149,7 @@ pub enum Event {
         id: RequestId,
         stored: Stored,
     },
-    /// A query of a traced search got a response or timed out.
+    /// A query got a response or timed out. Reported only for searches with `trace` set.
     Answered {
         id: RequestId,
         hop: Box<Hop>,
@@ -167,7 +167,7 @@ pub enum Event {
         /// The sequence number, if the item is mutable.
         seq: Option<i64>,
     },
-    /// The node has rejected an item because of a limit of its store.
+    /// The node has rejected an item because a storage limit was reached.
     Full {
         target: Id,
         from: Endpoint,
@@ -176,7 +176,7 @@ pub enum Event {
     Expired {
         target: Id,
     },
-    /// The node has chosen a new id, because other nodes report a public address for which the old id is not valid (BEP 42).
+    /// The node has chosen a new id, because its old id did not match its public IP address (BEP 42).
     Renamed {
         /// The public address of this node. The port is 0.
         endpoint: Endpoint,
@@ -185,7 +185,7 @@ pub enum Event {
     },
 }
 
-/// One query of a traced search, with its outcome.
+/// One query of a search with its outcome. Reported only for searches with `trace` set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Hop {
     /// Address of the queried node.
@@ -200,7 +200,7 @@ pub struct Hop {
     pub asked: Duration,
     /// Round-trip time, or `None` if the query timed out.
     pub took: Option<Duration>,
-    /// Program and version of the queried node.
+    /// Software name and version of the queried node.
     pub client: Option<[u8; 4]>,
     /// Number of nodes listed in the response.
     pub nodes: usize,
@@ -208,8 +208,8 @@ pub struct Hop {
     pub has: bool,
 }
 
-/// Returns a lower bound for the number of distinct nodes among these contacts. A node may have different ids in the IPv4 and IPv6
-/// networks, and no message links these ids. Therefore only the network with more contacts is counted.
+/// Returns a lower bound for the number of distinct nodes among these contacts. One node may appear with unrelated ids for IPv4 and IPv6,
+/// so only the address family with more contacts is counted.
 pub fn count_nodes(contacts: impl IntoIterator<Item = Contact>) -> usize {
     let nodes: BTreeSet<_> = contacts.into_iter().map(|contact| (contact.at.family(), contact.id)).collect();
     let v4 = nodes.iter().filter(|(family, _)| *family == Family::V4).count();

@@ -1,4 +1,4 @@
-//! Rate limits for responses and pings. Source addresses can be forged, so an unlimited node could be used to flood a third party.
+//! Rate limits for responses and pings. Without them, an attacker could forge source addresses and make this node flood a third party.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -98,7 +98,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn rejected_newcomers_use_no_memory() {
+    fn ping_limiter_uses_bounded_memory_under_flood() {
         let mut newcomers = Newcomers::default();
         for number in 0..5000 {
             newcomers.allows(Time::ZERO, Endpoint::new(Ipv4Addr::from(0x2000_0001 + (number << 8)).into(), 6881));

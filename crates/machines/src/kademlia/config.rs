@@ -9,7 +9,7 @@ pub struct Config {
     pub seed: u64,
     /// The networks (IPv4, IPv6) that the node joins, each with the id of the node. `None` selects a random id.
     pub networks: Vec<(Family, Option<Id>)>,
-    /// Addresses of nodes from an earlier run. The node queries them first, and needs no other address if any of them responds.
+    /// Addresses of nodes that were known before the last restart. They are queried first, and one response is enough to join.
     pub contacts: Vec<Endpoint>,
     /// If true, the node responds to no queries and stays out of routing tables (BEP 43). Meant for short-lived clients.
     pub read_only: bool,
@@ -31,7 +31,7 @@ pub struct Limits {
     pub peers_per_torrent: usize,
     /// Maximum total size of the responses sent per second.
     pub reply_bytes: u64,
-    /// Maximum number of full-size responses per second to one source. Smaller responses count proportionally less.
+    /// Bandwidth limit for responses to one source address, in full datagrams per second.
     pub replies_per_source: u32,
 }
 

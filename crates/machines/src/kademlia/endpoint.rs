@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn source_is_ipv4_address_or_ipv6_prefix_or_loopback_port() {
+    fn rate_limit_key_groups_addresses_of_one_host() {
         assert_eq!(at("192.0.2.1:7").source(), at("192.0.2.1:8").source());
         assert_ne!(at("192.0.2.1:7").source(), at("192.0.2.2:7").source());
         assert_eq!(at("[2001:db8::1]:7").source(), at("[2001:db8::2]:8").source());
@@ -205,7 +205,7 @@ mod tests {
     }
 
     #[test]
-    fn loopback_private_and_link_local_addresses_are_local() {
+    fn only_non_public_addresses_count_as_local() {
         for local in [
             "127.0.0.1:1",
             "10.9.8.7:1",

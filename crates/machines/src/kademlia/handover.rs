@@ -1,8 +1,8 @@
 //! Keeps each item on the nodes that are closest to it while nodes join and leave (Kademlia §2.5).
 //!
-//! After a change of the routing table, a pass goes through all items of this node. The pass offers an item to each node that has become one
-//! of the closest nodes of the item. An offer is a `get`, and then a `put` if the other node lacks the item. The `put` contains the remaining
-//! lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
+//! After a change of the routing table, this node scans all its items. It offers each item to the nodes that have become closest to that
+//! item. An offer is a `get`, and then a `put` if the other node lacks the item. The `put` contains the remaining lifetime of the item,
+//! because otherwise an item would never expire in a network that keeps changing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,30 +17,30 @@ use super::table::{Change, K, Table};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Maximum number of unfinished passes over the items. Beyond this limit, table changes start no pass. The other nodes that hold an item
-/// still offer it.
+/// Maximum number of unfinished scans for items to copy to other nodes. Further changes of the routing table start no scan, and the copying
+/// is left to the other nodes that store the same items.
 const MAX_PASSES: usize = 1024;
-/// Maximum number of offers in flight.
+/// Maximum number of items that are being copied to other nodes at once.
 const MAX_OFFERS: usize = 32;
-/// Maximum number of offers in flight to one node, so that a slow node does not delay the others.
+/// Maximum number of items that are being copied to one node at once, so that a slow node does not delay the others.
 const MAX_OFFERS_PER_NODE: usize = 4;
-/// After examining this many items, the handover pauses for `PAUSE` so that other work can run.
+/// A scan of the stored items pauses for `PAUSE` after this many items, so that other work can run.
 const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 
-/// The handovers in one network.
+/// Copies stored items to the nodes that have become responsible for them, in either the IPv4 or the IPv6 network.
 #[derive(Debug, Default)]
 pub(super) struct Handovers {
-    /// The unfinished passes over the items. Each has the table change that started it, and the id of the last item examined.
+    /// The unfinished scans of the stored items. Each has the routing table change that started it, and the id of the last item examined.
     passes: VecDeque<(Change, Option<Id>)>,
-    /// The offers in flight. An offer has a write token once the response to its `get` has arrived.
+    /// The copies in progress, by recipient and item id. The value is the write token, once the recipient has responded to the `get`.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
-    /// When the passes continue after a pause.
+    /// Time when the paused scans of the stored items continue.
     pub(super) resume_at: Option<Time>,
 }
 
 impl Handovers {
-    /// Returns true if the offer waits for the response to its `put` (if `is_put` is true) or to its `get` (otherwise).
+    /// Returns true if the copy of item `target` to `to` waits for a response. `is_put` selects the query: `put` if true, `get` if false.
     pub(super) fn waits_for(&self, to: Endpoint, target: Id, is_put: bool) -> bool {
         self.offers.get(&(to, target)).is_some_and(|token| token.is_some() == is_put)
     }
@@ -57,7 +57,7 @@ impl Handovers {
         self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MAX_OFFERS_PER_NODE
     }
 
-    /// Advances the passes in round-robin order, and returns the offers to start.
+    /// Advances the scans of the stored items in round-robin order. Returns the recipient and the id of each item to start copying.
     pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
         for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
             self.passes.retain(|(other, _)| *other != change);
@@ -94,7 +94,7 @@ impl Handovers {
         offers
     }
 
-    /// Returns the next query of an offer, or `None` if the offer has ended or the item has expired.
+    /// Returns the next query for copying item `target` to `to`, or `None` if the copy has ended or the item has expired.
     pub(super) fn method(&self, now: Time, items: &Items, to: Endpoint, target: Id) -> Option<Method> {
         let stored = items.stored(target)?;
         let seconds = u32::try_from(stored.expires.since(now).as_secs()).ok().filter(|seconds| *seconds > 0)?;
@@ -108,7 +108,7 @@ impl Handovers {
     }
 }
 
-/// Returns the nodes in `closest` that may lack the item of `target` because of `change`.
+/// Returns the nodes in `closest` that may need a copy of item `target` after this change of the routing table.
 fn recipients(change: Change, target: Id, own: Id, mut closest: Vec<Contact>) -> Vec<Contact> {
     if closest.len() == K && closest.last().is_some_and(|last| own.distance(target) < last.id.distance(target)) {
         closest.pop(); // this node is one of the closest

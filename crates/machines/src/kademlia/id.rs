@@ -115,7 +115,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn distance_is_xor_read_as_number() {
+    fn distance_is_xor_of_both_ids() {
         let id = |first: u8, last: u8| {
             let mut id = Id::default();
             (id.0[0], id.0[19]) = (first, last);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn id_is_valid_only_for_its_address() {
+    fn node_id_is_valid_only_for_matching_ip_address() {
         let id: Id = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401".parse().unwrap(); // the example from BEP 42
         let ip = "124.31.75.21".parse().unwrap();
         assert!(id.fits(ip) && id.fits("::ffff:124.31.75.21".parse().unwrap()) && id.fits("10.0.0.1".parse().unwrap()));

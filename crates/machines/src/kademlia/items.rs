@@ -1,4 +1,4 @@
-//! Items that this node stores for others.
+//! The DHT items that this node stores on behalf of other nodes.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
@@ -32,7 +32,7 @@ pub struct StoredItem {
 #[derive(Debug)]
 pub(super) struct Items {
     limits: Limits,
-    /// Each item with its change number, which increases with every write to the store.
+    /// The items by id. Each has the serial number of the write that stored it.
     by_target: BTreeMap<Id, (u64, StoredItem)>,
     by_change: BTreeMap<u64, Id>,
     bytes: usize,
@@ -56,18 +56,18 @@ impl Items {
         self.by_target.get(&target).map(|(_, stored)| stored)
     }
 
-    /// Returns the next target after `previous`, or the first target.
+    /// Returns the id of the next stored item after `previous`. With `None`, returns the lowest id.
     pub(super) fn target_after(&self, previous: Option<Id>) -> Option<Id> {
         let start = previous.map_or(Bound::Unbounded, Bound::Excluded);
         self.by_target.range((start, Bound::Unbounded)).next().map(|(target, _)| *target)
     }
 
-    /// Returns the items whose change number is higher than `change`.
+    /// Returns the items that were stored after the write with the serial number `change`.
     pub(super) fn changed_after(&self, change: u64) -> impl Iterator<Item = &StoredItem> {
         self.by_change.range(change + 1..).map(|(_, target)| &self.by_target[target].1)
     }
 
-    /// Stores an item if its signature and sequence number are valid (BEP 44). Returns true if the target is new.
+    /// Stores an item if its signature and sequence number are valid (BEP 44). Returns true if no item had this id before.
     pub(super) fn put(&mut self, new: &StoredItem, cas: Option<i64>, change: u64) -> Result<bool, Refusal> {
         let (item, target) = (&new.item, new.item.target());
         let old = self.get(target);
@@ -95,14 +95,14 @@ impl Items {
         self.insert(target, new, change)
     }
 
-    /// Stores a verified item from an earlier run, unless the store has a newer version. Returns false if the store is full. The
+    /// Stores a verified item that was saved before a restart, unless a newer version is stored. Returns false if the store is full. The
     /// per-address limit is not checked, because renewals may have pushed an address above that limit.
     pub(super) fn restore(&mut self, stored: &StoredItem, change: u64) -> bool {
         let target = stored.item.target();
         self.get(target).is_some_and(|old| old.seq() > stored.item.seq()) || self.insert(target, stored, change).is_ok()
     }
 
-    /// Stores a verified item if the store has space. Returns true if the target is new.
+    /// Stores a verified item if the store has space. Returns true if no item had this id before.
     fn insert(&mut self, target: Id, new: &StoredItem, change: u64) -> Result<bool, Refusal> {
         let old = self.stored(target);
         let is_new = old.is_none();
@@ -110,7 +110,7 @@ impl Items {
         if bytes > self.limits.item_bytes || is_new && self.len() >= self.limits.items {
             return Err(Refusal::new(Refusal::SERVER, "the store is full"));
         }
-        // A handover with a short lifetime must not shorten the lifetime that a client has set.
+        // Keep the later expiry time, because a copy from another node may expire sooner than the stored item.
         let expires = self.remove(target).map_or(new.expires, |old| old.expires.max(new.expires));
         self.bytes = bytes;
         *self.by_source.entry(new.from.source()).or_default() += 1;
@@ -132,7 +132,7 @@ impl Items {
         Some(stored)
     }
 
-    /// Removes the items that have expired, and returns their targets.
+    /// Removes the items that have expired, and returns their ids.
     pub(super) fn expire(&mut self, now: Time) -> Vec<Id> {
         let has_expired = |stored: &StoredItem| stored.expires <= now && !mutant!("dht_items_never_expire");
         let expired = self.by_target.iter().filter(|(_, (_, stored))| has_expired(stored));

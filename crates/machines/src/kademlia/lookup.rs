@@ -12,8 +12,8 @@ use super::table::K;
 
 /// Maximum number of queries in flight: Kademlia's alpha plus one.
 const ALPHA: usize = 4;
-/// Number of initial queries of an urgent lookup, which starts with parallel queries. Even if half of all nodes are offline, at least one
-/// of five nodes responds in 97 % of lookups.
+/// Number of parallel queries with which an urgent lookup starts. Even if half of all nodes are offline, at least one of five nodes
+/// responds in 97 % of lookups.
 const URGENT_ALPHA: usize = 5;
 /// Maximum number of candidates in a lookup. The limit is high so that many fake nodes cannot displace all honest nodes.
 const MAX_CANDIDATES: usize = 256;
@@ -28,7 +28,7 @@ pub(super) struct Lookup {
     target: Id,
     /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
     by_distance: BTreeMap<CandidateKey, Candidate>,
-    /// The query state of each bootstrap address, and the id of its node once another node has reported that id.
+    /// The state of the query to each bootstrap address. The node id at that address is added once a response lists it.
     bootstrap_addrs: BTreeMap<Endpoint, (State, Option<Id>)>,
     /// Number of pending queries that have not timed out.
     in_flight: usize,
@@ -41,7 +41,7 @@ pub(super) struct Lookup {
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
-    /// True while a query with [`QueryKind::Nodes`] is in flight.
+    /// True while a follow-up query for more nodes ([`QueryKind::Nodes`]) is in flight.
     waits_for_nodes: bool,
 }
 
@@ -74,7 +74,7 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeListState {
     Complete,
-    /// A value left no space for the node list in the datagram.
+    /// The node list is incomplete, because an item or peers filled the datagram.
     Truncated,
     /// The node did not respond to a separate query for the node list.
     Unavailable,
@@ -86,7 +86,7 @@ pub(super) enum NodeListState {
 enum Probes {
     Off,
     NotStarted,
-    /// The size of a range ([`Distance::high`]), and the number of the next range.
+    /// `size` is the width of one id range ([`Distance::high`]). `next` is the number of the next range to query.
     Started {
         size: u64,
         next: u64,
@@ -97,7 +97,7 @@ enum Probes {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LookupQuery {
     pub(super) at: Endpoint,
-    /// `None` if only the address is known.
+    /// Id of the node to query, or `None` if only its address is known.
     pub(super) id: Option<Id>,
     pub(super) depth: u32,
     pub(super) kind: QueryKind,
@@ -125,7 +125,7 @@ pub(super) struct LookupResponse<'a> {
 }
 
 impl Lookup {
-    /// Unless `is_urgent` is true, the lookup starts with a single query, because the first response lists much closer nodes than `known`.
+    /// Creates a lookup. Unless `is_urgent` is true, it sends only one query at first, because the response will list much closer nodes.
     pub(super) fn new(target: Id, known: Vec<Contact>, bootstrap_addrs: &[Endpoint], is_urgent: bool) -> Self {
         let bootstrap_addrs = bootstrap_addrs.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
@@ -257,8 +257,8 @@ impl Lookup {
         timed_out.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// Returns a query for more nodes, together with the new value for `probes`. Such a query is needed if the closest candidates have all
-    /// responded, but their node lists may have omitted nodes.
+    /// Returns a follow-up query for more nodes, and the new value for `probes`. The query is needed if all closest nodes have responded,
+    /// but their node lists may be incomplete.
     fn query_for_nodes(&self) -> Option<(LookupQuery, Probes)> {
         if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.has_pending_candidates() {
             return None;
@@ -367,7 +367,7 @@ impl Lookup {
             && self.query_for_nodes().is_none()
     }
 
-    /// Returns the addresses of the nodes that would be among the closest eight, but have timed out or returned no token.
+    /// Returns the addresses of the nodes that would be among the closest eight, but have timed out or returned no write token.
     pub(super) fn skipped(&self) -> impl Iterator<Item = Endpoint> {
         let last = self.window(K).last().filter(|_| !self.is_short_of(K));
         let radius = last.map(|last| last.contact.id.distance(self.target));
@@ -379,7 +379,7 @@ impl Lookup {
             .map(|(node, _)| node.at)
     }
 
-    /// Returns the distance of the eighth-closest node that responded. Returns it only once, and only after the lookup is done.
+    /// Returns the distance of the eighth-closest node that responded. Returns `None` until the lookup is done, and on all later calls.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_radius_taken || !self.is_done() {
             return None;
@@ -412,7 +412,7 @@ impl Candidate {
         !matches!(self.state, State::Responded { stores: false, .. })
     }
 
-    /// Returns `None` if the node has not responded.
+    /// Returns whether the node sent a complete node list, or `None` if it has not responded.
     const fn list(&self) -> Option<NodeListState> {
         if let State::Responded { list, .. } = self.state { Some(list) } else { None }
     }

@@ -23,7 +23,7 @@ pub struct Message {
 impl Message {
     /// The `v` field (program and version) that netbelt sends.
     pub(super) const CLIENT: [u8; 4] = *b"nb\0\x01";
-    /// The `v` field that earlier releases of netbelt send. The letters `NB` are assigned to Net::BitTorrent.
+    /// The `v` field that earlier releases of netbelt send. It was replaced because the letters `NB` are assigned to Net::BitTorrent.
     pub(super) const OLD_CLIENT: [u8; 4] = *b"NB\0\x01";
     /// The size that a datagram should not exceed (BEP 32). Only a message with a large item may exceed it.
     pub(super) const MAX_BYTES: usize = 1024;
@@ -134,8 +134,8 @@ pub enum Method {
         /// The write token from the response to `get_peers`.
         token: Bytes,
     },
-    /// An `announce_peer` with `implied_port` that also names the source port, for programs that ignore `implied_port` or reject port 0.
-    /// It is decoded as [`Method::AnnouncePeer`] without a port.
+    /// An `announce_peer` that sets `implied_port` and also gives the source port explicitly. Some implementations ignore `implied_port` or
+    /// reject port 0. The decoder returns this query as [`Method::AnnouncePeer`] without a port.
     AnnounceSourcePort {
         info_hash: Id,
         /// The port from which the query is sent.

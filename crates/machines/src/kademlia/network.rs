@@ -12,10 +12,11 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// A target counts as crowded by an attacker's nodes if its eight closest nodes lie within 1/4 of the usual distance. Without an attacker,
-/// this happens once in 1,000 lookups.
+/// A Sybil attack is suspected if the eight nodes closest to a target lie within 1/4 of the usual distance. Without an attacker, this
+/// happens once in 1,000 lookups.
 const CROWDING_THRESHOLD: u64 = 4;
-/// Near a crowded target, nodes within 1/16 of the usual distance are suspicious. Only half of all targets have an honest node that close.
+/// In a suspected Sybil attack, nodes within 1/16 of the usual distance from the target are distrusted. Only half of all targets have an
+/// honest node that close.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]
@@ -51,10 +52,10 @@ impl Network {
         self.peers.set_id(id);
     }
 
-    /// Detects an attacker that has placed a crowd of nodes near a target. `radius` is the distance from the target to the eighth-closest
-    /// node that a lookup found.
+    /// Detects a Sybil attack, in which an attacker places many nodes near a target. `radius` is the distance from the target to the
+    /// eighth-closest node that a lookup found.
     ///
-    /// Returns the radius of the crowd, or `None` if there is no crowd. A lookup must continue beyond the crowd to reach honest nodes.
+    /// Returns the distance within which nodes are suspicious, or `None` if there is no attack. Honest nodes lie beyond that distance.
     pub(super) fn crowd_radius(&self, radius: Distance) -> Option<u64> {
         let usual = self.table.usual_radius().filter(|usual| radius.high() < usual / CROWDING_THRESHOLD)?;
         Some(usual / CROWD_RADIUS_DIVISOR)

@@ -1,4 +1,4 @@
-//! The state of the Kademlia machine, and the dispatch of its inputs.
+//! The state of a Kademlia node, and the dispatch of its inputs.
 
 use std::collections::BTreeMap;
 
@@ -27,7 +27,7 @@ use crate::protocol::{Effects, Input, NoRecord, Protocol, Time};
 pub struct Kademlia {
     pub(super) config: Config,
     pub(super) rng: ChaCha8Rng,
-    /// The values are boxed, as in `searches`, because a `BTreeMap` allocates space for eleven values at once.
+    /// The state for IPv4 and for IPv6. The values are boxed because a `BTreeMap` allocates space for eleven values at once.
     pub(super) networks: BTreeMap<Family, Box<Network>>,
     /// Addresses through which the node joins the network while it knows few other nodes.
     pub(super) bootstrap_addrs: Vec<Endpoint>,
@@ -39,7 +39,7 @@ pub struct Kademlia {
     pub(super) pace: Pace,
     pub(super) budget: Budget,
     pub(super) newcomers: Newcomers,
-    /// Number of joins started so far. A join is a search for the node's own id.
+    /// Number of attempts to join the network. In each attempt, the node searches for its own id.
     pub(super) joins: u64,
     /// Addresses that timed out recently. Searches skip them, to avoid another timeout.
     pub(super) unresponsive: Unresponsive,
@@ -53,7 +53,7 @@ pub struct Counts {
     pub queries: u64,
     /// Queries with a missing or invalid argument.
     pub malformed: u64,
-    /// Items that the node has rejected because of a limit of its store.
+    /// Items that the node has rejected because a storage limit was reached.
     pub rejected: u64,
     /// Items that the node has stored, replaced or renewed.
     pub writes: u64,
@@ -130,9 +130,9 @@ impl Kademlia {
         self.networks.values().flat_map(move |network| network.items.changed_after(writes))
     }
 
-    /// Stores an item from an earlier run, which the caller has verified. Returns false if the store is full.
+    /// Stores an item that was saved before a restart. The caller must have verified it. Returns false if the store is full.
     pub fn restore(&mut self, stored: &StoredItem) -> bool {
-        // The node may have left the network in which it received the item.
+        // The item's address family may have been disabled since the item was saved.
         let family = stored.from.family();
         let family = if self.networks.contains_key(&family) { family } else { family.other() };
         self.counts.writes += 1;

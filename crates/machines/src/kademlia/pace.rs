@@ -14,8 +14,7 @@ use crate::protocol::Time;
 
 /// The cost of one query in the rate limit. This value allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// The cost of a query to a netbelt node at a public address, after the refund. It is not zero, because such a node limits its responses
-/// (`Budget`).
+/// The cost of a query to a netbelt node at a public address. It is not zero, because that node rate-limits its responses (`Budget`).
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
 /// How far `Account::paid_at` may lie in the future when a query is sent. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
@@ -27,16 +26,16 @@ pub(super) struct Pace {
 
 #[derive(Debug, Default)]
 struct Account {
-    /// The time, since the epoch, at which the account has no debt. Each query moves this time forward by `CHARGE`.
+    /// Time at which all past queries to this address stop counting against the rate limit. Each query adds `CHARGE`.
     paid_at: Duration,
     /// Queries that the rate limit delays.
     queue: VecDeque<Transaction>,
-    /// For a private address, the port from which netbelt last responded. Queries to this port are not charged.
+    /// For a private address, the port from which a netbelt node last responded. Queries to this port are not rate-limited.
     exempt_port: Option<u16>,
 }
 
 impl Pace {
-    /// If the rate limit allows a query now, charges the query and returns true.
+    /// Returns true if the rate limit allows a query now. If so, counts the query against the limit.
     pub(super) fn try_charge(&mut self, now: Time, to: Source) -> bool {
         let (now, account) = (now.since_epoch(), self.accounts.entry(to).or_default());
         let is_allowed = account.paid_at <= now + CREDIT || mutant!("dht_no_pace");
@@ -46,7 +45,7 @@ impl Pace {
         is_allowed
     }
 
-    /// Refunds the charge for a query to which a netbelt node has responded.
+    /// Relaxes the rate limit after a response from a netbelt node, because netbelt accepts more queries than libtorrent.
     pub(super) fn refund(&mut self, from: Endpoint) {
         if let Some(account) = self.accounts.get_mut(&from.source()) {
             let refund = if from.is_local() { CHARGE } else { CHARGE - PUBLIC_CHARGE };
@@ -84,7 +83,7 @@ impl Pace {
         self.accounts.iter().filter(|(_, account)| !account.queue.is_empty()).map(|(source, _)| *source)
     }
 
-    /// Removes the accounts that have neither charges nor queries.
+    /// Forgets the addresses that have no recent or queued queries.
     pub(super) fn prune(&mut self, now: Time) {
         self.accounts.retain(|_, account| account.paid_at > now.since_epoch() || !account.queue.is_empty());
         free_if_empty(&mut self.accounts);
@@ -109,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn query_rate_depends_on_remote_program_and_address() {
+    fn netbelt_nodes_are_queried_faster_than_other_nodes() {
         let [private, public] = [[10, 0, 0, 1], [203, 0, 113, 1]].map(|ip| Endpoint::new(ip.into(), 1));
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, false)), [43, 43]);
         assert_eq!([private, public].map(|to| queries_in_ten_seconds(to, true)), [10_000, 336]);

@@ -18,8 +18,7 @@ const MAX_PORTS_PER_ADDRESS: usize = 16;
 /// This many peers fit into a datagram together with the rest of the response.
 const MAX_PEERS_PER_RESPONSE: usize = 100;
 
-/// The announced peers by torrent. A full store drops the torrent that is farthest from this node's id, because other nodes are closer to
-/// that torrent.
+/// The announced peers of each torrent. When the store is full, it drops the torrent that is farthest from this node's id.
 #[derive(Debug)]
 pub(super) struct Peers {
     own: Id,
@@ -62,7 +61,7 @@ impl Peers {
         let torrent = torrent.or_insert_with(|| Torrent { info_hash, peers: BTreeMap::new() });
         let is_new = torrent.peers.insert(peer, now + PEER_LIFETIME).is_none();
         self.len += usize::from(is_new);
-        // If the address has too many ports, evict the oldest peer at that address. If the torrent is full, evict its oldest peer.
+        // If this IP address has too many peers, evict the oldest of them. If the torrent has too many peers, evict its oldest peer.
         let address = |peer: &Endpoint| peer.with_port(0);
         let ports = torrent.peers.keys().filter(|other| address(other) == address(&peer)).count();
         if ports > MAX_PORTS_PER_ADDRESS || torrent.peers.len() > self.limits.peers_per_torrent {

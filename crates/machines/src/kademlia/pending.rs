@@ -20,7 +20,7 @@ pub(super) type Transaction = [u8; 4];
 pub(super) enum SearchId {
     /// A search that the application requested.
     Application(RequestId),
-    /// A search for this node's own id. Joins are numbered, because responses to an earlier join may still arrive.
+    /// A search for this node's own id, to join the network. The number tells late responses to an earlier attempt from current ones.
     Join(Family, u64),
 }
 
@@ -28,9 +28,9 @@ pub(super) enum SearchId {
 pub(super) enum Purpose {
     /// One step of a search. If `wants_both` is true, the query requests both IPv4 and IPv6 nodes.
     Search { search: SearchId, next: LookupQuery, wants_both: bool },
-    /// One step of a store request, on the node at index `place` of the request. `is_retry` is true for the second attempt.
+    /// A query of a store request. `place` is the index of the queried node in the request. `is_retry` is true for the second attempt.
     Store { store: RequestId, place: usize, step: Step, is_retry: bool },
-    /// The `get` or the `put` with which this node hands over an item to another node.
+    /// The `get` or the `put` with which this node copies a stored item to another node.
     Offer { target: Id, is_put: bool, is_retry: bool },
     /// Checks whether a node is alive.
     Ping,

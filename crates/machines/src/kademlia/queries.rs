@@ -1,4 +1,4 @@
-//! Sends queries within the rate limit, and passes each response or timeout to the search, store or handover that waits for it.
+//! Sends queries within the rate limit, and passes each response or timeout to the operation that sent the query.
 
 use std::time::Duration;
 
@@ -14,7 +14,7 @@ use super::node::Kademlia;
 use super::pending::{LATE_RESPONSE_LIMIT, PendingQuery, Purpose, State, Transaction};
 use crate::protocol::{Effects, Time};
 
-/// Maximum number of pending queries. This is enough for a large value, and needs only a few megabytes.
+/// Maximum number of pending queries. This is enough for all chunks of a large value, and needs only a few megabytes.
 const MAX_PENDING_QUERIES: usize = 1 << 16;
 /// Minimum timeout of a query that stores data. The other node needs time to verify a signature.
 const MIN_STORE_TIMEOUT: Duration = Duration::from_secs(1);
@@ -55,8 +55,8 @@ impl Kademlia {
         while let Some(transaction) = self.pace.first(to) {
             let pending = self.queries[&transaction];
             let method = self.method(now, &pending);
-            // Skip queries to a node that is known to be dead. Many searches may have queued one, and sending them all at the limited rate
-            // would make the last searches time out.
+            // Skip queries to a node that is known to be dead. Many searches may have queued a query to that node. Sending all these
+            // queries at the limited rate would make the last searches time out.
             let is_dead =
                 matches!(pending.purpose, Purpose::Search { .. }) && self.unresponsive.contains(now, pending.to);
             if method.is_some() && !is_dead && !self.pace.try_charge(now, to) {
@@ -93,8 +93,8 @@ impl Kademlia {
         }
     }
 
-    /// Cleans up after a query that will get no response, if it was a ping to a new node or a handover offer. Searches and stores need no
-    /// clean-up, because they end at their own deadlines.
+    /// Cleans up after a query that will get no response. Only pings and item copies need this, because searches and store requests end at
+    /// their own deadlines.
     fn abandon(&mut self, pending: &PendingQuery) {
         self.newcomers.on_end(pending.to);
         if let Purpose::Offer { target, is_put, .. } = pending.purpose
@@ -199,8 +199,8 @@ impl Kademlia {
         }
     }
 
-    /// Counts a timeout against a node in the routing table. Some programs ignore `get` and `put`, so a timeout of these queries only
-    /// triggers a ping.
+    /// Records a timeout for a node in the routing table. If the query was a `get` or `put`, only pings the node, because some
+    /// implementations ignore these queries.
     fn suspect(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         let Some((id, network)) = pending.id.zip(self.networks.get_mut(&pending.to.family())) else { return };
         let contact = Contact { id, at: pending.to };
@@ -267,7 +267,7 @@ impl Kademlia {
         self.send_queued(now, from.source(), out);
         self.hand_over(now, out);
         if self.round_trips.timeout(None) < old_timeout / 2 {
-            self.rearm(now, out); // the timeouts of the other queries have become shorter
+            self.rearm(now, out); // the round-trip estimate has dropped, so pending queries time out sooner
         }
     }
 }

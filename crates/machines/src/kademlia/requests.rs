@@ -144,7 +144,7 @@ impl Kademlia {
         self.advance_search(now, search, out);
     }
 
-    /// Reports a response or a timeout if the search is traced. Follow-up queries for more nodes are not reported.
+    /// Reports a response or a timeout if the search has `trace` set. Follow-up queries for more nodes are not reported.
     pub(super) fn emit_hop(
         &self,
         now: Time,
@@ -240,7 +240,7 @@ impl Kademlia {
         close.into_iter().map(keep).collect()
     }
 
-    /// Continues a store request after the response to a step. `response` is `None` if both attempts have timed out.
+    /// Continues a store request after a node has responded. `response` is `None` if the query and its retry have both timed out.
     pub(super) fn on_store_response(
         &mut self,
         now: Time,
@@ -276,7 +276,7 @@ impl Kademlia {
     }
 }
 
-/// Extends each lookup beyond nodes that are suspiciously close to the target (a crowd). Returns true if any lookup found a crowd.
+/// Extends each lookup beyond nodes that are suspiciously close to the target (a Sybil attack). Returns true if there are such nodes.
 fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
     let mut is_crowded = false;
     for (family, lookup) in &mut searching.lookups {

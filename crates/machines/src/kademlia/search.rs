@@ -1,4 +1,4 @@
-//! The state of a search: one lookup in each network, and their combined result.
+//! The state of a search, which runs one lookup each for IPv4 and IPv6 and combines their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -56,7 +56,7 @@ impl Search {
         }
     }
 
-    /// Returns how many nodes that store data the search must find, or `None` if any node counts.
+    /// Returns how many nodes with a write token the search must find, or `None` if the search needs no write tokens.
     pub(super) fn required_places(&self) -> Option<usize> {
         match self {
             Self::Nodes(_) => None,

@@ -36,8 +36,8 @@ impl Kademlia {
         self.respond(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
         self.verify_sender(now, contact, query.read_only, out);
-        // A netbelt node searches for its own id only when it joins. The sender has therefore restarted, and may have missed items while it
-        // was down.
+        // A netbelt node searches for its own id only when it joins the network. So the sender has restarted, and may have missed items
+        // while it was down.
         if matches!(query.method, Method::FindNode { target } if target == query.id)
             && message.is_from_netbelt()
             && let Some(network) = self.networks.get_mut(&from.family())
@@ -66,7 +66,7 @@ impl Kademlia {
         let mut response = Message::new(request.transaction.clone(), body);
         response.you_are = Some(to);
         let (bytes, limit) = if matches!(response.body, Body::Error(_)) {
-            // A longer error would amplify an attack with a forged source address.
+            // An error must not be longer than the query, or it could be used for an amplification attack.
             let limit = if request.size == 0 { request.encoded_len() } else { request.size.into() };
             (response.shrink_error(limit), limit.min(Message::MAX_BYTES))
         } else if request.client == Some(Message::OLD_CLIENT) {
@@ -102,7 +102,8 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // A netbelt node gets twice as many nodes, because half of them may be offline. Other programs have no space for more than eight.
+        // List twice as many nodes if the sender runs netbelt, because half may be offline. Other implementations have space for only
+        // eight.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {
@@ -152,7 +153,7 @@ impl Kademlia {
         Ok(reply)
     }
 
-    /// Returns the `count` closest nodes of each network that the query requests, excluding the sender.
+    /// Returns the `count` nodes closest to `target` for each requested address family. Leaves out the sender of the query.
     fn nodes_for(&self, from: Endpoint, query: &Query, target: Id, count: usize) -> Vec<Contact> {
         let wanted = self.networks.iter().filter(|(family, _)| query.want.wants(**family, from.family()));
         let nodes = wanted.flat_map(|(_, network)| network.table.closest(target, count));

@@ -23,8 +23,8 @@ pub(super) struct StoreState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Write,
-    /// Reads the item back. `conflict` is the error code if the node rejected the write with a version conflict. The read is still needed
-    /// then, because a retried write can conflict with its own successful first attempt.
+    /// Reads the item back. `conflict` is the error code if the node rejected the write with a version conflict. The item may be stored
+    /// despite that error, because a retried write can conflict with its own first attempt.
     Read {
         conflict: Option<i64>,
     },
@@ -32,7 +32,7 @@ pub(super) enum Step {
 }
 
 impl StoreState {
-    /// `own` holds the results of storing the item on this node, one for each network.
+    /// Creates the state of a request. `own` holds the results of storing the item on this node, one for each address family.
     pub(super) fn new(data: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
         let steps = vec![Step::Write; places.len()];
         let mut storing = Self { data, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
@@ -55,8 +55,8 @@ impl StoreState {
         match (&self.data, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
-                // Omit `cas` if the node returned no item, as BEP 44 requires. Also omit it if the node has an older version, because that
-                // node would reject the update for ever.
+                // Omit `cas` if the node returned no item, as BEP 44 requires. Also omit `cas` if the node has an older version. Otherwise
+                // the comparison would always fail on that node.
                 let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
                 Method::Put { token: token.clone(), item: item.clone(), cas }
             }

@@ -8,8 +8,8 @@ use proptest::prelude::*;
 use super::{Config, Id, Rule};
 use network::Network;
 
-/// Injects random faults and then heals the network. Checks that two commands never run at once, and that all nodes finally follow the same
-/// leader.
+/// Injects random faults and then heals the network. Checks that two nodes never run their child processes at once, and that all nodes
+/// finally follow the same leader.
 fn storm(seed: u64, nodes: u64, sticky: bool, rule: Rule) -> Result<(), TestCaseError> {
     let configure = |config: &mut Config| (config.quorum, config.sticky, config.rule) = (true, sticky, rule);
     let mut network = Network::started(nodes, seed, configure);
@@ -57,7 +57,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(32))]
 
     #[test]
-    fn commands_never_overlap_and_one_runs_after_random_faults(
+    fn commands_never_overlap_under_random_faults(
         seed: u64,
         nodes in 1u64..=5,
         sticky: bool,
@@ -67,9 +67,9 @@ proptest! {
     }
 }
 
-/// With this seed, the guard process stops the command of a paused leader. When the leader resumes, queued acknowledgements renew its
+/// With this seed, a leader is paused and its watchdog stops the child process. When the leader resumes, queued acknowledgements renew its
 /// lease.
 #[test]
-fn leader_steps_down_if_command_was_stopped_during_pause() {
+fn leader_steps_down_if_watchdog_stopped_its_child() {
     storm(11191521022525922757, 5, false, Rule::Highest).unwrap();
 }

@@ -1,4 +1,4 @@
-//! A small simulated network for tests, with slow disks, clock drift and commands that exit slowly. One tick is one millisecond.
+//! A small simulated network for tests, with slow disks, clock drift and child processes that exit slowly. One tick is one millisecond.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(crate) struct Network {
     in_flight: Vec<(u64, Id, Id, Message)>,
     rng: ChaCha8Rng,
     newest_token: Term,
-    /// First safety violation: two commands ran at once, or a command started with a stale fencing token.
+    /// First safety violation: two leaders ran their child processes at once, or a child process started with a stale fencing token.
     pub(crate) violation: Option<String>,
 }
 
@@ -41,11 +41,11 @@ pub(crate) struct TestNode {
     inbox: Vec<(Id, Message)>,
     pub(crate) paused_until: u64,
     command: Option<RunningCommand>,
-    /// True if the command has exited and the state machine has not been notified yet. A paused node delays the notification.
+    /// True if the child process has exited and the state machine has not been notified yet. This lasts while the node is paused.
     has_unreported_exit: bool,
-    /// Term for which this leader will start a new command, as soon as its previous command has exited.
+    /// Term for which this leader will start a new child process, as soon as the previous process has exited.
     pending_term: Option<Term>,
-    /// Tick at which the guard stops the command, unless the lease is renewed.
+    /// Tick at which the watchdog stops the child process, unless the lease is renewed.
     guard_deadline: Option<u64>,
 }
 
@@ -132,7 +132,7 @@ impl Network {
         self.step(id, Input::Started);
     }
 
-    /// Crashes the node. Its pending disk writes are lost, and its guard stops the command.
+    /// Crashes the node. Its pending disk writes are lost, and its watchdog stops the child process.
     pub(crate) fn crash(&mut self, id: u64) {
         let id = Id(id);
         let node = self.nodes.get_mut(&id).unwrap();
@@ -259,7 +259,7 @@ impl Network {
             (node.command, node.has_unreported_exit) = (None, true);
         }
         if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
-            // A paused leader may still have a majority when it resumes, although the guard has stopped its command. It must step down.
+            // The watchdog may have stopped the child process during a pause. The leader must then step down even if it has a majority.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
             if leads && node.pending_term.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));
@@ -268,7 +268,7 @@ impl Network {
         }
     }
 
-    /// Returns the node id and the fencing token of each running command.
+    /// Returns the node id and the fencing token of each running child process.
     pub(crate) fn commands(&self) -> Vec<(u64, u64)> {
         let token = |node: &TestNode| node.command.as_ref().map(|command| command.token.0);
         self.nodes.iter().filter_map(|(id, node)| Some((id.0, token(node)?))).collect()

@@ -85,7 +85,7 @@ fn node_becomes_leader_if_no_higher_node_responds() {
 }
 
 #[test]
-fn election_restarts_if_no_coordinator_follows_answer() {
+fn election_restarts_if_higher_node_does_not_take_over() {
     let mut node = node(1, 3, classic);
     fire_timeout(&mut node, 500);
     assert_eq!(events(&receive(&mut node, 510, 2, 0, Body::Answer)), []);
@@ -95,7 +95,7 @@ fn election_restarts_if_no_coordinator_follows_answer() {
 }
 
 #[test]
-fn higher_node_answers_election_and_starts_its_own() {
+fn node_starts_election_when_lower_node_challenges_it() {
     let mut node = node(2, 3, classic);
     receive(&mut node, 400, 3, 1, coordinator(400));
     let effects = receive(&mut node, 600, 1, 0, Body::Election);
@@ -104,7 +104,7 @@ fn higher_node_answers_election_and_starts_its_own() {
 }
 
 #[test]
-fn lowest_rule_elects_lowest_id_and_changes_reason_names() {
+fn lowest_id_wins_election_if_so_configured() {
     let network = &mut Network::started(3, 1, |config| config.rule = Rule::Lowest);
     network.run(5000);
     assert_eq!(network.followed(), [Some(1)].into());
@@ -131,7 +131,7 @@ fn lower_nodes_trigger_at_most_one_election_per_timeout() {
 }
 
 #[test]
-fn returning_higher_node_takes_over_unless_sticky() {
+fn higher_node_takes_over_unless_leader_is_sticky() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let configure = |config: &mut Config| (config.quorum, config.sticky) = (is_quorum, sticky);
         let network = &mut Network::started(3, 7, configure);
@@ -153,7 +153,7 @@ fn returning_higher_node_takes_over_unless_sticky() {
 }
 
 #[test]
-fn classic_mode_has_two_leaders_until_partition_heals() {
+fn partition_causes_two_leaders_without_quorum_mode() {
     for sticky in [false, true] {
         let network = &mut Network::new(4, 5, |config| config.sticky = sticky);
         [(1, 3), (1, 4), (2, 3), (2, 4)].into_iter().for_each(|(a, b)| network.disconnect(a, b));
@@ -169,7 +169,7 @@ fn classic_mode_has_two_leaders_until_partition_heals() {
 }
 
 #[test]
-fn partial_partition_causes_two_leaders_only_without_quorum() {
+fn quorum_mode_prevents_two_leaders_in_partial_partition() {
     // Nodes 2 and 3 are disconnected, but both reach node 1 and thus a majority (as in Elasticsearch's Zen discovery).
     for (is_quorum, leaders) in [(false, &[2, 3][..]), (true, &[3])] {
         let network = &mut Network::started(3, 2, |config| config.quorum = is_quorum);
@@ -183,7 +183,7 @@ fn partial_partition_causes_two_leaders_only_without_quorum() {
 }
 
 #[test]
-fn classic_leader_raises_its_term_above_newer_peer_term() {
+fn leader_overtakes_higher_term_without_quorum_mode() {
     let mut node = node(3, 3, classic);
     fire_timeout(&mut node, 500);
     let effects = receive(&mut node, 600, 1, 7, Body::Alive);
@@ -230,7 +230,7 @@ fn follower_does_not_vote_until_election_timeout_expires() {
 }
 
 #[test]
-fn restarted_node_keeps_its_vote_and_waits_before_voting() {
+fn node_remembers_its_vote_after_restart() {
     let config = Config { quorum: true, ..Config::new(Id(1), [Id(2), Id(3)]) };
     let records = [(1, 2), (4, 3)].map(|(term, to)| Promise { term: Term(term), to: Id(to) });
     let mut node = Bully::recover(config, records).unwrap();
@@ -245,7 +245,7 @@ fn restarted_node_keeps_its_vote_and_waits_before_voting() {
 }
 
 #[test]
-fn node_ignores_leader_with_lower_term_than_its_vote() {
+fn node_ignores_old_leader_after_voting_in_later_term() {
     // The vote for term 5 may still elect a new leader, so the node must not extend the lease of the old leader.
     let mut node = node(1, 3, quorum);
     receive(&mut node, 600, 2, 5, Body::Claim { sent: at(0) });
@@ -253,7 +253,7 @@ fn node_ignores_leader_with_lower_term_than_its_vote() {
     assert_eq!(node.leader(), None);
 }
 
-/// Returns node 3 of three as the leader of term 1. It requested votes at 500 ms and received the vote of node 1 at 510 ms.
+/// Returns node 3 of a three-node cluster as the leader of term 1. It requested votes at 500 ms and got node 1's vote at 510 ms.
 fn leader() -> Bully {
     let mut node = node(3, 3, quorum);
     fire_timeout(&mut node, 500);
@@ -291,7 +291,7 @@ fn late_votes_do_not_elect_candidate() {
 
 /// The node voted for node 1 in term 5 and then lost its disk. A second vote in that term could elect a second leader.
 #[test]
-fn node_with_lost_disk_votes_only_after_contact_with_all_peers() {
+fn wiped_node_votes_only_after_hearing_from_all_peers() {
     let mut config = Config::new(Id(3), [1, 2].map(Id));
     config.quorum = true;
     let mut node = Bully::recover(config, []).unwrap().without_memory();
@@ -306,7 +306,7 @@ fn node_with_lost_disk_votes_only_after_contact_with_all_peers() {
 }
 
 #[test]
-fn leader_yields_less_often_to_higher_node_that_never_wins() {
+fn leader_steps_down_less_often_if_challenger_never_wins() {
     let mut node = node(2, 3, quorum);
     let (mut now, mut term) = (3000, 0);
     let mut seconds_as_leader = Vec::new();
@@ -330,7 +330,7 @@ fn leader_yields_less_often_to_higher_node_that_never_wins() {
 }
 
 #[test]
-fn resigned_leader_notifies_peers_and_delays_its_next_election() {
+fn leader_lets_peers_take_over_after_resigning() {
     let mut node = leader();
     let effects = step(&mut node, 600, Input::Requested(Command::Resign));
     assert_eq!(events(&effects), [Event::StepDown { term: Term(1), reason: Reason::Resigned }]);
@@ -344,7 +344,7 @@ fn resigned_leader_notifies_peers_and_delays_its_next_election() {
 }
 
 #[test]
-fn leader_with_lost_command_steps_down_for_requested_time() {
+fn leader_steps_down_temporarily_if_its_child_process_fails() {
     for is_quorum in [false, true] {
         let mut node = node(3, 3, |config| config.quorum = is_quorum);
         fire_timeout(&mut node, 500);
@@ -377,7 +377,7 @@ fn follower_starts_election_at_once_when_leader_resigns() {
 }
 
 #[test]
-fn resigned_leader_is_replaced_and_returns_unless_sticky() {
+fn resigned_leader_returns_unless_successor_is_sticky() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let network = &mut Network::started(3, 3, |config| (config.quorum, config.sticky) = (is_quorum, sticky));
         network.run(6000);
@@ -420,7 +420,7 @@ fn crashed_leader_is_replaced_within_two_timeouts() {
 }
 
 #[test]
-fn single_node_needs_no_lease_and_is_reelected_after_resigning() {
+fn single_node_is_reelected_after_resigning() {
     let network = &mut Network::started(1, 0, quorum);
     network.run(1000);
     assert_eq!((network.leaders(), network.machine(1).unwrap().leads_until()), (vec![1], None));
@@ -432,7 +432,7 @@ fn single_node_needs_no_lease_and_is_reelected_after_resigning() {
 }
 
 #[test]
-fn peer_is_reported_down_after_crash_and_up_after_restart() {
+fn node_reports_crash_and_restart_of_peer() {
     let network = &mut Network::started(3, 1, classic);
     network.run(2000);
     network.crash(1);

@@ -1,4 +1,4 @@
-//! Encodes and decodes KRPC messages. Decoding is strict for data that will be stored, and otherwise lenient so that old programs work.
+//! Encodes and decodes KRPC messages. Decoding is strict for data that will be stored, and otherwise tolerates older DHT implementations.
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,7 +12,7 @@ use crate::wire::{Wire, WireError};
 /// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;
 
-/// Maximum bencoded size of a value in a reply. Some programs apply the limit of 1,000 bytes without counting the length prefix.
+/// Maximum bencoded size of a value in a reply. It exceeds 1,000 bytes because some implementations do not count the length prefix.
 const MAX_READ: usize = 1005;
 
 /// Encoded size of a node in `nodes` (IPv4) and in `nodes6` (IPv6).
@@ -81,7 +81,7 @@ impl Message {
         if over == 0 {
             return bytes;
         }
-        // A reply to `get_peers` keeps eight nodes, because it has only a sample of the peers anyway.
+        // Keep eight nodes in a reply to `get_peers`. Dropping peers does less harm, because the reply has only a sample of them anyway.
         let keeps_nodes = if reply.peers.is_empty() { 0 } else { 8 };
         for (family, least) in [(to.other(), 0), (to, keeps_nodes)] {
             let there = reply.nodes.iter().filter(|node| node.at.family() == family).count();

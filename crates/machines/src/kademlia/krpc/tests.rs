@@ -38,7 +38,7 @@ fn reply(fields: &str) -> Reply {
 }
 
 #[test]
-fn message_without_transaction_or_type_fails_to_decode() {
+fn decoding_fails_if_required_fields_are_missing() {
     for text in [
         "",
         "i1e",
@@ -111,7 +111,7 @@ fn query_without_id_or_arguments_is_rejected() {
 }
 
 #[test]
-fn unknown_method_keeps_its_target() {
+fn decoder_reads_target_of_unknown_query() {
     let named = Some(Id(*b"bbbbbbbbbbbbbbbbbbbb"));
     assert_eq!(query("sample", "6:target20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
     assert_eq!(query("vote", "9:info_hash20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
@@ -150,14 +150,14 @@ fn malformed_entries_in_node_list_are_ignored() {
 }
 
 #[test]
-fn reply_accepts_slightly_oversized_item() {
+fn decoder_accepts_slightly_oversized_item_in_reply() {
     let value = |len: usize| reply(&format!("1:v{len}:{}", "v".repeat(len))).item;
     assert!(value(1000).is_some() && value(1001).is_none());
     assert_eq!(reply(&format!("1:k32:{}1:v1:x", "k".repeat(32))).item, None, "signed, but not completely");
 }
 
 #[test]
-fn error_decodes_with_missing_or_reordered_fields() {
+fn decoder_tolerates_malformed_error_messages() {
     let refusal = |e: &str| match decode(format!("d1:e{e}1:t2:aa1:y1:ee").as_bytes()).unwrap().body {
         Body::Error(refusal) => (refusal.code, refusal.text),
         other @ (Body::Query(_) | Body::Bad(_) | Body::Reply(_)) => panic!("no error: {other:?}"),
@@ -262,7 +262,7 @@ proptest! {
     }
 
     #[test]
-    fn shrunk_reply_fits_datagram_and_keeps_item(message in message(), to_v6: bool) {
+    fn oversized_reply_is_trimmed_to_fit_one_datagram(message in message(), to_v6: bool) {
         let (to, mut cut) = (if to_v6 { Family::V6 } else { Family::V4 }, message.clone());
         let bytes = cut.fit(to);
         prop_assert_eq!(bytes, encode(&cut).len());
@@ -281,7 +281,7 @@ proptest! {
     }
 
     #[test]
-    fn corrupt_message_is_decoded_or_rejected_without_panic(message in message(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..8)) {
+    fn decoder_does_not_panic_on_corrupt_message(message in message(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..8)) {
         let mut bytes = encode(&message).to_vec();
         for (at, byte) in damage {
             let at = at.index(bytes.len());
