@@ -1,6 +1,6 @@
-//! The stamp: a header with a sequence number and the send time, from which a listener can detect lost datagrams.
+//! A header with a sequence number and the send time, from which a listener can detect lost datagrams.
 //!
-//! The header has 48 bytes and precedes any filler. Numbers are in network byte order:
+//! A run is one sender's series of numbered datagrams. The header has 48 bytes and precedes any padding. Numbers are in network byte order:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -19,16 +19,16 @@ const MAGIC: &[u8; 7] = b"NBSTAMP";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Whether this is the end marker of the run. The sender repeats the end marker.
+    /// Whether this datagram marks the end of the sender's series. The sender repeats this end marker.
     pub is_end: bool,
     pub run: u64,
-    /// Sequence number, starting at 1. In the end marker, the number of datagrams sent.
+    /// Sequence number, starting at 1. If `is_end` is set, the total number of datagrams sent.
     pub number: u64,
-    /// Send time, since the Unix epoch.
+    /// Unix time at which the datagram was sent.
     pub at: Duration,
-    /// Send time, since the start of the run.
+    /// Time from the start of sending until this datagram was sent.
     pub since: Duration,
-    /// Identifies the sending machine; see `Machine::mark`.
+    /// A hash that identifies the sending computer; see `Machine::mark`.
     pub machine: Option<u64>,
 }
 
@@ -73,7 +73,7 @@ fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The identity of this computer. A listener uses it to check that the sender has the same clock, so that their times are comparable.
+/// The identity of this computer. A listener compares timestamps only if the sender has the same identity, and thus the same clock.
 #[derive(Debug)]
 pub struct Machine {
     /// The random id that Linux generates at boot. All containers on a computer see the same id.
@@ -85,11 +85,11 @@ impl Machine {
         Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
-    /// Returns a hash of the boot id and `run`. The hash differs for each run, so it does not reveal the computer's identity to others.
+    /// Returns a hash of the Linux boot id and the sender's random id `run`. The random id keeps others from tracking this computer.
     pub fn mark(&self, run: u64) -> Option<u64> {
         let hash = blake3::Hasher::new().update(self.boot_id.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
-        Some(mark.max(1)) // 0 means "no mark" in the header
+        Some(mark.max(1)) // in the header, 0 means "no hash"
     }
 }
 
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn machine_mark_is_reproducible_and_differs_per_run() {
+    fn host_hash_changes_only_with_run_id() {
         let local = Machine::here();
         assert!(local.mark(1).is_some());
         assert_eq!(local.mark(1), Machine::here().mark(1));
@@ -143,7 +143,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn stamp_round_trips(is_end: bool, run: u64, number in 1..u64::MAX, at: u64, since: u64, mark: u64) {
+        fn header_round_trips(is_end: bool, run: u64, number in 1..u64::MAX, at: u64, since: u64, mark: u64) {
             let (at, since) = (Duration::from_nanos(at), Duration::from_nanos(since));
             let stamp = Stamp { is_end, run, number, at, since, machine: Some(mark).filter(|mark| *mark != 0) };
             prop_assert_eq!(Stamp::read(&stamp.bytes()), Some(stamp));

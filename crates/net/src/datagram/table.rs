@@ -1,4 +1,4 @@
-//! Reads the dropped datagrams and the unsent bytes of a socket from the kernel's table of UDP sockets.
+//! Reads a socket's counts of dropped datagrams and unsent bytes from the kernel's table of UDP sockets.
 //!
 //! The socket option SO_RXQ_OVFL also reports drops, but only together with a received datagram, so it misses the last drops.
 //! `/proc/net/udp` can be read at any time.
@@ -13,8 +13,8 @@ pub fn dropped(socket: &UdpSocket) -> Option<u64> {
     drops(&row(&read_table(socket)?, inode(socket)?)?)
 }
 
-/// Returns true if sent data is still queued on this machine, usually because no host on the link has responded to address resolution.
-/// Returns `None` if `/proc` does not have this information.
+/// Returns true if outgoing data is still queued on this host, usually because address resolution has had no response. Returns `None` if
+/// `/proc` does not have this information.
 pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
     unsent(&row(&read_table(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
 }
@@ -57,7 +57,7 @@ mod tests {
 ";
 
     #[test]
-    fn row_is_found_by_inode() {
+    fn socket_is_found_in_proc_table_by_inode() {
         let of = |inode| row(TABLE, inode).map(|row| (drops(&row), unsent(&row)));
         assert_eq!(of(41523), Some((Some(17), Some(0x300))));
         assert_eq!(of(41524), Some((Some(0), Some(0))));
@@ -67,7 +67,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn new_socket_has_no_drops_and_no_unsent_data() {
+    async fn counters_of_new_socket_are_zero() {
         for addr in ["127.0.0.1:0", "[::1]:0"] {
             let socket = UdpSocket::bind(addr).await.unwrap();
             assert_eq!((dropped(&socket), is_unsent(&socket)), (Some(0), Some(false)), "{addr}");

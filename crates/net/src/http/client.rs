@@ -18,7 +18,7 @@ use crate::net::tcp;
 use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 use netbelt_machines::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
-/// Maximum response size that a client accepts. It fits one page of a listing, even if JSON escapes every byte as `\u0000`.
+/// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
 pub(super) const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);
 
 #[derive(Debug)]

@@ -1,4 +1,4 @@
-//! Classifies the result of dialling a peer of a [roster](super::roster): whether the peer rejects this node, and why.
+//! Classifies the result of dialling a peer from a [fixed peer list](super::roster): whether the peer rejects this node, and why.
 
 use std::collections::BTreeMap;
 
@@ -7,11 +7,11 @@ use hyper::StatusCode;
 use super::upgrade::DialError;
 use netbelt_machines::node_id::NodeId;
 
-/// Error code: another node has the dialler's name. The dialler checks the code in `{"error":"..","code":".."}`, not the message.
+/// Error code: another node has the same name as the dialling node. The dialling node checks the JSON field `code`, not the message.
 pub(super) const DUPLICATE: &str = "duplicate-id";
 /// Error code: a setting that must be the same on all nodes differs.
 pub(super) const OTHER_SETTINGS: &str = "other-settings";
-/// Error code: the dialler is not a peer of the node that it dialled.
+/// Error code: the dialling node is not in the receiver's list of peers.
 pub(super) const UNKNOWN_NODE: &str = "unknown-node";
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -25,22 +25,22 @@ pub(super) enum DialOutcome {
 }
 
 impl DialOutcome {
-    /// Classifies a dial attempt by its rejection, if any. `is_new` is true if this node has a new data directory.
+    /// Classifies a dial attempt by the peer's rejection, if any. `is_new` is true if this node has a new data directory.
     pub(super) fn classify(refusal: Option<Rejection<'_>>, is_new: bool) -> Self {
         let Some(Rejection { status, code, why }) = refusal else { return Self::NoConflict };
         let is_final =
             matches!(status, StatusCode::CONFLICT | StatusCode::UPGRADE_REQUIRED | StatusCode::MISDIRECTED_REQUEST);
         match code {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
-            // Waiting cannot fix a wrong command line, so these errors are permanent even for a new node.
+            // Waiting cannot fix a wrong command line, so these errors are permanent even if this node's data directory is new.
             Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
-            // For a new node, other rejections are temporary, because its peers may not know it yet.
+            // If this node's data directory is new, other rejections are temporary, because the peers may not know this node yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
             Some(_) | None => Self::NoConflict,
         }
     }
 
-    /// Returns the peer's error message if the peer reported another node with this node's name.
+    /// Returns the peer's error message if the peer reported that this node's name is already in use.
     pub(super) fn duplicate(&self) -> Option<&str> {
         match self {
             Self::Duplicate(why) => Some(why),
@@ -49,13 +49,13 @@ impl DialOutcome {
     }
 }
 
-/// Returns the error message of the first peer that reported another node with this node's name.
+/// Returns the error message of the first peer that reported that this node's name is already in use.
 pub(super) fn duplicate_in(outcomes: &BTreeMap<NodeId, DialOutcome>) -> Option<&str> {
     outcomes.values().find_map(DialOutcome::duplicate)
 }
 
-/// Derives the error code from the message, because older versions send no code. A node that restarts during a rolling upgrade needs the
-/// code to join an older peer that still holds the node's previous connection.
+/// Derives the error code from the message, because older versions send no code. This matters in a rolling upgrade: a restarted node must
+/// recognise the rejection by an older peer that still holds its previous connection.
 fn code_from_message(why: &str) -> Option<&'static str> {
     let words = [
         ("there are two nodes ", DUPLICATE),
@@ -89,7 +89,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn new_node_tolerates_only_conflicts_without_error_code() {
+    fn rejection_is_classified_by_error_code() {
         let classify =
             |status, code, is_new| DialOutcome::classify(Some(Rejection { status, code, why: "reason" }), is_new);
         let misconfigured = || DialOutcome::Misconfigured("reason".to_owned());
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn rejection_without_code_is_classified_by_message() {
+    fn rejection_is_classified_by_text_if_code_is_missing() {
         let refused = |reason: &str| {
             let (addr, reason) = ("127.0.0.1:1".to_owned(), reason.to_owned());
             let dialled: Result<(), _> =

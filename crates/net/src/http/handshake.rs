@@ -1,8 +1,9 @@
-//! The identity handshake of nodes with data directories during a connection [upgrade](super::upgrade), for any protocol.
+//! The handshake in which two nodes verify each other's identity during a connection [upgrade](super::upgrade). It applies to all nodes
+//! that have a data directory, whatever their protocol.
 //!
-//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged, so the response
-//! also contains the [`hello`](super::hello) headers. Rejections contain them too, including the 503 that is sent while either side is new.
-//! This lets new nodes vouch for each other.
+//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged. The response
+//! therefore also contains the [`hello`](super::hello) headers, even if it is a rejection. While either data directory is new, the response
+//! is a 503, and its headers still let new nodes confirm each other's identity.
 //!
 //! A `knows` header in a request asks for a `start` header in the response. A `knows` header in a rejection makes the dialler retry with
 //! the requested `start`.
@@ -22,14 +23,14 @@ use netbelt_machines::node_id::NodeId;
 pub(super) const NO_HELLO: &str =
     "a peer says which incarnation it is, and its starts: run the same version everywhere";
 
-/// The dialler's side of the handshake. If the peer rejects the dial and requests a boot history entry, the dial is retried once with that
-/// entry.
+/// The dialling node's side of the handshake. If the peer rejects the dial and requests the id of an earlier start of this node, the dial
+/// is retried once with that id.
 pub(super) struct Handshake<'a> {
     known: &'a KnownPeers,
     to: NodeId,
     /// Whether this node's data directory was new when the handshake started.
     was_new: bool,
-    /// Number of the boot history entry that the peer has requested from this node.
+    /// Number of the earlier start of this node whose random id the peer has requested.
     requested_boot: Option<u64>,
 }
 
@@ -71,7 +72,7 @@ impl<'a> Handshake<'a> {
     }
 }
 
-/// Records the result of dialling `to`. Returns true if this node is new and got a 409. The caller need not log that expected rejection.
+/// Records the result of dialling `to`. Returns true if this node's data directory is new and the peer sent 409, which need not be logged.
 pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -109,7 +110,7 @@ pub(super) fn verify_peer(
 
 /// Records the rejection of `from` and builds the error response.
 pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
-    // Do not record a rejection yet if the peer can retry with the requested boot history entry.
+    // Do not record a rejection yet if the peer can still prove its identity, by retrying with the id of an earlier start.
     if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
         known.turn_away(from.as_str(), rejected);
     }
@@ -124,7 +125,7 @@ pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: 
     error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
 }
 
-/// Returns this node's identity headers for a verified peer. While either node is new, returns a 503 response with these headers instead.
+/// Returns this node's identity headers for a verified peer. If either data directory is new, returns them in a 503 response instead.
 pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {

@@ -1,7 +1,7 @@
 //! Detects when the client of an event stream disconnects, and lets the server abort such a connection.
 //!
 //! HTTP clients may half-close a connection and still wait for the response, so hyper ignores end of file while it responds. Without this
-//! module, a disconnected watcher would keep its slot until the next change is sent.
+//! module, a disconnected client would count against the limit on streams until the next event is sent.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -17,10 +17,10 @@ use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-/// Kernel send buffer for each watcher. The kernel doubles this value, so 1,000 watchers use 128 MiB. It is enough for 0.5 MB/s at a
-/// round-trip time of 100 ms.
+/// Size of the kernel's send buffer for each event stream. It is enough for 0.5 MB/s at a round-trip time of 100 ms. The kernel doubles
+/// this value, so 1,000 streams use 128 MiB.
 const WATCH_SEND_BUFFER: usize = 64 << 10;
-/// Largest response that is copied into one buffer. The copy and `send` take less time than `writev`.
+/// Responses up to this size are copied into one buffer, because the copy plus `send` is faster than `writev`.
 const SMALL_RESPONSE: usize = 1024;
 
 /// A shared counter of the time spent on sending events.
@@ -38,8 +38,8 @@ impl TimeSpent {
     }
 }
 
-/// A watcher's slot, attached to the response as an extension. An open connection uses memory, so the slot is released only when the
-/// connection closes.
+/// The permit for one event stream, attached to the response as an extension. An open connection uses memory, so the permit is released
+/// only when the connection closes.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
     abort: CancellationToken,
@@ -54,7 +54,7 @@ impl StreamSlot {
     }
 }
 
-/// The slot of a connection's event stream. Unset until the connection starts to stream events. Cheap to clone.
+/// Holds a connection's `StreamSlot` once the connection starts to stream events. Cheap to clone.
 #[derive(Clone, Debug, Default)]
 pub(super) struct EventStream(Arc<OnceLock<Arc<StreamSlot>>>);
 
@@ -89,8 +89,8 @@ impl EventStream {
     }
 }
 
-/// A TCP stream whose flush fails if the client half-closes the connection during an event stream. The half-close wakes hyper, and hyper
-/// flushes on every wake-up.
+/// A TCP stream whose flush fails if the client half-closes the connection during an event stream. hyper sees this error at once, because
+/// the half-close wakes it and it flushes on every wake-up.
 #[derive(Debug)]
 pub(super) struct HangupAware {
     stream: TcpStream,

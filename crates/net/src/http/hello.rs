@@ -1,4 +1,4 @@
-//! The [upgrade](super::upgrade) headers with which nodes that have a data directory identify themselves.
+//! The HTTP headers with which a node identifies itself in a connection [upgrade](super::upgrade), if it has a data directory.
 //!
 //! ```text
 //! netbelt-cluster: 9f..         the sender's cluster id, once it is known

@@ -26,7 +26,7 @@ pub struct Connection {
     server: &'static str,
     wire: Socket,
     timeout: Duration,
-    /// Timer for the response timeout. To save work, it is reset only when it fires, so it may fire before the current deadline.
+    /// Timer for the response timeout. To save work, it is not reset for each request, so it may fire before the current deadline.
     timer: Pin<Box<Sleep>>,
 }
 
@@ -233,7 +233,7 @@ mod tests {
     const TIMEOUT: Duration = Duration::from_secs(10);
 
     #[tokio::test]
-    async fn split_responses_are_reassembled_on_one_connection() {
+    async fn response_can_arrive_in_several_pieces() {
         let parts = &["HTTP/1.1 200 OK\r\nConte", "nt-Length: 5\r\n", "etag: \"7\"\r\n\r\nhe", "llo"];
         let mut connection = connect_to_stub(parts, TIMEOUT).await;
         for _ in 0..3 {
@@ -245,7 +245,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn unsupported_response_fails_with_specific_error() {
+    async fn error_explains_why_response_is_unsupported() {
         for (answer, why) in [
             (&["220 mail.example ESMTP\r\n"], "version"),
             (&["HTTP/1.1 200 OK\r\n\r\n"], "without a content-length"),
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn oversized_response_head_is_rejected() {
+    fn response_is_rejected_if_headers_are_too_large() {
         let head = format!("HTTP/1.1 200 OK\r\nx: {}", "x".repeat(MAX_HEADER_BYTES));
         assert!(parse(head.as_bytes()).unwrap_err().contains("head of more than"));
         assert_eq!(parse(&head.as_bytes()[..100]), Ok(None));

@@ -1,4 +1,4 @@
-//! Sends requests to a node's machine and inspects its state, with timeouts.
+//! Sends requests to a node's state machine and inspects its state, with timeouts.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -29,7 +29,7 @@ pub(super) enum SideEffect {
     StateChange,
 }
 
-/// Access to a running machine whose responses have type `A`.
+/// A handle to a running state machine whose responses have type `A`.
 pub(super) struct Machine<P: Protocol, A> {
     pub(super) handle: Handle<P>,
     pub(super) halted: Halted,
@@ -39,7 +39,7 @@ pub(super) struct Machine<P: Protocol, A> {
 }
 
 impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
-    /// `pending` must receive the machine's responses. `first_id` must exceed every request id from earlier boots of this node.
+    /// `pending` must receive the state machine's responses. `first_id` must exceed every request id used before a restart.
     pub(super) fn new(
         handle: Handle<P>,
         pending: Arc<PendingRequests<A>>,
@@ -51,8 +51,8 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         Self { handle, halted, pending, next_id: AtomicU64::new(first_id), disk }
     }
 
-    /// Sends a command to the machine and waits slightly longer than `timeout` for the response. `command` builds the command from a
-    /// request id that is unique across boots.
+    /// Sends a command to the state machine and waits slightly longer than `timeout` for the response. `command` receives a request id that
+    /// is unique across restarts.
     pub(super) async fn request(
         &self,
         command: impl FnOnce(u64) -> P::Command,
@@ -63,7 +63,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
             return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(5));
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
-        // The grace period lets the machine respond first, because its error is more specific than a plain timeout.
+        // Wait a little longer, so that the state machine's own error arrives first. That error is more specific than a plain timeout.
         let until = Instant::now() + timeout + ANSWER_GRACE;
         let (answered, _forget) = self.pending.register(id, until);
         self.handle.request(command(id)).await?;
@@ -84,7 +84,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
         match (self.halted.get(), side_effect) {
             (Some(why), SideEffect::StateChange) => unknown(why.clone()),
-            // The disk rejected the write, so the snapshot was certainly not saved.
+            // The node has halted because its disk rejects writes, so this request certainly had no effect.
             (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
                 Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
             }

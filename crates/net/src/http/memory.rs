@@ -1,12 +1,11 @@
 //! Limits the total memory of request bodies and of large responses.
 //!
-//! A small body is not counted, because it fits into the connection's existing buffer. If a larger body finds no free memory, the largest
-//! body that is still arriving is evicted, provided that it is larger than the new body. So stalled uploads can block only uploads that are
-//! at least as large.
+//! A small body is not counted, because it fits into the connection's buffer. If a larger body finds no free memory, the largest unfinished
+//! upload is aborted (evicted), but only if it is larger than the new body. So stalled uploads never block smaller ones.
 //!
-//! A read is rejected if there is no memory for its response. A write is never rejected for this reason, because it cannot be undone. A
-//! write's response echoes the request, so it can reuse the request's reservation. A response to a failed condition omits the key's current
-//! value instead.
+//! A read is rejected if there is no memory for its response. A write is never rejected for this reason, because it cannot be undone. The
+//! response to a write echoes the request, so it can reuse the memory reserved for the request. If a write's condition fails and no memory
+//! is free, the response omits the key's current value.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -79,8 +78,8 @@ impl Memory {
         Some(attach_reservation(reply, reservation))
     }
 
-    /// Reserves memory for a response that echoes its request. If the budget is exhausted, reuses the request's reservation. The response
-    /// is at most a few bytes larger than the request, because the server's JSON encoding is the most compact one.
+    /// Reserves memory for a response that echoes its request. If no memory is free, reuses the request's reservation. This is safe because
+    /// compact JSON makes the response at most a few bytes larger than the request.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
         let reservation = self.reservation_for(&reply).unwrap_or(request);
         attach_reservation(reply, reservation)
@@ -96,20 +95,20 @@ impl Memory {
     }
 }
 
-/// Accounting for the request bodies that are still arriving. All sizes are reserved bytes.
+/// Memory accounting for the request bodies that are still arriving. All sizes count reserved bytes.
 #[derive(Debug, Default)]
 struct Uploads {
-    /// Eviction tokens of the uploads that hold a reservation, by reserved size and upload id.
+    /// The tokens that abort each upload, keyed by `(reserved bytes, upload id)`.
     by_size: BTreeMap<(usize, u64), CancellationToken>,
     /// Bytes that evicted uploads have not released yet.
     evicted_bytes: usize,
-    /// Bytes that growing uploads are waiting for. Counted so that two uploads do not both rely on the bytes of one eviction.
+    /// Total bytes that uploads are waiting to reserve. This count keeps two uploads from both relying on the same freed memory.
     awaited_bytes: usize,
 }
 
 impl Uploads {
-    /// Frees `more` bytes for an upload that holds `size` bytes, by evicting the largest upload. Evicts nothing if earlier evictions
-    /// already free enough. Returns false if an eviction is needed but no upload is larger than `size + more`.
+    /// Evicts the largest upload, so that an upload of `size` bytes can grow by `more` bytes. Evicts nothing if earlier evictions already
+    /// free enough memory. Returns false if an eviction is needed but no upload is larger than `size + more`.
     fn evict_for(&mut self, size: usize, more: usize) -> bool {
         if self.evicted_bytes < self.awaited_bytes + more {
             let largest = self.by_size.last_entry().filter(|largest| largest.key().0 > size + more);
@@ -311,7 +310,7 @@ mod tests {
 
     /// A growing upload must not evict another upload if earlier evictions already free enough memory.
     #[tokio::test]
-    async fn small_uploads_evict_no_more_large_uploads_than_needed() {
+    async fn uploads_are_evicted_only_as_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
         let (bodies, end) = (Arc::new(Bodies::default()), CancellationToken::new());

@@ -41,7 +41,7 @@ pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers the age of the fsync in progress and the fsync durations. `what` is the help texts' noun for the data of one fsync.
+/// Registers two metrics: the age of the current fsync, and the fsync durations. `what` names the synced data in the help texts.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let fsync_age = Gauge::<f64, AtomicU64>::default();
     fsync_age.set(disk.pending_write_time().as_secs_f64());

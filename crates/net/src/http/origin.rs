@@ -44,7 +44,7 @@ pub(super) fn check<B>(
     check_host_name(host, on_loopback, names)
 }
 
-/// Performs only the host name part of [`check`], for requests that other origins are allowed to make.
+/// Rejects requests for an unknown host name, like [`check`], but allows cross-origin requests.
 pub(super) fn check_host<B>(
     request: &Request<B>,
     on_loopback: bool,

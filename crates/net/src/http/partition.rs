@@ -1,5 +1,5 @@
 //! Simulates a network partition for demos and tests. `POST /cut {"peers":["n4","n5"]}` makes this node ignore exactly the listed peers.
-//! The route exists only on a node that was started with `--cut` on loopback.
+//! The route exists only if the node listens on loopback and was started with `--cut`.
 
 use std::collections::BTreeSet;
 

@@ -23,7 +23,7 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// One attempt to dial a peer. By default, the dialler sends only its name and accepts every peer that accepts the upgrade.
+/// One attempt to dial a peer. By default, this node sends only its name, and does not verify the peer.
 pub(super) trait Call {
     /// Adds protocol-specific headers that identify the dialler.
     fn introduce(&self, _headers: &mut HeaderMap) {}
@@ -33,11 +33,11 @@ pub(super) trait Call {
         if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Accept } else { Verdict::RejectedByPeer }
     }
 
-    /// Called with the address that this node advertised, after a peer has accepted the upgrade.
+    /// Called after a peer has accepted the upgrade. The argument is the address that this node advertised to the peer.
     fn on_addr_advertised(&self, _own: String) {}
 }
 
-/// The dialler's decision after a peer's response.
+/// What this node does after it has dialled a peer and received a response.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Accept,
@@ -95,7 +95,7 @@ pub(super) async fn dial(
 pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>);
 
 impl Streams {
-    /// Registers a new stream from `from` and cancels the previous stream. The returned token is cancelled when the new stream is replaced.
+    /// Registers a new stream from peer `from` and cancels its previous stream. Returns the new stream's cancellation token.
     fn register(&self, from: NodeId) -> CancellationToken {
         let replaced = CancellationToken::new();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
@@ -191,7 +191,7 @@ mod tests {
         }
     }
 
-    /// Accepts every peer that dials this node by its correct name.
+    /// Accepts any peer, provided that the peer addresses this node by the correct name.
     struct AcceptAll(NodeId);
 
     impl Admission for AcceptAll {
@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn peers_connect_only_with_matching_name_and_protocol() {
+    async fn peers_connect_only_if_name_and_protocol_match() {
         let (n1, n2) = (NodeId::numbered(1), NodeId::numbered(2));
         let listeners =
             [TcpListener::bind("127.0.0.1:0").await.unwrap(), TcpListener::bind("127.0.0.1:0").await.unwrap()];

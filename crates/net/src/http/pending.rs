@@ -7,8 +7,7 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
-/// Extra time that the server waits after a request's timeout before it responds itself. The machine's response may be waiting for the
-/// disk.
+/// Extra time that the server waits after a request's timeout, because a slow disk can delay the state machine's response.
 pub(super) const ANSWER_GRACE: Duration = Duration::from_millis(100);
 
 /// Requests in flight, by request id.
@@ -54,8 +53,8 @@ impl<A> PendingRequests<A> {
 }
 
 impl<A: Send + 'static> PendingRequests<A> {
-    /// Starts a task that drops requests after their deadline, because a slow disk can delay the machine's own timeout response. The task
-    /// ends when the table is dropped.
+    /// Starts a task that drops overdue requests, because a slow disk can delay the state machine's own timeout response. The task ends
+    /// when `self` is dropped.
     pub(super) fn spawn_expiry_task(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {

@@ -30,11 +30,10 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;
-/// Number of extra connections, beyond the client limit, for peers and health checks. At most a quarter of all connections are reserved
-/// this way. A new connection evicts the oldest. At 10,000 new connections per second, each still has a few milliseconds to send its
-/// request.
+/// Number of extra connections for peers and health checks beyond the client limit, capped at a quarter of all connections. If all are in
+/// use, a new one replaces the oldest. At 10,000 connections per second, each still has a few milliseconds to send its request.
 const OVERFLOW_SLOTS: usize = 64;
-/// Time within which a connection beyond the client limit must send its request.
+/// Time limit for sending the request on a connection that exceeds the client limit.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the headers of a request, counted from the end of the previous response. It therefore also closes idle connections.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,7 +43,7 @@ pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
 {
-    // Each connection holds a sender, so the channel ends when the last connection has ended.
+    // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS + OVERFLOW_SLOTS);
     let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
@@ -73,14 +72,14 @@ where
     connections.recv().await;
 }
 
-/// The most recent connections that found no free regular slot.
+/// The most recent connections that arrived while the client limit was reached.
 struct Overflow {
     size: usize,
     latest: VecDeque<JoinHandle<()>>,
 }
 
 impl Overflow {
-    /// Closes the oldest overflow connection if all overflow slots are in use. Waits until its file descriptor is released.
+    /// Closes the oldest of these extra connections if there is no space for another. Waits until its file descriptor is released.
     async fn evict_if_full(&mut self) {
         self.latest.retain(|visitor| !visitor.is_finished());
         while self.latest.len() >= self.size
@@ -92,10 +91,10 @@ impl Overflow {
     }
 }
 
-/// Paths that are served even when all regular connection slots are in use.
+/// Paths that are served even when the limit on client connections is reached.
 const PRIORITY_PATHS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
 
-/// Serves an overflow connection if it requests a priority path, and rejects it otherwise.
+/// Handles a connection that exceeds the client limit. Serves a request for one of `PRIORITY_PATHS`, and rejects any other request.
 async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
     let mut head = [0; 32];
     let peeked = tokio::select! {
@@ -110,7 +109,7 @@ async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: Can
     }
 }
 
-/// Returns true if `head` starts a GET or HEAD request for a priority path. Assumes that the request line arrived in one piece.
+/// Returns true if `head` starts a GET or HEAD request for one of `PRIORITY_PATHS`. Assumes that the request line arrived in one piece.
 fn is_priority_request(head: &[u8]) -> bool {
     let target = head.strip_prefix(b"GET ").or_else(|| head.strip_prefix(b"HEAD "));
     let end = target.and_then(|target| target.iter().position(|byte| matches!(byte, b' ' | b'?')));

@@ -14,7 +14,7 @@
 //! A protocol can add more headers, which its `Admission` checks. After the response 101, the dialler sends
 //! [envelopes](netbelt_machines::wire::envelope). A wrong name is rejected with a reason, so a mistake in `--peer` is found immediately.
 //!
-//! A node that knows only a peer's address sends a name query. The response is 200 with a header such as `netbelt-is: n1`.
+//! A node that knows only a peer's address queries the peer's name. The response is 200 with a header such as `netbelt-is: n1`.
 //!
 //! The number after the protocol name is the protocol version. A dialler that supports several versions lists them, separated by commas.
 //! The response names the selected version, or has status 426.
@@ -100,8 +100,7 @@ pub(super) trait Admission {
     /// Parses a peer's identity from `headers`. The error message describes the missing headers.
     fn hello_in(headers: &HeaderMap) -> Result<Self::Hello, &'static str>;
 
-    /// Decides whether to accept peer `from`, which may have sent its own address and version. Returns this node's identity headers, or the
-    /// complete error response if the peer is rejected.
+    /// Decides whether to accept peer `from`. Returns this node's identity headers, or the error response that rejects the peer.
     fn admit(
         &self,
         from: NodeId,
@@ -110,7 +109,7 @@ pub(super) trait Admission {
         version: Option<Version>,
     ) -> Result<HeaderMap, Box<Reply>>;
 
-    /// Returns the headers for a response to a name query, or `None` if this node does not support name queries.
+    /// Returns the response headers for a peer that queries this node's name, or `None` if this node does not support such queries.
     fn name_query_headers(&self) -> Option<HeaderMap> {
         None
     }
@@ -202,8 +201,8 @@ pub(super) async fn query_name(
     query.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
-/// Sends an upgrade request for peer `to` to `addr`, or a name query if `to` is `None`. `introduce` adds protocol-specific headers. Returns
-/// the response and the address that this node advertised, if any.
+/// Sends an upgrade request for peer `to` to `addr`. If `to` is `None`, only queries the peer's name. `introduce` adds protocol-specific
+/// headers. Returns the response and the address that this node advertised, if any.
 pub(super) async fn send_request(
     addr: &str,
     protocol: PeerProtocol,
@@ -256,7 +255,7 @@ pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> 
 pub(super) async fn into_stream(addr: &str, response: Response<Incoming>) -> Result<TcpStream, DialError> {
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let upgraded = hyper::upgrade::on(response).await.map_err(http)?;
-    // Discard any bytes buffered after the response. Links are one-way, so the dialler reads only to detect the close.
+    // Discard any bytes buffered after the response. The peer sends no messages on this link, so this node reads only to detect a close.
     let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("it was made of one in knock");
     Ok(parts.io.into_inner())
 }

@@ -1,6 +1,6 @@
 //! Resolves `HOST:PORT` to socket addresses, with the same rules for all tools:
 //!
-//! - A name of this host, such as localhost, resolves to 127.0.0.1 first, because servers listen there by default.
+//! - If a name such as `localhost` resolves to 127.0.0.1, that address comes first, because servers listen there by default.
 //! - A link-local address must name its interface, as in `[fe80::1%eth0]:7000`, because it is ambiguous otherwise.
 
 use std::io;
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn zone_selects_interface_by_name_or_index() {
+    async fn ipv6_zone_can_be_interface_name_or_index() {
         let loopback = if_nametoindex("lo").unwrap();
         let expected: Vec<SocketAddr> = vec![SocketAddrV6::new("fe80::1".parse().unwrap(), 7000, 0, loopback).into()];
         assert_eq!(resolve("[fe80::1%lo]:7000").await.unwrap(), expected);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn ip_literals_resolve_and_unknown_host_fails() {
+    async fn ip_address_resolves_to_itself() {
         for addr in ["127.0.0.1:1", "[::1]:2", "[::]:0", "0.0.0.0:65535"] {
             assert_eq!(resolve(addr).await.unwrap(), [addr.parse().unwrap()]);
         }
@@ -135,7 +135,7 @@ mod tests {
     }
 
     #[test]
-    fn zone_is_removed_for_host_header() {
+    fn host_header_omits_ipv6_zone() {
         assert_eq!(without_zone("[fe80::1%eth0]:7000"), "[fe80::1]:7000");
         assert_eq!(without_zone("n1.example:7000"), "n1.example:7000");
     }

@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn wildcard_listener_advertises_local_ip_of_connection() {
+    fn server_advertises_local_ip_if_bound_to_wildcard() {
         let there = Ok("192.0.2.4:7001".to_owned());
         assert_eq!(toward("0.0.0.0:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
         assert_eq!(toward("[::]:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn unreachable_listener_gives_error_with_reason() {
+    fn error_explains_why_peer_cannot_reach_server() {
         let why = |listening, local, remote| toward(listening, local, remote).unwrap_err().to_string();
         let only_here = why("127.0.0.1:7001", "192.0.2.4:40000", "192.0.2.1:7001");
         assert!(only_here.contains("127.0.0.1:7001, which only this machine can reach"), "{only_here}");
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn explicit_or_specific_address_is_advertised_unchanged() {
+    fn non_wildcard_address_is_advertised_unchanged() {
         assert_eq!(toward("192.0.2.4:7001", "192.0.2.9:1", "192.0.2.1:7001"), Ok("192.0.2.4:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "127.0.0.1:1", "127.0.0.1:7002"), Ok("127.0.0.1:7001".to_owned()));
         assert_eq!(toward("127.0.0.1:7001", "192.0.2.4:1", "192.0.2.4:7002"), Ok("127.0.0.1:7001".to_owned()));
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn local_address_toward_loopback_is_loopback() {
+    fn route_to_loopback_uses_loopback_source_address() {
         assert_eq!(local_toward(addr("127.0.0.1:9")).unwrap().ip(), IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
 }

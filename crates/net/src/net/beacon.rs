@@ -1,15 +1,15 @@
 //! Announces a device's port on the local network, in a form that only its known peers can recognise.
 //!
-//! Two devices that know each other's public keys share a secret (Diffie-Hellman, X25519). An announcement contains one mark per peer,
-//! computed from this secret and a fresh nonce. A peer can find its own mark, but other devices see only random bytes. An announcement is
-//! only a hint where to connect: the handshake authenticates the device.
+//! Two devices that know each other's public keys share a secret (Diffie-Hellman, X25519). An announcement contains one tag per peer,
+//! computed from this secret and a fresh nonce. A peer can find its own tag, but other devices see only random bytes. An announcement only
+//! suggests where to connect. The handshake then authenticates the device.
 
 use ed25519_dalek::{SigningKey, VerifyingKey};
 
 const MAGIC: &[u8; 4] = b"nbs1";
 const NONCE_BYTES: usize = 8;
 const MARK_BYTES: usize = 8;
-/// Maximum number of peers with a mark in an announcement, so that the announcement fits into one datagram.
+/// Maximum number of peers that one announcement can address. With this limit, the announcement fits into one datagram.
 pub const MOST_PEERS: usize = 140;
 
 /// Creates this device's announcements and recognises those of its peers.
@@ -19,7 +19,7 @@ pub struct Beacon {
 }
 
 impl Beacon {
-    /// Only the first [`MOST_PEERS`] of `peers` can discover this device. Further peers must be given its address.
+    /// Only the first [`MOST_PEERS`] of `peers` can discover this device. Any further peers must be configured with this device's address.
     pub fn new<'a>(key: &SigningKey, peers: impl IntoIterator<Item = &'a VerifyingKey>) -> Self {
         let secret = key.to_scalar_bytes();
         let shared = |peer: &VerifyingKey| {

@@ -15,14 +15,14 @@ pub enum BindError {
     Port { listen: String, source: io::Error },
 }
 
-/// Returns true if the caller may try the name's next address after this bind error. Returns false if the port is in use or forbidden,
-/// because listening on another address would hide that mistake.
+/// Returns true if, after this bind error, the caller may try the next address of the host name. Returns false if the port is in use or
+/// forbidden, because listening on another address would hide that mistake.
 pub fn may_try_next_address(error: &io::Error) -> bool {
     !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
 }
 netbelt_machines::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
 
-/// Calls `bind` on each of `addrs`, and returns the first success or else the last error. Error messages show the address as `listen`.
+/// Calls `bind` on each of `addrs`, and returns the first success or else the last error. `listen` is the address text for error messages.
 pub(super) fn bind_first<S>(
     listen: &str,
     addrs: &[SocketAddr],

@@ -1,4 +1,4 @@
-//! The peer protocol of electors, and the conversion between elector ids and node names.
+//! The protocol between `bully-elect` nodes, and the conversion between their numeric ids and their names.
 
 use crate::http::roster::RosterProtocol;
 use crate::http::upgrade::PeerProtocol;

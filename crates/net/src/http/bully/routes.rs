@@ -37,8 +37,8 @@ impl Api {
         Self(Arc::new(BullyApi { handle: node, info, memory: Memory::default(), streams: Arc::default() }))
     }
 
-    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
-    /// once in this crate instead of in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
+    /// server is compiled only once instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }

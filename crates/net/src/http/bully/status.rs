@@ -18,22 +18,22 @@ use netbelt_machines::protocol::Time;
 /// The health status of a node that knows a leader.
 pub(super) const HEALTHY: &str = "ok";
 
-/// Node state that lives outside the machine.
+/// Node state that is kept outside the Bully state machine.
 #[derive(Clone, Debug)]
 pub struct NodeInfo {
     pub id: Id,
     /// The address on which the node serves HTTP.
     pub addr: String,
-    /// Host names that the node accepts on loopback, in addition to `localhost`.
+    /// Names that the node accepts in the `Host` header of loopback requests, in addition to `localhost`.
     pub names: Vec<String>,
     pub roster: Arc<Roster<BullyProtocol>>,
-    /// Whether `POST /cut` is enabled.
+    /// Whether `POST /cut`, which simulates a network partition, is enabled.
     pub may_cut: bool,
-    /// The command that this node runs as the leader, while it is running.
+    /// The child process that this node runs while it is the leader. `None` if the process is not running.
     pub command: watch::Receiver<Option<CommandState>>,
     /// Disk metrics, or `None` if the node has no data directory.
     pub disk: Option<DiskMetrics>,
-    /// The instant at which the machine's clock was zero.
+    /// The instant that the state machine treats as time zero.
     pub epoch: Instant,
 }
 
@@ -124,7 +124,7 @@ impl NodeInfo {
         }
     }
 
-    /// Returns true if this node is the leader and its lease, if any, is still valid. A stalled machine may not have stepped down yet.
+    /// Returns true if this node is the leader and its lease, if any, is still valid. The role alone can be outdated after a stall.
     pub(super) fn is_leader(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
@@ -154,7 +154,6 @@ impl NodeInfo {
     }
 }
 
-/// Reads the current metric values from the machine.
 fn collect_metrics(info: &NodeInfo, machine: &Bully) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();

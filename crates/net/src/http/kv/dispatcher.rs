@@ -30,18 +30,18 @@ use netbelt_machines::kv::changes::{Changes, Gone};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::sse;
 
-/// Maximum number of watchers served between two inputs of the machine. This takes about half a millisecond.
+/// Maximum number of watchers served in one round, during which the state machine must wait. This takes about half a millisecond.
 const WATCH_TURNS: usize = 32;
 /// Time limit for one round of serving watchers. A round can be slow if it must search many changes for those that match a watcher.
 const WATCH_SLICE: Duration = Duration::from_micros(500);
 /// Serving watchers may use at most 1/`WATCH_SHARE` of a node's time, because writes have priority.
 const WATCH_SHARE: u32 = 8;
-/// Maximum time that a node may spend on watchers in one burst after an idle period. This is enough for a few hundred pages.
+/// Maximum time that a node may spend on watchers in one burst after an idle period. This is enough for a few hundred pages of events.
 const WATCH_BURST: Duration = Duration::from_millis(5);
-/// Maximum overdraft of the time budget for watchers, which a pause must repay. A larger overdraft arises only if the process was
-/// suspended.
+/// Maximum amount by which the time budget for watchers can go negative. The node pauses sending until the budget is back at zero. A larger
+/// deficit arises only if the process was suspended.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
-/// Interval at which a node checks whether blocked watchers can accept more events. Meanwhile, the watchers read the data in flight.
+/// Interval at which a node checks whether watchers with a full channel can accept more events.
 const WATCH_PAUSE: Duration = Duration::from_millis(20);
 /// Interval at which a node checks which watchers need a keep-alive message.
 const WATCH_REVIEW: Duration = Duration::from_secs(2);
@@ -52,15 +52,15 @@ pub(crate) const WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
 pub(super) struct Watcher {
     /// The watcher receives only changes to keys with this prefix.
     pub(super) prefix: Bytes,
-    /// The position up to which changes were sent or skipped.
+    /// The position in the stream of changes up to which this watcher has been served.
     pub(super) cursor: Cursor,
-    /// The channel to the watcher's connection. It holds one page.
+    /// The channel to the watcher's connection. It holds one page of events.
     pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
     /// Cancelling this token aborts the connection.
     pub(super) abort: CancellationToken,
 }
 
-/// Sends the machine's changes to the watchers that arrive on `joining`. Returns when the node stops or `joining` is closed.
+/// Sends the store's changes to watchers. New watchers arrive on `joining`. Returns when the node stops or `joining` is closed.
 pub(super) async fn run<P: Protocol + 'static>(
     node: Handle<P>,
     changes_of: fn(&P) -> &Changes,
@@ -97,7 +97,7 @@ pub(super) async fn run<P: Protocol + 'static>(
             dispatcher = returned;
             spent.add(took);
         }
-        // `spent` includes the time for sending the new pages, because the connections were woken before this task.
+        // `spent` already includes the time for sending the new events, because the connection tasks were woken before this task.
         if let Some(pause) = budget.charge(spent.take(), clock.read()) {
             sleep(pause).await;
         }
@@ -111,11 +111,11 @@ struct Dispatcher {
     /// Watcher ids by prefix.
     groups: BTreeMap<Bytes, BTreeSet<u64>>,
     next_id: u64,
-    /// Version up to which changes were scanned. Watchers that are not queued have received all their changes up to this version.
+    /// Version up to which changes were matched against the watchers' prefixes. A watcher that is not queued is up to date to this version.
     scanned_version: u64,
     /// Round-robin queue of the watchers that may have changes to receive.
     ready: VecDeque<u64>,
-    /// Watchers that have not consumed their last page yet.
+    /// Watchers whose connection has not yet taken the last page of events from the channel.
     waiting: Vec<u64>,
     pages: Pages,
     last_stall_check: Option<Instant>,
@@ -129,15 +129,15 @@ struct Entry {
     last_send: Option<Instant>,
     /// When the watcher's channel was first found full. `None` once the channel has space again.
     stall_start: Option<Instant>,
-    /// Whether the watcher is in `ready` or `waiting`. Its cursor is up to date only while this is true.
+    /// Whether the watcher is in the `ready` or the `waiting` list. The watcher's `cursor` is kept up to date only while this is true.
     is_queued: bool,
 }
 
-/// The next step for a watcher after its turn.
+/// What to do with a watcher after it has been served.
 enum Next {
-    /// Queue the watcher for another turn.
+    /// Queue the watcher to be served again.
     Turn,
-    /// Wait until the watcher has consumed its last page.
+    /// Wait until the watcher's channel has space again.
     Wait,
     /// The watcher is up to date.
     Idle,
@@ -145,7 +145,7 @@ enum Next {
 }
 
 impl Dispatcher {
-    /// Returns true if a watcher is ready for a turn, or if changes up to version `through` still need to be scanned.
+    /// Returns true if a watcher is waiting to be served, or if changes up to version `through` still need to be scanned.
     fn has_work(&self, through: u64) -> bool {
         !self.ready.is_empty() || (!self.watchers.is_empty() && self.scanned_version < through)
     }
@@ -171,7 +171,7 @@ impl Dispatcher {
         }
     }
 
-    /// Queues the watchers that have consumed their page, have stalled for too long, have disconnected or are due for a keep-alive.
+    /// Moves each watcher to `ready` if it can accept more events, has stalled for too long, has disconnected or needs a keep-alive.
     fn requeue(&mut self, now: Instant) {
         let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
         let Self { watchers, ready, .. } = self;
@@ -198,10 +198,10 @@ impl Dispatcher {
         }
     }
 
-    /// Scans new changes up to version `through`, then serves ready watchers for one short time slice.
+    /// Scans new changes up to version `through`, then serves the watchers in the `ready` queue for a short time.
     fn dispatch(&mut self, changes: &Changes, through: u64, now: Instant) {
         self.scan(changes, through);
-        // Give each watcher at most one turn, because it cannot consume its page until this function returns.
+        // Serve each watcher at most once, because its connection cannot empty the channel until this function returns.
         for _ in 0..self.ready.len().min(WATCH_TURNS) {
             let Some(id) = self.ready.pop_front() else { break };
             match self.turn(id, changes, now) {
@@ -230,7 +230,7 @@ impl Dispatcher {
             keys
         });
         if new.is_err() {
-            self.scanned_version = through; // the changes were discarded, so all watchers get a turn to detect the gap
+            self.scanned_version = through; // the changes were discarded, so every watcher is queued to detect the gap
         }
         for (prefix, group) in &self.groups {
             let is_theirs = new.as_ref().map_or(true, |keys| {
@@ -310,7 +310,7 @@ impl Entry {
 }
 
 impl Drop for Dispatcher {
-    /// Aborts the connections of stalled watchers. They would never read the end of the stream, and would delay the node's shutdown.
+    /// Aborts the connections of watchers that have stopped reading. These connections would delay the node's shutdown.
     fn drop(&mut self) {
         for Entry { watcher, .. } in self.watchers.values().filter(|entry| entry.stall_start.is_some()) {
             watcher.abort.cancel();
@@ -325,7 +325,7 @@ fn keep_alive(at: Cursor) -> Bytes {
     out.freeze()
 }
 
-/// Encodes the final `gone` event for a watcher whose changes were discarded. The id `gone` identifies browsers that reconnect afterwards.
+/// Encodes the last event for a watcher whose missed changes were discarded. Its id, `gone`, identifies browsers that reconnect anyway.
 fn gone_event(gone: Gone) -> Bytes {
     #[derive(Serialize)]
     struct Data {
@@ -367,7 +367,7 @@ struct TimeBudget {
 }
 
 impl TimeBudget {
-    /// Refills the budget up to thread time `now` and subtracts `spent`. Returns how long to pause if the budget is overdrawn.
+    /// Adds the budget earned up to `now` and subtracts `spent`. If the budget is then negative, returns how long to pause.
     fn charge(&mut self, spent: Duration, now: Duration) -> Option<Duration> {
         let nanos = |time: Duration| i64::try_from(time.as_nanos()).unwrap_or(i64::MAX);
         let earned = nanos(now.saturating_sub(self.last_update) / WATCH_SHARE);
@@ -433,7 +433,7 @@ mod tests {
     }
 
     #[test]
-    fn only_watchers_with_matching_prefix_are_served() {
+    fn watcher_gets_only_changes_with_its_prefix() {
         let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a/1", "b/1", "a/2", "b/2", "a/3", "a"]));
         let (mut a, _) = join(&mut dispatcher, "a/", 0, 0);
         let (mut b, _) = join(&mut dispatcher, "b/", 1, 0);
@@ -450,7 +450,7 @@ mod tests {
     }
 
     #[test]
-    fn large_batch_of_changes_is_scanned_completely() {
+    fn watcher_gets_its_change_after_many_unrelated_changes() {
         let (mut dispatcher, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
         keys.push("mine");
         let (through, all) = (keys.len() as u64, changes(&keys));
@@ -463,7 +463,7 @@ mod tests {
     }
 
     #[test]
-    fn stalled_watcher_is_aborted_without_blocking_others() {
+    fn watcher_is_disconnected_if_it_stops_reading() {
         let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a"; 100]));
         let (stalled, abort) = join(&mut dispatcher, "", 0, 0);
         let (mut active, _) = join(&mut dispatcher, "", 0, 0);
@@ -477,7 +477,7 @@ mod tests {
     }
 
     #[test]
-    fn watcher_ahead_of_node_waits_for_node_to_catch_up() {
+    fn watcher_can_start_at_future_version() {
         let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a"; 9]));
         let (mut receiver, _) = join(&mut dispatcher, "", 5, 2);
         assert_eq!(ids(&run_until_idle(&mut dispatcher, &mut [&mut receiver], &all, 4)[0]), ["5"]);
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn watcher_gets_gone_event_if_unscanned_changes_are_discarded() {
+    fn watcher_is_notified_if_it_has_missed_changes() {
         let mut dispatcher = Dispatcher::default();
         let (mut receiver, _) = join(&mut dispatcher, "other", 0, 0);
         run_until_idle(&mut dispatcher, &mut [&mut receiver], &Changes::default(), 0);
@@ -498,7 +498,7 @@ mod tests {
     }
 
     #[test]
-    fn time_budget_limits_dispatcher_to_its_share() {
+    fn watchers_get_limited_share_of_cpu_time() {
         let (mut credit, mut now, mut spent) = (TimeBudget::default(), Duration::ZERO, Duration::ZERO);
         while now < Duration::from_secs(10) {
             let turn = Duration::from_micros(700);

@@ -1,4 +1,4 @@
-//! Encodes changes into pages of events. Watchers with the same prefix and position share one encoded page.
+//! Encodes changes into pages, which are size-limited batches of events. Watchers with the same prefix and position share one page.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -9,11 +9,11 @@ use serde::Serialize;
 use netbelt_machines::kv::changes::{Change, Changes, Gone};
 use netbelt_machines::wire::sse;
 
-/// Maximum number of changes scanned for watchers between two inputs of the machine. This takes tens of microseconds.
+/// Maximum number of changes scanned for watchers at once, during which the state machine must wait. This takes tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
 /// Size of one page of events sent to a watcher. Each watcher holds at most three pages, in addition to its kernel buffer.
 const WATCH_PAGE_BYTES: usize = 16 << 10;
-/// Pages of events end at versions that are multiples of this number, so that watchers with different start versions soon share pages.
+/// A page of events ends at every multiple of this version count, so that watchers with different start versions soon share pages.
 const WATCH_BLOCK: u64 = 256;
 /// Size of the cache of event pages. Watchers of the same keys can reuse a page if they reach it within a second or two.
 const WATCH_PAGES_BYTES: usize = 8 << 20;
@@ -23,7 +23,7 @@ const WATCH_PAGES_BYTES: usize = 8 << 20;
 pub(super) struct Cursor {
     /// All changes up to this version were sent, or do not match the watcher's prefix.
     pub(super) after: u64,
-    /// Bytes of the next change's value that were already sent. Non-zero only while a large value is being split across pages.
+    /// Number of bytes already sent of the next change's value. Non-zero only while a large value is being sent in pieces.
     pub(super) value_offset: usize,
 }
 
@@ -44,7 +44,7 @@ pub(super) struct Page {
 }
 
 impl Page {
-    /// Encodes the page that starts at `from`. It contains only changes up to version `through` whose keys start with `prefix`.
+    /// Encodes a page of events that starts at `from`. It includes only changes up to version `through` to keys that start with `prefix`.
     fn encode(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
         for change in changes.after(from.after)?.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through) {
@@ -81,7 +81,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Returns the page that starts at `from`. Uses the cache only if `shared` is true.
+    /// Returns the page of events that starts at `from`. Uses the cache only if `shared` is true.
     pub(super) fn next(
         &mut self,
         changes: &Changes,
@@ -126,7 +126,7 @@ fn put(out: &mut BytesMut, Change { version, key, value }: &Change) {
     sse::put(out, Some(*version), name, &Data { key: String::from_utf8_lossy(key), value, version: *version });
 }
 
-/// Bytes of a large value that are encoded per step. JSON escaping expands each byte to at most six.
+/// Number of bytes of a large value that are encoded at a time. JSON escaping expands each byte to at most six bytes.
 const STEP: usize = 1 << 10;
 
 /// Appends the next piece of an event that is larger than a page. Returns the position after the piece.
@@ -177,7 +177,7 @@ mod tests {
     proptest! {
         #![proptest_config(ProptestConfig::with_cases(64))]
         #[test]
-        fn pages_are_bounded_and_contain_each_matching_change_once(
+        fn each_matching_change_is_encoded_exactly_once(
             all in proptest::collection::vec(("[ab]{1,2}", proptest::option::of(value())), 1..12),
             from in 0u64..12,
             shared: bool,
@@ -208,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn watchers_with_different_start_versions_share_pages() {
+    fn watchers_share_cache_even_if_start_versions_differ() {
         let all: Vec<_> = (0..1000).map(|number| (format!("k{number}"), Some("v".to_owned()))).collect();
         let (changes, prefix, mut pages) = (changes_of(&all), Bytes::new(), Pages::default());
         let mut places_from = |after| {

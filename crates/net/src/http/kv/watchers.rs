@@ -62,7 +62,7 @@ impl Watchers {
         slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many watchers").retry_after(5))
     }
 
-    /// Returns a response that streams the changes after version `after` to keys that start with `prefix`.
+    /// Returns a response that streams changes to keys with `prefix`, starting after version `after`.
     pub(in crate::http) async fn subscribe(
         &self,
         prefix: Bytes,

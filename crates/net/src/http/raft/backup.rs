@@ -2,8 +2,8 @@
 //! was acknowledged before the request. With `?consistency=stale` it contains this node's local state and needs no leader. The response
 //! headers show how current the backup is.
 //!
-//! The backup is read from a view, so the node keeps serving writes. Each chunk is read only after the client has consumed the previous
-//! chunk. If the client stops reading, it is disconnected and its view is closed.
+//! The backup is read from a frozen copy of the store (a view), so the node keeps serving writes. Each chunk is read only after the client
+//! has consumed the previous chunk. If the client stops reading, it is disconnected and the view is closed.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ use netbelt_machines::raft_kv::{Ask, OpenedView, RequestError};
 
 /// Response header with the index of the last log entry that the backup includes.
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
-/// Response header with the index of the last entry in the log of the node that made the backup.
+/// Response header with the last log index of the node that made the backup.
 pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 
 /// Handles `GET /snapshot`.
@@ -40,7 +40,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
     let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);
-    // Use a separate task, so that the view is closed even if the client disconnects.
+    // Use a separate task, so that the frozen copy of the store is released even if the client disconnects.
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
         match node.request(ask, open_timeout).await.and_then(|answered| Ok(answered?)) {
@@ -70,7 +70,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
     Ok(reply)
 }
 
-/// Sends the whole backup. Returns `None` if the client disconnects or stalls, or if the view is closed.
+/// Sends the whole backup. Returns `None` if the client disconnects or stalls, or if the frozen copy of the store has been released.
 async fn send(
     node: &RaftApi,
     id: ViewId,

@@ -22,7 +22,7 @@ pub(super) struct Member {
     /// Highest index known to be replicated on the member. Only the leader reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     match_index: Option<u64>,
-    /// The member's netbelt version, if this node has learned it since its last boot.
+    /// The member's netbelt version, if this node has learned it since this node started.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     version: Option<Version>,
 }

@@ -131,8 +131,8 @@ async fn remove_member(node: &RaftApi, request: &Request<Incoming>, id: &str) ->
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-/// Makes this node accept the next data directory that connects under the name `id`. This needs no leader, because the cluster may be
-/// unable to elect one until an operator vouches.
+/// Makes this node accept the next peer that connects as `id`, whatever its data directory. This needs no leader, because the cluster may
+/// be unable to elect one without that peer.
 fn vouch(node: &RaftApi, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {
@@ -157,7 +157,7 @@ async fn change_leader(node: &RaftApi, request: Request<Incoming>) -> Result<Rep
     let to = to.map(|to| node_id(&to)).transpose()?;
     require_cluster(node).await?;
     administer(node, Administration::Transfer(to), timeout).await?;
-    // The transfer has succeeded, so report success even if the node stops before the new leader can be read.
+    // The leadership transfer has succeeded, so report success even if this node stops before it can look up the new leader.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
     Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader.as_ref().map(NodeId::as_str) })))
 }
@@ -235,8 +235,8 @@ fn address_conflict(configuration: &Configuration, rows: &[Member], id: NodeId, 
     })
 }
 
-/// Returns an error message if removing `id` would leave the connected voters without a majority. The cluster could then commit nothing,
-/// not even a change that undoes the removal.
+/// Returns an error message if, after removing `id`, fewer than a majority of the voters would be connected. The cluster could then commit
+/// nothing, not even a change that undoes the removal.
 fn removal_conflict(rows: &[Member], id: NodeId) -> Option<String> {
     let (stay, go): (Vec<_>, Vec<_>) = rows.iter().filter(|row| row.voter).partition(|row| row.id != id.as_str());
     let away: Vec<_> = stay.iter().filter(|row| row.connected == Some(false)).map(|row| row.id.as_str()).collect();

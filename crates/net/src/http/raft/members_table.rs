@@ -15,7 +15,7 @@ use crate::net::peer_addrs::PeerAddrs;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::Configuration;
 
-/// How long the members stay connected to a removed node. This is enough to commit the removal, and for a removed leader to hand over.
+/// How long the members stay connected to a removed node. This is enough to commit the removal and, if needed, to transfer the leadership.
 const LEAVE_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -33,7 +33,7 @@ struct View {
     configuration: Configuration,
     /// Peer addresses from sources other than the configuration, such as the command line.
     addrs: PeerAddrs<NodeId>,
-    /// Addresses of recently removed members. They stay connected briefly to learn of their removal and to transfer the leadership.
+    /// Addresses of recently removed members. They stay connected briefly, so they can learn of the removal and hand over leadership.
     leaving: BTreeMap<NodeId, String>,
     /// The netbelt version of each peer that has reported one.
     versions: BTreeMap<NodeId, Version>,
@@ -92,7 +92,7 @@ impl Members {
         self.id
     }
 
-    /// Returns the address and incarnation of member `id` according to the configuration.
+    /// Returns the address and the data directory id of member `id`, according to the cluster configuration.
     pub(super) fn member_addr(&self, id: NodeId) -> Option<MemberAddr> {
         self.view.borrow().configuration.members().get(&id).map(|member| MemberAddr::of(&member.addr))
     }
@@ -170,7 +170,7 @@ impl Members {
         }
     }
 
-    /// Waits until `id` is a member, and then until `id` has been removed and its grace period has ended.
+    /// Waits until `id` has been a member and was then removed. Returns `LEAVE_PAUSE` after the removal.
     pub(super) async fn wait_until_removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
         for expected in [true, false] {

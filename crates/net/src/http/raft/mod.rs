@@ -13,15 +13,15 @@
 //! | `GET /status`, `GET /debug`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
 //! | `GET /livez` | 200 as long as the process responds |
 //!
-//! `Idempotency-Key: CLIENT:SEQ` identifies a write, so that it is executed only once even if it is retried through another node. A CLIENT
-//! that ends in `;since=VERSION` gives the store version at which the client name was first used.
+//! `Idempotency-Key: CLIENT:SEQ` identifies a write, so that it is executed only once even if it is retried through another node. `CLIENT`
+//! may end in `;since=VERSION`, which gives the store version at which the client name was first used.
 //!
 //! A write can have one condition: `if_value` in the body, `If-Match: "VERSION"` or `If-None-Match: *`. If the condition fails, the 412
 //! response contains the current value, or `omitted` if the node lacks memory. `?timeout=` limits how long the node tries.
 //! `?consistency=stale` reads this node's local state.
 //!
-//! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. After 504, or after 409 for a forgotten
-//! Idempotency-Key, the outcome is unknown. Cross-origin browser requests are rejected, see `http::origin`.
+//! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
+//! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::origin`.
 
 mod answers;
 pub mod backup;

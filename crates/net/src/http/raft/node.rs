@@ -1,4 +1,4 @@
-//! State that all request handlers of a Raft node share, and their access to the machine.
+//! State that all request handlers of a Raft node share, including the handle to the state machine.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -19,7 +19,7 @@ use crate::net::driver::Handle;
 use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
-/// Returns the error for a stale read or backup on a node that never joined a cluster. An empty result could be mistaken for real data.
+/// Returns the error for reading local data on a node that never joined a cluster. An empty result could be mistaken for real data.
 pub(super) fn no_data_error() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
@@ -82,10 +82,10 @@ impl RaftApi {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // Try to read durable state directly, so that a stale read does not wait behind unrelated disk writes.
+                // For `consistency=stale`, first try the state that is already durable, to avoid waiting for other disk writes.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
-                    // A node can have data without a cluster id, because the first write can precede the id.
+                    // A node can have data but no cluster id, because the first write can be applied before the id is assigned.
                     let state = machine.state();
                     let has_data =
                         state.cluster().is_some() || state.store().version() > 0 || matches!(read, Query::Version);

@@ -29,8 +29,8 @@ pub struct Dialler {
     pub members: Arc<Members>,
 }
 
-/// Dials peer `to` at `addr`. Returns `None` if either node is still new, or if the peer's identity differs from the recorded one. An
-/// identity mismatch is logged.
+/// Dials peer `to` at `addr`. Returns `None` if either node's data directory is still new. Also returns `None`, and logs the reason, if the
+/// peer's identity differs from the recorded identity.
 ///
 /// # Errors
 /// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.
@@ -101,7 +101,7 @@ impl Admission for Members {
         let known = self.known_peers();
         if let Err(rejected) = handshake::verify_peer(known, from, hello, self.member_addr(from).as_ref()) {
             if matches!(rejected, PeerRejected::NotAMember { .. }) && self.is_empty() {
-                // Members often dial a new node before it has received the configuration. This is normal and temporary.
+                // Members often dial a joining node before that node has received the cluster configuration. This is normal and temporary.
                 let why = format!("{id} does not know its cluster yet");
                 return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, &why));
             }

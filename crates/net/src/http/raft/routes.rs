@@ -31,7 +31,7 @@ use netbelt_machines::raft_kv::{Administration, Ask, RaftKv};
 pub struct Api(pub(super) Arc<RaftApi>);
 
 impl Api {
-    /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
+    /// Creates the API of `node`. `first_request` must exceed every request id from earlier starts of this node.
     pub fn new(
         node: Handle<RaftKv>,
         info: NodeInfo,
@@ -74,8 +74,8 @@ impl Api {
         }
     }
 
-    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
-    /// once in this crate instead of in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
+    /// server is compiled only once instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }
@@ -88,9 +88,9 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, Members::PROTOCOL) {
             return refusal.into_reply();
         }
-        // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
+        // If there is no memory for the response, only a read may be rejected. A write has already taken effect by then.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-        // hyper copies this future for each request. The other routes are boxed, so that the future of a read stays small.
+        // hyper copies this future for each request. To keep the future small, all routes except key reads are boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
             Some(key) if is_read => keys::get(node, &request, key).await,
             Some(_) | None => Box::pin(route(node, request)).await,
@@ -124,7 +124,7 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
         (&Method::GET, "/status") => status(node, false).await,
         (&Method::GET, "/debug") => status(node, true).await,
         (&Method::GET, "/health" | "/readyz") => health(node).await,
-        // Liveness ignores a missing leader and a stalled disk, because a restart would fix neither.
+        // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &serde_json::json!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => metrics(node).await,
         (&Method::GET, upgrade::PATH) => {

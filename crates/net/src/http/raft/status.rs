@@ -24,18 +24,18 @@ const MAX_DEBUG_BYTES: usize = 1 << 20;
 /// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
 
-/// Node state that lives outside the machine.
+/// Node state that is kept outside the Raft state machine.
 #[derive(Clone)]
 pub struct NodeInfo {
     pub id: NodeId,
     /// The address on which the node serves HTTP.
     pub addr: String,
-    /// Host names that the node accepts on loopback, in addition to `localhost`.
+    /// Names that the node accepts in the `Host` header of loopback requests, in addition to `localhost`.
     pub names: Vec<String>,
     pub members: Arc<Members>,
-    /// Whether `POST /cut` is enabled.
+    /// Whether `POST /cut`, which simulates a network partition, is enabled.
     pub may_cut: bool,
-    /// Number of stale reads that were served directly from durable state.
+    /// Number of `consistency=stale` reads that were served without waiting for the disk.
     pub stale_reads: Counter,
     pub disk: DiskMetrics,
     /// The disk space that the log reserves in case the disk fills up.
@@ -58,7 +58,7 @@ pub struct Status {
     log_length: usize,
     first_index: u64,
     last_index: u64,
-    /// Term of the last log entry. To find the most up-to-date node after the loss of a majority, compare this before `last_index`.
+    /// Term of the last log entry. The most up-to-date node is the node with the highest `(last_term, last_index)`.
     last_term: u64,
     commit_index: u64,
     last_applied: u64,
@@ -86,7 +86,7 @@ impl NodeInfo {
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
         let (state_machine, state_machine_truncated) = with_store.then(|| store_of(machine)).unzip();
-        // A halted machine keeps its last role but does not act in it, so report "halted" instead.
+        // After a halt, the state machine still holds its last role. That role would be misleading, so report "halted".
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
         Status {
             node_id: name(self.id),
@@ -159,7 +159,7 @@ impl NodeInfo {
         }
     }
 
-    /// Returns warnings about disconnected members, rejected connections and a missing disk reserve.
+    /// Returns warnings about disconnected members, rejected connections and missing reserve space on the disk.
     fn warnings(&self, machine: &RaftKv) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
@@ -167,7 +167,7 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // Ignore the rejection if the member is connected: the rejected process was a different one with the same name.
+                // Warn only if the member is disconnected. Otherwise the rejected process was a different one with the same name.
                 (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,
@@ -215,7 +215,6 @@ fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
     (map, page.more)
 }
 
-/// Reads the current metric values from the machine.
 fn collect_metrics(info: &NodeInfo, machine: &RaftKv) -> NodeMetrics {
     let raft = machine.raft();
     let is_leader = raft.role() == netbelt_machines::raft::RoleName::Leader;

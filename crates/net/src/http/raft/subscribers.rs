@@ -1,4 +1,4 @@
-//! Forwards the driver's events to pending requests and watchers.
+//! Forwards the state machine's events to pending requests and watchers.
 
 use std::sync::Arc;
 
@@ -10,7 +10,7 @@ use crate::http::pending::PendingRequests;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::Event;
 
-/// Receives the driver's events and forwards them to pending requests and watchers. Cheap to clone.
+/// Forwards the state machine's events to pending requests and watchers. Cheap to clone.
 #[derive(Clone, Default)]
 pub struct Subscribers {
     pub(super) requests: Arc<PendingRequests<RequestResult>>,
@@ -21,7 +21,7 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// Forwards `event` to the pending request or the watchers that it concerns, or logs it.
+    /// Forwards a response to its pending request and a change to the watchers. Logs role changes and unreadable snapshots.
     pub fn on_event(&self, event: Event) {
         match event {
             Event::Answered { id, answer } => self.requests.answer(id.0, answer),

@@ -171,7 +171,7 @@ enum Memory {
     Bodies,
 }
 
-/// A write request. The number is unique, so the write can be found in the history.
+/// A write request with a unique number, by which the test can check whether the write took effect.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 enum TestWrite {
     Set(u64),
@@ -189,7 +189,7 @@ struct RequestLog {
     responses: Vec<Option<Response>>,
 }
 
-/// The changes and the members of a cluster, merged from its nodes.
+/// The applied changes and the member list of a cluster, collected from all its nodes.
 struct History {
     changes: BTreeMap<u64, Change>,
     members: BTreeSet<NodeId>,
@@ -325,7 +325,7 @@ impl Chaos {
         }
     }
 
-    /// Sends a POST request to node `at` and records only the kind of its response.
+    /// Sends a POST request to node `at`. The response is counted in `kinds` but not checked.
     async fn send_untracked(&mut self, at: usize, path: &str, body: &str) {
         let answer = self.nodes[at].request(Method::POST, path, body, None).await.expect("an answer");
         self.record_kind(&answer);
@@ -343,7 +343,7 @@ impl Chaos {
         let large = format!("{number}:{}", "\u{1}".repeat(40 << 10));
         self.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
         let answers = self.nodes[0].exhaust(Memory::Answers);
-        // The write is applied although no memory is left for its response. The response must not report a failure.
+        // The write is applied although no memory is left for its response. The response must therefore not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
         let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
         self.requests

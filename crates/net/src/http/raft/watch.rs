@@ -16,17 +16,17 @@
 //!
 //! Each change is sent once, in version order, after it is committed, applied and durable on this node. The header `Last-Event-ID`
 //! overrides `after`. Without either, the stream starts after all writes that were acknowledged before the request. Versions are the same
-//! on all nodes, so a client can resume on any node after the last id that it received. Ids without an event advance the client's position
-//! while only other keys change.
+//! on all nodes, so a client can resume on any node after the last id that it received. While only other keys change, the node sends ids
+//! without an event to advance the client's position.
 //!
 //! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
 //! `{"error","oldest"}`. The client must then read the keys again and start a new watch. A final `id: gone` follows that event. A browser's
 //! EventSource reconnects with this id and gets a 204 response, which stops it permanently. A client that falls behind in the middle of a
 //! large event is disconnected, and gets `gone` when it reconnects.
 //!
-//! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages plus
-//! the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher holds its slot until its connection closes. If the client
-//! closes or half-closes the connection, the slot is released immediately.
+//! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages of
+//! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
+//! connection closes. The node notices immediately if the client closes or half-closes the connection.
 
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
@@ -48,7 +48,7 @@ pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result
         Some(version) => version,
         None => node.read(Query::Version, &parameters).await??,
     };
-    // Reject a future version: it comes from another cluster or from before a restore. Waiting for it would hide all changes until then.
+    // Reject a future version, because the stream would skip all changes up to it. It comes from another cluster or predates a restore.
     if after > node.watchers.published_version() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {

@@ -23,8 +23,8 @@ use crate::http::request::{Parameters, from_json, node_id};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Answer, Ask, Replica, RoleName};
 
-/// Default for the maximum lag in bytes at which a replica-node follower reports itself ready to a load balancer. This is a few thousand
-/// writes, and the value that Patroni users commonly choose.
+/// Default for the `lag` parameter of `GET /replica`: how many bytes a follower may be behind and still get traffic from a load balancer.
+/// This is a few thousand writes, and the value that Patroni users commonly choose.
 const REPLICA_LAG: u64 = 1 << 20;
 
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
@@ -145,7 +145,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn verdict_is_true_only_if_all_nodes_respond_and_match() {
+    fn verification_passes_only_if_all_nodes_confirm_hash() {
         assert_eq!(verdict([true, true].into_iter(), true), Some(true));
         assert_eq!(verdict([true, false].into_iter(), false), Some(false));
         assert_eq!(verdict([true].into_iter(), false), None, "one is silent");
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn lag_parameter_is_parsed_as_byte_size() {
+    fn lag_parameter_accepts_size_units() {
         for (text, bytes) in [("0", 0), ("17", 17), ("64KiB", 65_536), ("1MiB", 1 << 20)] {
             assert_eq!(size(text).ok(), Some(bytes), "{text}");
         }

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn any_origin_may_read_but_only_allowed_origins_may_write() {
+    fn only_allowed_origins_may_write() {
         let named = ["http://app.example:3000".to_owned()];
         let (page, other) = ("http://app.example:3000", "http://other.example");
         assert!(permits(&request("GET", other, None), &named) && permits(&request("PUT", page, None), &named));

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// Returns the name and the JSON of `event`. Returns `None` for responses to requests and for rejected writes. Rejected writes are reported
-/// [after they are saved](rejected).
+/// Returns the name and the JSON of `event`. Returns `None` for responses to requests. Also returns `None` for rolled-back writes, which
+/// [`rejected`] reports after they are saved.
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {
@@ -33,13 +33,13 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     Some((event, json))
 }
 
-/// Builds the `rejected` event: writes that the leader lacks were saved to `file` and will be rolled back.
+/// Builds the `rejected` event. It reports that writes were saved to `file` and will be rolled back, because the leader lacks them.
 pub fn rejected(fork: Position, writes: usize, complete: bool, file: &dyn Display) -> Value {
     let json = json!({ "writes": writes, "fork": position_json(fork), "complete": complete, "file": file.to_string() });
     named("rejected", json)
 }
 
-/// Builds the `not_saved` event: the rejected writes cannot be saved to a file.
+/// Builds the `not_saved` event. It reports that the writes to be rolled back cannot be saved to a file.
 pub fn not_saved(why: &str) -> Value {
     named("not_saved", json!({ "why": why }))
 }
@@ -53,7 +53,7 @@ pub(super) fn position_json(position: Position) -> Value {
     json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
 }
 
-/// Formats the history id as a hexadecimal string, because JSON numbers cannot safely hold 64 bits.
+/// Formats the leader's random id in `position` as a hexadecimal string, because JSON numbers cannot safely hold 64 bits.
 pub(super) fn history(position: Position) -> String {
     format!("{:016x}", position.epoch.history)
 }

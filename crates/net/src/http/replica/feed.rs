@@ -31,7 +31,7 @@ use crate::net::driver::Stopped;
 use netbelt_machines::defaults::CLIENT_STALL;
 use netbelt_machines::wire::sse;
 
-/// Number of recent events that a node keeps for subscribers. This covers hours in a quiet cluster, and minutes in a flapping cluster.
+/// Number of recent events that a node keeps for `GET /events`. This covers hours in a stable cluster, and minutes in an unstable one.
 const FEED_EVENTS: usize = 1024;
 
 /// The node's recent events. Clones are cheap and share the same state.
@@ -50,7 +50,7 @@ struct Latest {
     events: VecDeque<Bytes>,
 }
 
-/// Error: the requested events were discarded or belong to another boot.
+/// Error: the requested events were discarded, or date from before the node restarted.
 struct Gone;
 
 impl Feed {
@@ -155,7 +155,7 @@ impl Feed {
         let next = latest.first + latest.events.len() as u64;
         let missed = after.saturating_add(1);
         if missed < latest.first || missed > next {
-            return Err(Gone); // discarded, or from another boot
+            return Err(Gone); // discarded, or from before a restart
         }
         let mut out = BytesMut::new();
         latest.events.iter().skip((missed - latest.first) as usize).for_each(|event| out.extend_from_slice(event));
@@ -187,7 +187,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn feed_resumes_only_from_retained_events() {
+    fn stream_resumes_only_if_missed_events_are_still_stored() {
         let feed = Feed::new(100);
         assert!(feed.after(99).is_ok_and(|(part, through)| part.is_empty() && through == 99));
         for number in 0..FEED_EVENTS + 2 {

@@ -164,7 +164,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_valid_json_value_is_kept_verbatim() {
+    fn json_values_keep_their_exact_formatting() {
         for text in ["1.0", "1e400", r#"{"b":1,"a":2,"b":3}"#, "null", r#""é\u00e9\ud800""#, "-0", "[ 1 ,2]"] {
             assert_eq!(value_in(format!(" {text}\n").as_bytes()).ok().unwrap().get(), text);
             assert_eq!(json_of(text.as_bytes()).get(), text);

@@ -1,4 +1,4 @@
-//! State that all request handlers of a replica node share, and their access to the machine.
+//! State that all request handlers of a replica node share, including the handle to the state machine.
 
 use std::sync::Arc;
 use std::time::Duration;

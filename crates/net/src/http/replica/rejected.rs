@@ -8,10 +8,10 @@
 //! `acknowledged` shows whether the write was acknowledged to a client, and is null if this node does not know. A first line
 //! `{"complete":false,..}` means that some writes are missing, because they had already been removed from the log.
 //!
-//! A file is first written durably with the suffix `.saving`. Only then may the machine truncate its log. The file gets its final name
-//! after the log was truncated or replaced by a full copy. After a crash between these steps, the node checks its log: writes that are
-//! still there were not rolled back, and will be reported again. So no write is lost, and no write is both in a final file and in the
-//! state.
+//! A file is first written durably with the suffix `.saving`. Only then may the node truncate its log. The file gets its final name after
+//! the log was truncated or replaced by a full copy of the leader's data. After a crash between these steps, the node checks its log.
+//! Writes that are still in the log were not rolled back, and will be reported again. So no write is lost, and no write is both in a
+//! finished file and in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -27,21 +27,21 @@ use super::values::{json_of, text};
 use netbelt_machines::kv::command::Operation;
 use netbelt_machines::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
-/// Approximate maximum size of one page of rejected writes.
+/// Approximate maximum size of one `GET /rejected` response.
 const REJECTED_PAGE_BYTES: usize = 1 << 20;
-/// The subdirectory of the data directory that contains the rejected writes.
+/// The subdirectory of the data directory that contains the rolled-back writes.
 const FOLDER: &str = "rejected";
 const FINAL: &str = ".jsonl";
 const SAVING: &str = ".saving";
 const PART: &str = ".part";
 
-/// The files that contain a node's rejected writes.
+/// The files in which a node saves the writes that it rolls back.
 #[derive(Clone, Debug)]
 pub struct RejectedFiles {
     dir: PathBuf,
 }
 
-/// Rejected writes that are saved in a temporary file and may still be in the log.
+/// Writes that are about to be rolled back. They are saved in a temporary file, and may still be in the replication log.
 #[derive(Debug)]
 pub struct Saved {
     /// The position at which this node's log diverges from the leader's log.
@@ -51,7 +51,7 @@ pub struct Saved {
     saving: PathBuf,
 }
 
-/// One rejected write, as a line in a file.
+/// One rolled-back write, as a line in a file.
 #[derive(Serialize)]
 struct Line<'a> {
     term: u64,
@@ -65,7 +65,7 @@ struct Line<'a> {
     acknowledged: Option<bool>,
 }
 
-/// The fields of a line that identify the write, and its acknowledgement state.
+/// The fields of a saved line that identify the write and show whether it was acknowledged.
 #[derive(Deserialize)]
 struct LineSummary {
     term: u64,
@@ -81,7 +81,7 @@ impl LineSummary {
     }
 }
 
-/// The first line of a file from which some rejected writes are missing.
+/// The first line of a file that lacks some of the rolled-back writes.
 #[derive(Serialize)]
 struct Incomplete<'a> {
     complete: bool,
@@ -97,7 +97,8 @@ impl RejectedFiles {
         Self { dir: data_dir.join(FOLDER) }
     }
 
-    /// Finishes or discards the files that a crash left behind. `is_in_log` returns true if the log still contains a position.
+    /// Renames or deletes the temporary files that a crash left behind. `is_in_log` returns true if the replication log contains a
+    /// position.
     pub fn settle(&self, is_in_log: impl Fn(Position) -> bool) -> io::Result<()> {
         for name in self.names()? {
             let path = self.dir.join(&name);
@@ -118,7 +119,7 @@ impl RejectedFiles {
         }
     }
 
-    /// Saves `rejected` durably in a temporary file. Merges in the contents of an earlier file for the same writes.
+    /// Saves `rejected` durably in a temporary file. If these writes were saved before, the lines of the earlier file are merged in.
     pub fn save(&self, rejected: &Rejected) -> io::Result<Saved> {
         let made = !self.dir.try_exists()?;
         fs::create_dir_all(&self.dir)?;
@@ -143,7 +144,7 @@ impl RejectedFiles {
         Ok(Saved { fork: rejected.fork, file: self.dir.join(name), saving })
     }
 
-    /// Gives the file its final name. Call this after the writes were truncated from the log.
+    /// Renames the temporary file to its final name. Call this after the writes were removed from the replication log.
     pub fn keep(&self, saved: &Saved) -> io::Result<()> {
         match fs::rename(&saved.saving, &saved.file) {
             Err(error) if error.kind() == ErrorKind::NotFound && saved.file.try_exists()? => {} // already renamed
@@ -160,12 +161,13 @@ impl RejectedFiles {
         }
     }
 
-    /// Returns the paths of the final files, oldest writes first.
+    /// Returns the paths of the finished files, oldest writes first.
     pub fn files(&self) -> io::Result<Vec<PathBuf>> {
         Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// Returns `TERM-OFFSET.jsonl`, or `TERM-OFFSET-HISTORY.jsonl` if the writes of another leader in the same term already use that name.
+    /// Returns the file name, normally `TERM-OFFSET.jsonl`. If that file holds writes of another leader in the same term, returns
+    /// `TERM-OFFSET-HISTORY.jsonl`.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
@@ -184,7 +186,7 @@ impl RejectedFiles {
         entries.map(name).filter_map(Result::transpose).collect()
     }
 
-    /// Returns the names of the final files, sorted numerically by term and offset.
+    /// Returns the names of the finished files, sorted numerically by term and offset.
     fn final_names(&self) -> io::Result<Vec<String>> {
         let mut names = self.names()?;
         names.retain(|name| key_of(name).is_some());
@@ -242,7 +244,7 @@ impl FromStr for Cursor {
 #[derive(Debug)]
 pub(super) struct InvalidCursor;
 
-/// One page of rejected writes, which is the body of `GET /rejected`.
+/// The body of `GET /rejected`: one page of rolled-back writes.
 #[derive(Serialize)]
 pub(super) struct Page {
     files: usize,
@@ -251,7 +253,7 @@ pub(super) struct Page {
     next: Option<String>,
 }
 
-/// Parses the term and the offset from the name of a final file.
+/// Parses the term and the offset from a file name such as `3-12.jsonl`.
 fn key_of(name: &str) -> Option<(u64, u64)> {
     let mut parts = name.strip_suffix(FINAL)?.split('-');
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
@@ -350,7 +352,7 @@ mod tests {
                          {\"term\":3,\"offset\":13,\"history\":\"000000000000000a\",\"key\":\"c\",\"deleted\":true,\"acknowledged\":null}\n";
 
     #[test]
-    fn file_has_one_line_per_write_and_appears_after_truncation() {
+    fn rolled_back_writes_are_saved_one_per_line() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         let writes = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", Some(true)), delete(at(3, 10, 13))];
@@ -368,7 +370,7 @@ mod tests {
         files.keep(&again).unwrap();
         assert_eq!(content(&again.file), LINES);
 
-        // A write of another leader with the same term and offset gets a separate file.
+        // Another leader's write gets a separate file, although its term and offset are the same.
         let other = Rejected { writes: vec![set(at(3, 11, 12), "1", None)], ..rejected };
         let other = files.save(&other).unwrap();
         files.keep(&other).unwrap();
@@ -377,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn crash_recovery_keeps_file_only_if_log_was_truncated() {
+    fn recovery_keeps_file_only_if_writes_were_rolled_back() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         files.settle(|_| true).unwrap();
@@ -392,7 +394,7 @@ mod tests {
     }
 
     #[test]
-    fn pages_cover_all_files_in_log_order() {
+    fn pagination_returns_all_saved_writes_in_order() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         for term in [10, 9] {

@@ -29,7 +29,7 @@ use netbelt_machines::replica::{Ask, Command, Replica, RequestId, RoleName};
 pub struct Api(Arc<ReplicaApi>);
 
 impl Api {
-    /// Creates the API of `node`. `first_request` must exceed every request id from earlier boots of this node.
+    /// Creates the API of `node`. `first_request` must exceed every request id from earlier starts of this node.
     pub fn new(
         node: Handle<Replica>,
         info: NodeInfo,
@@ -75,8 +75,8 @@ impl Api {
         }
     }
 
-    /// Starts a task that serves requests on `listener` until `stop` is cancelled. The function is not generic, so the server is compiled
-    /// once in this crate instead of in each tool.
+    /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
+    /// server is compiled only once instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
         tokio::spawn(server::serve(listener, self, stop))
     }
@@ -94,7 +94,7 @@ impl AsyncHandler for Api {
         } else {
             origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
         };
-        // Only reads may be rejected for lack of response memory, because a write has already taken effect by then.
+        // If there is no memory for the response, only a read may be rejected. A write has already taken effect by then.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = match checked {
             Ok(()) => route(node, request).await.unwrap_or_else(Refusal::into_reply),
@@ -138,7 +138,7 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
         (&Method::GET, "/rejected") => pages::list(node, &request).await,
         (&Method::GET, "/events") => node.subscribers.feed.start(&request),
         (&Method::GET, "/health" | "/readyz") => health(node).await,
-        // Liveness ignores a missing leader and a stalled disk, because a restart would fix neither.
+        // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => {
             let info = node.info.clone();

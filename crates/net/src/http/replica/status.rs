@@ -22,7 +22,7 @@ use netbelt_machines::protocol::Time;
 use netbelt_machines::quorum::majority;
 use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
 
-/// Maximum number of keys listed in the status of replica-node.
+/// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;
 /// The health status of a node that can serve requests.
 pub(super) const HEALTHY: &str = "ok";
@@ -31,7 +31,7 @@ pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
     if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-/// A clock that returns the time since the machine's epoch.
+/// A clock that returns the current time as the state machine counts it.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock(Instant);
 
@@ -41,27 +41,27 @@ impl Clock {
     }
 }
 
-/// Node state that lives outside the machine.
+/// Node state that is kept outside the replica state machine.
 #[derive(Clone, Debug)]
 pub struct NodeInfo {
     pub id: NodeId,
     /// The address on which the node serves HTTP.
     pub addr: String,
-    /// Host names that the node accepts on loopback, in addition to `localhost`.
+    /// Names that the node accepts in the `Host` header of loopback requests, in addition to `localhost`.
     pub names: Vec<String>,
     pub roster: Arc<Roster<ReplicaProtocol>>,
-    /// Whether `POST /cut` is enabled.
+    /// Whether `POST /cut`, which simulates a network partition, is enabled.
     pub may_cut: bool,
     /// The origins whose web pages may write as well as read.
     pub allow_origin: Vec<String>,
-    /// The instant at which the machine's clock was zero.
+    /// The instant that the state machine treats as time zero.
     pub epoch: Instant,
     pub disk: DiskMetrics,
     /// The disk space that the log reserves in case the disk fills up.
     pub reserve: Reserve,
     /// The files with the writes that this node rolled back.
     pub rejected: RejectedFiles,
-    /// The error that currently prevents saving rejected writes, if any.
+    /// The error that currently prevents the node from saving the writes that it must roll back, if any.
     pub not_saved: watch::Receiver<Option<String>>,
 }
 
@@ -103,7 +103,7 @@ pub(super) struct Status {
     #[serde(skip_serializing_if = "Option::is_none")]
     in_sync: Option<Vec<String>>,
     peers: Vec<PeerStatus>,
-    /// Number of writes that this node has rolled back since its last boot.
+    /// Number of writes that this node has rolled back since it started.
     rejected_writes: u64,
     health: String,
     /// A split-brain warning. Set if this node became the leader without a vote and is not connected to a majority.
@@ -121,7 +121,7 @@ struct Lag {
     bytes: u64,
     ms: Option<u64>,
     in_sync: bool,
-    /// Whether the follower is receiving a full copy.
+    /// Whether the follower is receiving a full copy of the leader's data.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     resyncs: bool,
 }
@@ -183,7 +183,7 @@ impl NodeInfo {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = (ms(*config.election_timeout.start()), ms(*config.election_timeout.end()));
-        // A halted machine keeps its last role but does not act in it, so report "halted" instead.
+        // After a halt, the state machine still holds its last role. That role would be misleading, so report "halted".
         let (role, leader) =
             if halted.is_some() { ("halted", None) } else { (machine.role().as_str(), machine.leader()) };
         let lag = |follower: FollowerStatus| Lag {
@@ -309,11 +309,10 @@ impl NodeInfo {
 
 type PeerGauge = fn(&FollowerStatus) -> u64;
 
-/// Warning for semi-sync replication with a rule that lets a node without the latest writes become the leader.
+/// Warning for `--replication semi-sync` without `--rule vote`: a node that lacks the latest writes can become the leader.
 pub const SEMI_SYNC_WITHOUT_VOTE: &str = "--replication semi-sync can lose acknowledged writes without --rule vote: a node \
                                           that does not have such a write can become the leader";
 
-/// Reads the current metric values from the machine.
 fn collect_metrics(info: &NodeInfo, machine: &Replica) -> NodeMetrics {
     let reports = info.roster.reports();
     let links_up = reports.values().filter(|report| report.is_connected).count();
@@ -412,7 +411,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_unelected_leader_without_majority_gets_warning() {
+    fn unelected_leader_warns_if_it_cannot_reach_majority() {
         assert!(
             minority_leader_warning(Rule::Lowest, true, 0, 3)
                 .is_some_and(|warning| warning.contains("connected to none of its 2 peers"))

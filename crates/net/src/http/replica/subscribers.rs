@@ -1,4 +1,4 @@
-//! Forwards the driver's events to pending requests and event streams.
+//! Forwards the state machine's events to pending requests and event streams.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// Event ids start at `first`, which must exceed every event id from earlier boots of this node.
+    /// Event ids start at `first`, which must exceed every event id from earlier starts of this node.
     pub fn new(first: u64) -> Self {
         Self { requests: Arc::default(), feed: Feed::new(first) }
     }

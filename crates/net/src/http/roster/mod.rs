@@ -6,13 +6,13 @@
 //! netbelt-belongs-to: 5e..; empty                               the cluster id, if the data directory stores one
 //! ```
 //!
-//! Nodes with a data directory also send the headers of `handshake`. A node rejects a dialler whose settings differ, and lists the
-//! differences. It also rejects a dialler if another process with the same name responds at that peer's address. A node that gets one of
-//! these rejections during start-up does [not start](Roster::may_start). A running node logs a warning instead.
+//! Nodes with a data directory also send the headers of `handshake`. A node rejects an incoming peer whose settings differ, and lists the
+//! differences. It also rejects the peer if another process with the same name responds at the peer's configured address. A node that gets
+//! one of these rejections during start-up does [not start](Roster::may_start). A running node logs a warning instead.
 //!
-//! The command line may give only the address of a peer. The roster then [queries](Roster::ask_names) the peer's name. If the name is this
-//! node's own, the boot id shows whether the peer is this node or a duplicate. With such peers, the settings include the number of nodes,
-//! and also their names once both sides know all names.
+//! The command line may give only the address of a peer. The roster then [queries](Roster::ask_names) the peer's name. If the peer has this
+//! node's name, `netbelt-boot` shows whether it is this node or a duplicate. With such peers, the settings include the number of nodes.
+//! They also include the node names, once both sides know all names.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -48,8 +48,8 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 
-/// How long a starting node waits for the connections of its previous boot to close. After that, it assumes that another node uses its
-/// name. This covers `PEER_STALL` plus the time to reconnect.
+/// How long a restarted node waits for peers to close its old connections. If the peers still report a duplicate after this time, another
+/// node uses the same name. This covers `PEER_STALL` plus the time to reconnect.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
@@ -71,24 +71,24 @@ pub struct Roster<S: RosterProtocol> {
     /// This node's cluster id. `None` if the protocol does not compare cluster ids.
     cluster: Option<Arc<Cluster>>,
     links: Links<S::Peer>,
-    /// Whether the settings include the number and the names of the nodes.
+    /// Whether the settings that peers compare include the number of nodes and their names.
     has_node_settings: bool,
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, PeerState>>,
     protocol: PhantomData<S>,
 }
 
-/// The part of the roster's state that tasks watch for changes.
+/// The state of the peer list that other tasks watch for changes.
 #[derive(Clone, Debug)]
 struct View {
     /// Addresses of the peers whose names are known.
     peers: BTreeMap<NodeId, String>,
-    /// Addresses of the peers whose names are unknown, each with the error of the last name query.
+    /// Addresses of the peers whose names are unknown, each with the error of the last attempt to query the name.
     unnamed: BTreeMap<String, Option<String>>,
-    /// Whether the first round of name queries has finished.
+    /// Whether this node has tried once to query every unknown peer name.
     is_name_query_done: bool,
     addrs: PeerAddrs<NodeId>,
-    /// The boot id that each peer returned when this node last dialled it.
+    /// The random per-start id that each peer returned when this node last dialled it.
     dialled_boots: BTreeMap<NodeId, RandomId>,
     /// Outcome of the latest dial to each peer.
     outcomes: BTreeMap<NodeId, DialOutcome>,
@@ -104,7 +104,7 @@ impl View {
 
 #[derive(Clone, Debug, Default)]
 struct PeerState {
-    /// The boot id that the peer sent on its latest accepted incoming connection.
+    /// The random per-start id that the peer sent on its latest accepted incoming connection.
     incoming_boot: Option<RandomId>,
     /// The reason why the peer rejects this node, if it does.
     remote_rejection: Option<String>,
@@ -144,7 +144,7 @@ pub struct PeerReport {
 }
 
 impl<S: RosterProtocol> Roster<S> {
-    /// Creates the roster of node `id` with the peers in `addrs`. `boot` is the random id of this boot. `known` is `None` if the node has
+    /// Creates the peer list of node `id` from `addrs`. `boot` is a random id for this start of the node. `known` is `None` if the node has
     /// no data directory.
     pub fn new(
         id: NodeId,
@@ -178,7 +178,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Adds peers whose names are not known yet, by address. The roster accepts no connection until [`Roster::were_asked`] is called.
+    /// Adds the addresses of peers whose names are not known yet. No connection is accepted until [`Roster::were_asked`] is called.
     #[must_use]
     pub fn and_unnamed(self, unnamed: impl IntoIterator<Item = String>) -> Self {
         self.view.send_modify(|view| {
@@ -188,7 +188,7 @@ impl<S: RosterProtocol> Roster<S> {
         Self { has_node_settings: true, ..self }
     }
 
-    /// Restricts the roster to peers that belong to `cluster`.
+    /// Accepts only peers that belong to `cluster`.
     #[must_use]
     pub fn of(self, cluster: Arc<Cluster>) -> Self {
         Self { cluster: Some(cluster), ..self }
@@ -203,8 +203,8 @@ impl<S: RosterProtocol> Roster<S> {
             .and_then(|(_, headers)| cluster_in(&headers))
     }
 
-    /// Sends one name query to each unnamed peer. `own_addr` is this node's address. The caller must pass each result to the machine first,
-    /// and only then to [`Roster::name`] or [`Roster::forget`].
+    /// Queries the name of each peer that is known only by its address. `own_addr` is this node's address. The caller must pass each result
+    /// to the state machine first, and only then to [`Roster::name`] or [`Roster::forget`].
     pub async fn ask_names(&self, own_addr: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut queries = JoinSet::new();
         for addr in self.unnamed().into_keys() {
@@ -233,7 +233,7 @@ impl<S: RosterProtocol> Roster<S> {
         lookups
     }
 
-    /// Marks the first round of name queries as finished. The number of nodes is then known.
+    /// Records that every unknown peer name has been queried once. The number of nodes is then known.
     pub fn were_asked(&self) {
         self.view.send_modify(|view| view.is_name_query_done = true);
     }
@@ -247,12 +247,12 @@ impl<S: RosterProtocol> Roster<S> {
         });
     }
 
-    /// Removes the unnamed address `addr`. Call this if the address is not a new peer, for example if it belongs to this node.
+    /// Stops querying the name at `addr`. Call this if the address belongs to no new peer, for example if it is this node's own address.
     pub fn forget(&self, addr: &str) {
         self.view.send_modify(|view| drop(view.unnamed.remove(addr)));
     }
 
-    /// Returns the addresses of the unnamed peers, each with the error of the last name query.
+    /// Returns the addresses of the peers whose names are unknown, each with the error of the last attempt to query the name.
     pub fn unnamed(&self) -> BTreeMap<String, Option<String>> {
         self.view.borrow().unnamed.clone()
     }
@@ -316,7 +316,7 @@ impl<S: RosterProtocol> Roster<S> {
                 }
             }
             match duplicate {
-                // The apparent duplicate may be a connection from this node's previous boot, so wait for it to close.
+                // The reported duplicate may be this node's own connection from before a restart, so wait for that connection to close.
                 Some(why) if start.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
                 Some(_) => deadline = deadline.max(start + DUPLICATE_TIMEOUT),
                 None if view.peers.keys().all(|peer| outcomes.contains_key(peer)) => break,
@@ -329,8 +329,8 @@ impl<S: RosterProtocol> Roster<S> {
         Ok(())
     }
 
-    /// Waits until peers have continuously reported for `DUPLICATE_TIMEOUT` that another node has this node's name. Returns a peer's
-    /// message. The delay lets connections from the previous boot close. Unreachable peers do not count.
+    /// Waits until peers have reported for `DUPLICATE_TIMEOUT`, without interruption, that this node's name is already in use. Returns a
+    /// peer's error message. The delay lets connections from before a restart close. Unreachable peers are ignored.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
         let duplicate_message = |view: &View| {
@@ -358,7 +358,7 @@ impl<S: RosterProtocol> Roster<S> {
         self.view.send_modify(|view| view.addrs.cut(peers));
     }
 
-    /// Returns the state of each named peer.
+    /// Returns the state of each peer whose name is known.
     pub fn reports(&self) -> BTreeMap<NodeId, PeerReport> {
         let links = self.links.states();
         let known = self.known.as_ref().map(|known| (known.refusals(), known.turned_away())).unwrap_or_default();
@@ -381,7 +381,7 @@ impl<S: RosterProtocol> Roster<S> {
         self.peers().iter().map(report).collect()
     }
 
-    /// Returns the reason why this node cannot take part yet or why a peer rejects it, if known.
+    /// Returns the reason why this node cannot join the cluster yet, such as a rejection by a peer.
     pub fn refusal(&self) -> Option<String> {
         let of_known = self.known.as_ref().and_then(|known| known.refusal());
         let refused = |(name, peer): (&NodeId, &PeerState)| {
@@ -390,7 +390,7 @@ impl<S: RosterProtocol> Roster<S> {
         of_known.or_else(|| self.state().iter().find_map(refused))
     }
 
-    /// Writes this node's settings, boot id and cluster id into `headers`.
+    /// Writes this node's settings, its random per-start id and its cluster id into `headers`.
     fn introduce(&self, headers: &mut HeaderMap) {
         let value = |text: String| HeaderValue::try_from(text).expect("names and numbers are a header's value");
         headers.insert(SETTINGS, value(self.settings().to_string()));
@@ -403,7 +403,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Adopts the cluster id of an accepted peer that has data, unless this node already has both data and a cluster id.
+    /// Adopts a peer's cluster id if the peer has data. Does nothing if this node already has both data and a cluster id.
     fn adopt_cluster_id(&self, theirs: Option<ClusterInfo>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
             && let Err(error) = cluster.adopt_from_peer(theirs)
@@ -427,7 +427,7 @@ impl<S: RosterProtocol> Roster<S> {
         settings
     }
 
-    /// Returns true if this node is connected to a process named `peer` whose boot id differs from `boot`.
+    /// Returns true if this node is already connected to another process named `peer`. `boot` identifies the process that is connecting.
     fn is_duplicate(&self, peer: NodeId, boot: RandomId) -> bool {
         let answered = self.view.borrow().dialled_boots.get(&peer).copied();
         answered.is_some_and(|there| there != boot) && self.links.is_up(S::peer(peer))
@@ -473,7 +473,7 @@ impl<S: RosterProtocol> Roster<S> {
     }
 }
 
-/// Dials peer `to` at `addr`. Returns `None` if either node has not started yet.
+/// Dials peer `to` at `addr`. Returns `None` if either node is not ready to accept peers yet.
 async fn dial<S: RosterProtocol>(
     addr: &str,
     roster: &Roster<S>,
@@ -492,7 +492,7 @@ async fn dial<S: RosterProtocol>(
     if dialled.is_ok() || rejection.is_some() {
         roster.update_peer(to, |peer| peer.remote_rejection = rejection.map(|refused| refused.why.to_owned()));
     }
-    // Suppress errors that are reported elsewhere: a starting node exits with the conflict, and a new node logs why it is waiting.
+    // Avoid duplicate reports: a conflict during start-up is printed on exit, and a node without data logs why it is waiting.
     let is_reported_elsewhere = if is_conflict { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_reported_elsewhere { Ok(None) } else { dialled }
 }
@@ -520,7 +520,7 @@ impl<S: RosterProtocol> Call for Caller<'_, S> {
             None if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() => Verdict::Skip,
             None => Verdict::RejectedByPeer,
         };
-        // A 503 response with a boot id means that the peer has not started yet.
+        // A 503 response with a `netbelt-boot` header means that the peer is still starting up.
         if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() && verdict == Verdict::RejectedByPeer
         {
             return Verdict::Skip;
@@ -646,7 +646,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
             peer.incoming_boot = Some(intro.boot);
             peer.local_rejection = None;
         });
-        // Forget the boot id from the last dial if it differs. It belongs to an earlier boot of the peer, whose link is down.
+        // If the peer has restarted since this node dialled it, that link is down. Forget the id of the old process.
         self.view.send_if_modified(|view| match view.dialled_boots.get(&from) {
             Some(there) if *there != intro.boot => view.dialled_boots.remove(&from).is_some(),
             Some(_) | None => false,
@@ -660,8 +660,8 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         Some(own)
     }
 
-    /// Leaves the messages of `from` in the socket until this node has connected to `from`. A node that can send but cannot be reached must
-    /// not become the leader, because it would receive no responses.
+    /// Delays reading from peer `from` until this node also has an outgoing connection to it. A node that can send but cannot be reached
+    /// must not become the leader, because it would receive no responses.
     async fn wait_until_connected(&self, from: NodeId) -> bool {
         let reached = async {
             while !self.links.is_up(S::peer(from)) {

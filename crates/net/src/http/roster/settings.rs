@@ -1,4 +1,4 @@
-//! Settings that must be the same on every node of a roster.
+//! Settings that must be the same on every node of a cluster.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -6,9 +6,9 @@ use std::fmt;
 /// Key of the setting that lists the names of all nodes. A node sends this setting once it knows all names.
 pub(super) const NAMES: &str = "names";
 
-/// Key of the setting that allows peers with different settings, so that an operator can change the settings node by node.
+/// Key of the setting that lets a node accept peers whose settings differ. An operator can then change the settings node by node.
 pub const CHANGES: &str = "changes";
-/// Settings that must match even during a rolling change, because they decide which node can be the leader.
+/// Settings that must match even if [`CHANGES`] is set, because they decide which node can be the leader.
 const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];
 
 /// Names and values of options that must be the same on every node, such as `timeout` and `1500ms`.

@@ -1,9 +1,9 @@
-//! Tests the comparison of roster settings.
+//! Tests how two nodes compare their settings.
 
 use super::*;
 
 #[test]
-fn settings_comparison_lists_only_differences() {
+fn only_differing_settings_are_reported() {
     let ours = Settings(vec![("nodes", "1,2,3".to_owned()), ("timeout", "1500ms".to_owned())]);
     assert!(ours.differences(&ours.to_string()).is_empty());
     assert_eq!(ours.differences("timeout=2s; nodes=1,2,3; more=1"), ["timeout is 2s there and 1500ms here"]);

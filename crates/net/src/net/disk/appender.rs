@@ -1,4 +1,4 @@
-//! Appends frames to a segment with one write and one fdatasync each, using direct I/O where possible.
+//! Appends frames to a log file (a segment). Each frame takes one write and one `fdatasync`, with direct I/O where possible.
 //!
 //! Direct I/O writes whole blocks from aligned memory. The appender therefore keeps the last partial block and rewrites it with the next
 //! frame, as the page cache would. Direct I/O saves the kernel's search for dirty pages. With three nodes on one host, a frame of 16 KiB
@@ -12,10 +12,10 @@ use std::os::unix::fs::FileExt;
 use super::error::Error;
 use super::segment::{BLOCK, Segment, open_direct};
 
-/// Writes at the end of one segment.
+/// Appends to one log file.
 #[derive(Debug)]
 pub(super) struct Appender {
-    /// The segment opened for direct I/O, if the file system supports it.
+    /// The log file opened for direct I/O, or `None` if the file system does not support direct I/O.
     direct: Option<File>,
     blocks: Blocks,
     /// Number of bytes at the start of `blocks` that are already on the disk.
@@ -54,7 +54,7 @@ impl Appender {
         let end = self.durable_bytes + bytes.len();
         let blocks = self.blocks.first(end.next_multiple_of(BLOCK));
         blocks[self.durable_bytes..end].copy_from_slice(bytes);
-        blocks[end..].fill(0); // unused space in a segment must stay zero
+        blocks[end..].fill(0); // unused space in the log file must stay zero
         let written = file.write_all_at(blocks, offset - self.durable_bytes as u64);
         written.map_err(Error::io("write to", &segment.path))?;
         file.sync_data().map_err(Error::io("make durable", &segment.path))?;

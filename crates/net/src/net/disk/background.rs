@@ -1,8 +1,8 @@
-//! Throttled background work for the log.
+//! Throttled background work for the log on disk.
 //!
-//! An fdatasync flushes all pending writes of the disk, and may also discard the blocks of removed files. Writing a whole segment of zeros,
-//! or removing a few segments, delays the next fdatasync by about 20 ms. Background work therefore runs in small steps with pauses, until a
-//! caller waits for the result.
+//! An `fdatasync` flushes all pending writes of the disk, and may also discard the blocks of removed files. Filling a new log file with
+//! zeros, or removing a few log files, delays the next `fdatasync` by about 20 ms. Background work therefore runs in small steps with
+//! pauses. The pauses end when a caller waits for the result.
 
 use std::io;
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use std::time::Duration;
 
 use crate::threads;
 
-/// A background thread. Dropping it joins the thread, so that no work continues in the directory after the log is closed.
+/// A background thread. Dropping this value joins the thread, so that the log's directory is not modified after the log is closed.
 #[derive(Debug)]
 pub(super) struct Background<T> {
     throttle: Throttle,
@@ -20,7 +20,7 @@ pub(super) struct Background<T> {
     thread: Option<JoinHandle<T>>,
 }
 
-/// Slows down background work. The flag is set when a caller waits for the result, which disables the pauses.
+/// Slows down background work with pauses. The flag is set when a caller waits for the result, and disables the pauses.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Throttle(Arc<AtomicBool>);
 
