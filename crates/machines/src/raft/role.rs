@@ -29,11 +29,11 @@ pub(super) struct Follower {
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub(super) struct Leader {
     pub(super) progress: BTreeMap<NodeId, Progress>,
-    /// Index of the first entry of this leader's term. The commit index is known to be current only once this entry is committed (Raft §8).
+    /// Index of the first entry of this leader's term. Until this entry is committed, the leader's commit index may be stale (Raft §8).
     pub(super) first_of_term: Index,
     /// Proposals for the next batch, not yet appended to the log.
     pub(super) proposals: Vec<(Ticket, Bytes)>,
-    /// When `proposals` started to wait for earlier entries to be committed.
+    /// Time since which the queued `proposals` have been waiting for the commit of the previous batch.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,
@@ -43,8 +43,8 @@ pub(super) struct Leader {
 pub(super) struct Transfer {
     pub(super) ticket: Ticket,
     pub(super) to: NodeId,
-    /// The leader appends no new entries until this time. After it, the leader abandons the transfer and resumes normal work.
+    /// Time at which the leader abandons the transfer. Until then, the leader appends no new entries.
     pub(super) deadline: Time,
-    /// True once the successor has all entries and `TimeoutNow` has been sent to it.
+    /// True once the leader has sent `TimeoutNow` to the node `to`.
     pub(super) has_sent_timeout_now: bool,
 }

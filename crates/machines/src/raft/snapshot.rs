@@ -3,8 +3,8 @@
 //! The content of a snapshot is opaque to Raft. The application produces and decodes the chunks. Raft decides which entries the snapshot
 //! replaces, and persists the chunks in order as [records](super::record).
 //!
-//! If a follower needs compacted entries, the leader sends a view of the current application state, because that is newer than the snapshot
-//! on its disk. Only one chunk is in flight at a time, and each response names the chunk that the follower needs next.
+//! If a follower needs compacted entries, the leader sends the current application state instead of the older snapshot on disk. Only one
+//! chunk is in flight at a time. Each response names the chunk that the follower needs next.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -33,7 +33,7 @@ const MAX_SNAPSHOT_INDEX: u64 = 1 << 62;
 
 /// Local snapshots and log compaction.
 impl Raft {
-    /// Returns true while a snapshot is being written, either a local one or one from the leader.
+    /// Returns true while this node is writing a snapshot to disk, either its own or the leader's.
     pub const fn is_taking_snapshot(&self) -> bool {
         self.pending_snapshot.is_some()
     }
@@ -69,7 +69,7 @@ impl Raft {
     ) {
         self.pending_snapshot = Some(PendingSnapshot { last, source });
         out.persist(Record::SnapshotBegin(Checkpoint { hard_state: self.hard_state, last, configuration }));
-        // The snapshot makes the older records obsolete, including the stored commit index, so persist the commit index again.
+        // The stored commit index will be deleted with the other records before the snapshot, so it must be written again.
         self.persisted_commit.through = self.persisted_commit.through.min(last.index);
         self.schedule_commit_persist(out);
         if self.log.contains(last) && !mutant!("snapshot_forgets_tail") {
@@ -80,8 +80,8 @@ impl Raft {
         }
     }
 
-    /// Removes from memory the entries that the snapshot replaces, with two exceptions. The latest `retained_bytes` stay, so that a
-    /// slightly lagging follower needs no snapshot. Entries after a snapshot that is being sent to a follower also stay.
+    /// Frees the log entries that the latest snapshot covers. Keeps the newest `retained_bytes` of them, so that a slightly lagging
+    /// follower needs no snapshot. Also keeps the entries that a follower will need after a snapshot transfer in progress.
     ///
     /// Each call removes one batch only, because freeing 100,000 entries at once would delay writes for too long.
     pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
@@ -104,7 +104,7 @@ impl Raft {
         }
     }
 
-    /// Removes the oldest applied entries from memory if the log exceeds `memory_bytes`, even if no snapshot replaces them. The entries
+    /// Frees the oldest applied entries if the log uses more than `memory_bytes`. No snapshot needs to cover these entries, because they
     /// stay on disk until the next snapshot.
     pub(super) fn trim(&mut self) {
         let excess = self.log.bytes().saturating_sub(self.config.memory_bytes);
@@ -132,7 +132,7 @@ impl Raft {
         }
     }
 
-    /// Lowers the compaction limit `through`, so that the log keeps all entries after any snapshot that is being sent to a follower.
+    /// Lowers the compaction limit `through` to keep the entries that followers will need after their snapshot transfers.
     fn limit_to_installs(&self, through: Index) -> Index {
         let in_flight =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
@@ -153,7 +153,7 @@ impl Raft {
         out.emit(Event::ChunkWanted { to, number: 0 });
     }
 
-    /// Sends the chunk that the application provided in response to `ChunkWanted`.
+    /// Sends a snapshot chunk to a follower. The application provides the chunk after an `Event::ChunkWanted`.
     pub(super) fn offer_chunk(
         &mut self,
         now: Time,
@@ -197,8 +197,8 @@ impl Raft {
         out.emit(Event::ChunkWanted { to: from, number });
     }
 
-    /// Resends an unacknowledged chunk after a timeout. Eventually aborts the install, so that a follower that cannot decode the snapshot
-    /// does not block log compaction for ever.
+    /// Resends an unacknowledged snapshot chunk after a timeout. Aborts the transfer after `INSTALL_TIMEOUT`, so that a follower that
+    /// cannot decode the snapshot does not block log compaction for ever.
     pub(super) fn resend_lost_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let resend_timeout = *self.config.election_timeout.start();
         let Some(unanswered) = self.install_of(to).and_then(|install| install.unanswered.as_mut()) else { return };
@@ -211,7 +211,7 @@ impl Raft {
         }
     }
 
-    /// Stops sending a snapshot to this follower, if an install is in progress.
+    /// Aborts the snapshot transfer to the follower `to`, if there is one.
     pub(super) fn abort_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to) else { return };
@@ -261,7 +261,7 @@ impl Raft {
             self.discard_leader_snapshot();
             return self.send_matched(from, last.index, out); // This node already has every entry that the snapshot covers.
         }
-        // Chunk 0 restarts the install, unless it is a duplicate of the chunk that was just accepted.
+        // Chunk 0 restarts the snapshot transfer, unless it is a duplicate of the chunk that was just accepted.
         let mut next = self.expected_chunk(last);
         if number == 0 && next != 1 {
             self.persist_snapshot_begin(last, configuration.clone(), Source::Leader { next: 0 }, out);
@@ -283,7 +283,7 @@ impl Raft {
         self.send(from, Body::Installing { last, next }, out);
     }
 
-    /// Returns the number of the next expected chunk of the leader's snapshot that ends at `last`.
+    /// Returns the number of the chunk that this node expects next. `last` identifies the leader's snapshot.
     fn expected_chunk(&self, last: Position) -> u64 {
         match self.pending_snapshot {
             Some(PendingSnapshot { last: known, source: Source::Leader { next } }) if known == last => next,

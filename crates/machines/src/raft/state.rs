@@ -21,19 +21,19 @@ pub struct Raft {
     pub(super) config: Config,
     pub(super) hard_state: HardState,
     pub(super) log: Log,
-    /// `last_applied <= commit_index <= log.last().index`.
+    /// Index of the last entry known to be committed. Invariant: `last_applied <= commit_index <= log.last().index`.
     pub(super) commit_index: Index,
     pub(super) persisted_commit: PersistedCommit,
-    /// Index of the last entry passed to the application, directly or in a snapshot: `snapshot.index <= last_applied`.
+    /// Index of the last entry passed to the application, directly or in a snapshot. Never less than `snapshot.index`.
     pub(super) last_applied: Index,
-    /// The last entry that the latest complete snapshot replaces. The log may still hold older entries.
+    /// Position of the last entry that the latest complete snapshot covers. The log may still hold older entries.
     pub(super) snapshot: Position,
     /// The snapshot that is being written to disk, if any.
     pub(super) pending_snapshot: Option<PendingSnapshot>,
     pub(super) role: Role,
-    /// Confirmed reads that wait until their read index has been applied.
+    /// Reads that the leader has confirmed. Each group of reads waits until this node has applied the given index.
     pub(super) pending_reads: Vec<(Index, Vec<Ticket>)>,
-    /// Id for the next read index request. The counter is never reset, even when the leader changes.
+    /// Id for the next `ReadIndex` request. The counter is never reset, even when the leader changes.
     pub(super) next_read_request_id: u64,
     pub(super) timeouts: AdaptiveTimeouts,
     pub(super) counters: Counters,
@@ -42,9 +42,9 @@ pub struct Raft {
 /// The commit index as stored on disk, which may lag behind the commit index in memory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) struct PersistedCommit {
-    /// `through <= commit_index`.
+    /// The stored index. Never greater than the commit index in memory.
     pub(super) through: Index,
-    /// True while [`Timer::Note`] is running.
+    /// True while the timer for writing the commit index to disk ([`Timer::Note`]) is running.
     pub(super) is_timer_set: bool,
 }
 
@@ -56,9 +56,9 @@ pub(super) struct PendingSnapshot {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub(super) enum Source {
-    /// This node's own application.
+    /// The snapshot comes from this node's application.
     Own,
-    /// The leader. `next` is the number of the next expected chunk.
+    /// The snapshot comes from the leader. `next` is the number of the next expected chunk.
     Leader { next: u64 },
 }
 
@@ -87,7 +87,7 @@ impl Raft {
         Self::recovered(config, recovery)
     }
 
-    /// Creates a node from a `Recovery` into which the caller has pushed all records.
+    /// Creates a node from `recovery`. The caller must first push all stored records into `recovery`.
     pub fn recovered(config: Config, recovery: Recovery) -> Result<Self, ConfigError> {
         config.validate()?;
         let (Stored { hard_state, log }, commit_index) = recovery.finish()?;
@@ -186,7 +186,7 @@ impl Raft {
         self.timeouts.election_timeout(&self.config.election_timeout)
     }
 
-    /// Sends `body` in the current term.
+    /// Sends a message with this node's current term.
     pub(super) fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
         out.send(to, Message { term: self.term(), body });
     }
@@ -196,7 +196,7 @@ impl Raft {
         out.set_timer(Timer::Flush, Duration::ZERO..=Duration::ZERO);
     }
 
-    /// Counts a message that the caller drops because it violates the protocol.
+    /// Counts a message that was dropped because it violates the protocol.
     pub(super) const fn count_bad_message(&mut self) {
         self.counters.bad_messages += 1;
     }

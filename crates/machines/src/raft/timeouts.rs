@@ -10,7 +10,7 @@ use crate::protocol::Time;
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;
 
-/// Upper limit on the sync time that extends the timeouts, so that a node with a very slow disk still detects a dead leader.
+/// A slow disk extends the timeouts only up to this disk sync time, so that a node with a very slow disk still detects a dead leader.
 const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
 
 /// The measurements that are used to extend the configured timeouts.
@@ -18,7 +18,7 @@ const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
 pub(super) struct AdaptiveTimeouts {
     /// When the disk started its current write. `None` if all records are durable.
     busy_since: Option<Time>,
-    /// How long the last two syncs took.
+    /// Durations of the last two disk syncs.
     sync_times: [Duration; 2],
     failed_elections: u32,
 }
@@ -33,7 +33,7 @@ impl AdaptiveTimeouts {
         self.busy_since.get_or_insert(now);
     }
 
-    /// Records the duration of a finished sync. `more` is true if further records are waiting for the disk.
+    /// Records the duration of a finished disk sync. `more` is true if further records are waiting for the disk.
     pub(super) fn on_synced(&mut self, now: Time, took: Duration, more: bool) {
         self.sync_times = [took, self.sync_times[0]];
         self.busy_since = more.then_some(now);
@@ -48,7 +48,7 @@ impl AdaptiveTimeouts {
         self.failed_elections = 0;
     }
 
-    /// Returns the shorter of the last two sync times, so that a single slow sync is ignored.
+    /// Returns the duration of the faster of the last two disk syncs, so that a single slow sync is ignored.
     fn usual_sync(&self) -> Duration {
         if mutant!("impatient_with_slow_disks") {
             return Duration::ZERO;
@@ -67,7 +67,7 @@ impl AdaptiveTimeouts {
         *configured.start() + more..=*configured.end() + more
     }
 
-    /// Returns true if a write has been pending for at least `configured`, and for at least four times the usual sync time.
+    /// Returns true if a disk write has been pending for both the `configured` time and four times the usual sync time.
     pub(super) fn is_disk_stalled(&self, now: Time, configured: Duration) -> bool {
         let timeout = configured.max(self.usual_sync().saturating_mul(4));
         self.busy_since.is_some_and(|since| now.since(since) >= timeout)

@@ -46,7 +46,7 @@ impl Raft {
         }
     }
 
-    /// Returns the reachable voter with the highest match index.
+    /// Returns the reachable voter that has replicated the most entries.
     pub(super) fn best_follower(&self) -> Option<NodeId> {
         let empty = BTreeMap::new();
         let followers = self.progress().unwrap_or(&empty).iter();
@@ -54,7 +54,7 @@ impl Raft {
         eligible.max_by_key(|(_, progress)| progress.match_index).map(|(id, _)| *id)
     }
 
-    /// Sends `TimeoutNow` to the successor as soon as the successor has every entry.
+    /// Tells the successor to start an election (`TimeoutNow`) as soon as the successor has every entry.
     pub(super) fn continue_transfer(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };

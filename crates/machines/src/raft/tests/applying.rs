@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn long_log_is_applied_in_batches_while_reads_wait() {
+fn large_commit_is_applied_in_batches() {
     let mut node = TestNode::with_log(1, &[1; 10_000]);
     let effects = node.append(3, 1, (1, 10_000), &[], 10_000);
     assert_eq!((effects.committed().len(), node.machine.commit_index()), (4096, Index(10_000)));
@@ -20,7 +20,7 @@ fn long_log_is_applied_in_batches_while_reads_wait() {
 
 /// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
 #[test]
-fn restarted_node_applies_committed_entries_without_majority() {
+fn restarted_node_applies_committed_entries_on_its_own() {
     let mut node = TestNode::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     let mut records = vec![hard_state_record(1, None), Record::Append(entries(1, &[1]))];

@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn invalid_settings_are_rejected_with_remedy() {
+fn error_for_invalid_settings_suggests_a_fix() {
     let ms = Duration::from_millis;
     let good = Config::new(n(1), 0, [n(1), n(2)]);
     assert!(good.validate().is_ok());
@@ -15,7 +15,7 @@ fn invalid_settings_are_rejected_with_remedy() {
 }
 
 #[test]
-fn node_id_must_be_short_printable_and_without_separators() {
+fn malformed_node_ids_are_rejected() {
     for good in ["n1", "raft-0.machine.svc", &"x".repeat(63)] {
         assert_eq!(good.parse::<NodeId>().unwrap().as_str(), good);
     }

@@ -44,7 +44,7 @@ fn candidate_with_outdated_log_gets_no_vote() {
 
 /// Raft, Figure 2, RequestVote RPC 1.
 #[test]
-fn stale_vote_request_is_rejected_with_current_term() {
+fn vote_request_from_older_term_is_rejected() {
     let mut node = TestNode::with_log(5, &[1]);
     let effects = node.receive(2, 4, vote_request(Ballot::Vote, (1, 1)));
     assert_eq!(effects.votes(), [(n(2), false)]);
@@ -53,7 +53,7 @@ fn stale_vote_request_is_rejected_with_current_term() {
 
 /// If stepping down cleared the vote, the node could vote for a second leader in the same term.
 #[test]
-fn candidate_keeps_vote_when_stepping_down_in_same_term() {
+fn candidate_keeps_its_vote_after_losing_election() {
     let mut node = TestNode::with_log(1, &[1]);
     node.fire(Timer::Election);
     node.receive(2, 2, Body::Vote { ballot: Ballot::PreVote, granted: true });
@@ -128,7 +128,7 @@ fn duplicate_or_stale_vote_is_not_counted() {
 
 /// Thesis §6.2.
 #[test]
-fn leader_without_quorum_steps_down_within_election_timeout() {
+fn leader_steps_down_if_majority_stops_responding() {
     let mut node = TestNode::leader(2, &[1]);
     for _ in 0..3 {
         node.advance_time(Duration::from_millis(50));
@@ -146,7 +146,7 @@ fn leader_without_quorum_steps_down_within_election_timeout() {
 
 /// Raft, Figure 2, all servers: "If RPC request or response contains term T > currentTerm".
 #[test]
-fn leader_steps_down_on_response_with_newer_term() {
+fn leader_steps_down_if_response_has_newer_term() {
     let mut node = TestNode::leader(2, &[1]);
     let effects = node.receive(2, 3, Body::Appended { round: Round(0), outcome: AppendOutcome::Matched(Index(1)) });
     assert_eq!((node.machine.role(), node.machine.term()), (RoleName::Follower, Term(3)));
@@ -155,7 +155,7 @@ fn leader_steps_down_on_response_with_newer_term() {
 }
 
 #[test]
-fn sole_voter_elects_itself_and_commits_after_persisting() {
+fn only_node_of_cluster_elects_itself_at_start() {
     let config = Config::new(n(1), 0, [n(1)]);
     let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
     let effects = node.step(Input::Started);

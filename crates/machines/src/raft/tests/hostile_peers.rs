@@ -49,7 +49,7 @@ fn body() -> impl Strategy<Value = Body> {
 
 proptest! {
     #[test]
-    fn arbitrary_messages_never_panic_or_change_committed_entries(
+    fn arbitrary_messages_never_change_committed_entries(
         messages in proptest::collection::vec((2usize..4, small(), body()), 1..60),
         fire in proptest::collection::vec(0usize..9, 60),
     ) {

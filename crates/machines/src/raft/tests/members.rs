@@ -36,9 +36,9 @@ fn members(raft: &Raft) -> Vec<(NodeId, bool)> {
     raft.configuration().members().iter().map(|(id, member)| (*id, member.voter)).collect()
 }
 
-/// Thesis §4.1, with the fix for the bug that was found in 2015.
+/// Thesis §4.1, with a fix from 2015: a new leader must commit an entry of its own term before it changes the membership.
 #[test]
-fn new_leader_rejects_membership_change_until_first_commit() {
+fn leader_rejects_membership_change_before_its_first_commit() {
     let mut node = TestNode::leader(1, &[]);
     assert_eq!(node.add(4).refusals(), [Refusal::NotReady]);
     node.matched(2, 1, 1);
@@ -48,7 +48,7 @@ fn new_leader_rejects_membership_change_until_first_commit() {
     assert!(node.remove(3).refusals().is_empty());
 }
 
-/// A new member that never starts must not raise the quorum.
+/// If a new member could vote at once, a member that never starts would increase the size of the majority.
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
     let mut node = established_leader();
@@ -68,7 +68,7 @@ fn new_member_is_learner_until_it_has_caught_up() {
 }
 
 #[test]
-fn learner_is_not_promoted_after_slow_catch_up_round() {
+fn learner_is_not_promoted_if_it_catches_up_too_slowly() {
     let mut node = established_leader();
     node.add(4);
     node.matched(2, 1, 2);
@@ -100,7 +100,7 @@ fn non_voter_never_starts_election() {
 }
 
 #[test]
-fn membership_reverts_when_its_entry_is_overwritten() {
+fn membership_change_is_undone_if_its_entry_is_overwritten() {
     let mut node = established_leader();
     node.add(4);
     assert_eq!(members(&node.machine).len(), 4);
@@ -111,7 +111,7 @@ fn membership_reverts_when_its_entry_is_overwritten() {
 
 /// Thesis §4.2.2: the leader keeps replicating until its removal is committed, but does not count itself towards the majority.
 #[test]
-fn removed_leader_hands_over_after_removal_is_committed() {
+fn leader_steps_down_after_its_removal_is_committed() {
     let mut node = established_leader();
     node.matched(3, 1, 1);
     node.remove(ME);
@@ -128,9 +128,9 @@ fn removed_leader_hands_over_after_removal_is_committed() {
     assert!(node.fire(Timer::Election).sent.is_empty());
 }
 
-/// The node that is being removed has the longer log, so the only other voter cannot win an election (simulation seed 90).
+/// The removed node has the longer log, so the only other voter cannot win an election (simulation seed 90).
 #[test]
-fn removed_voter_campaigns_until_removal_is_committed() {
+fn node_can_be_elected_while_its_removal_is_uncommitted() {
     let mut node = TestNode::with(2, vec![]);
     node.append(2, 1, (0, 0), &[1], 1);
     let alone = Configuration::of_voters([n(2)]);
@@ -166,7 +166,7 @@ fn membership_survives_restart_and_snapshot() {
 }
 
 #[test]
-fn redundant_change_or_change_on_follower_is_rejected() {
+fn invalid_membership_changes_are_rejected() {
     let mut node = established_leader();
     assert_eq!(node.remove(7).refusals(), [Refusal::NotAMember]);
     assert!(node.add(4).refusals().is_empty());

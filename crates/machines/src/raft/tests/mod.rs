@@ -28,7 +28,7 @@ type TestNode = Bench<Raft>;
 type StepEffects = testing::StepEffects<Raft>;
 
 impl TestNode {
-    /// Starts node 1 of a cluster of `members` nodes from `records`.
+    /// Starts node 1 from the stored `records`. The cluster has `members` nodes.
     fn with(members: usize, records: Vec<Record>) -> Self {
         let config = Config::new(n(ME), 0, (1..=members).map(n));
         Self::start(Raft::recover(config, records).unwrap())

@@ -19,9 +19,9 @@ fn acknowledge_round(node: &mut TestNode, from: usize, term: u64, round: u64, in
     node.receive(from, term, Body::Appended { round: Round(round), outcome })
 }
 
-/// Thesis §6.4, steps 2 to 4. One round serves all pending reads.
+/// Thesis §6.4, steps 2 to 4. One round of heartbeats confirms the leadership for all pending reads.
 #[test]
-fn leader_serves_reads_after_majority_acknowledges_round() {
+fn leader_serves_reads_after_majority_confirms_leadership() {
     let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     read(&mut node, 1);
@@ -50,7 +50,7 @@ fn new_leader_delays_reads_until_its_first_commit() {
 
 /// Thesis §6.4: the follower requests a read index from the leader, and waits until it has applied that index.
 #[test]
-fn follower_serves_read_after_reaching_read_index() {
+fn follower_serves_read_after_catching_up_with_leader() {
     let mut node = TestNode::with_log(2, &[1, 2, 2]);
     node.append(3, 2, (2, 3), &[], 1);
     read(&mut node, 1);
@@ -74,10 +74,10 @@ fn read_is_dropped_if_leader_is_unknown_or_changes() {
     assert_eq!(leader.append(3, 3, (1, 1), &[], 0).dropped(), 1);
 }
 
-/// Request ids must not restart after a failed election. Otherwise a late response could serve a new read with a stale index (simulation
-/// seed 11924).
+/// The ids of `ReadIndex` requests must not be reused after a failed election. Otherwise a late response could give a stale index to a new
+/// read (simulation seed 11924).
 #[test]
-fn late_read_index_response_does_not_serve_newer_read() {
+fn follower_ignores_late_response_to_earlier_read() {
     let mut node = TestNode::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 1);
     read(&mut node, 1);
@@ -91,7 +91,7 @@ fn late_read_index_response_does_not_serve_newer_read() {
 }
 
 #[test]
-fn lost_read_index_request_is_retried() {
+fn follower_resends_unanswered_read_index_request() {
     let mut node = TestNode::with_log(2, &[1]);
     node.append(3, 2, (1, 1), &[], 0);
     read(&mut node, 1);

@@ -4,7 +4,7 @@ use super::*;
 
 /// Raft, Figure 2, AppendEntries RPC 1.
 #[test]
-fn stale_append_is_rejected_with_current_term() {
+fn append_from_older_term_is_rejected() {
     let mut node = TestNode::with_log(5, &[1]);
     let effects = node.append(2, 4, (1, 1), &[4], 1);
     assert_eq!((effects.sent[0].1.term, node.log_terms()), (Term(5), vec![1]));
@@ -13,7 +13,7 @@ fn stale_append_is_rejected_with_current_term() {
 
 /// Raft, Figure 2, AppendEntries RPC 2, and the fast back-off of §5.3.
 #[test]
-fn mismatched_append_is_rejected_with_retry_hint() {
+fn follower_rejects_append_if_previous_entry_does_not_match() {
     let mut node = TestNode::with_log(5, &[1, 1, 4, 4]);
     let missing = node.append(2, 5, (5, 9), &[5], 0).outcomes();
     assert_eq!(missing, [AppendOutcome::Conflict { prev: at(5, 9), first: Index(5), term: None }]);
@@ -24,7 +24,7 @@ fn mismatched_append_is_rejected_with_retry_hint() {
 
 /// Raft, Figure 2, AppendEntries RPC 3 and 4.
 #[test]
-fn conflicting_suffix_is_replaced_and_persisted_before_reply() {
+fn follower_overwrites_conflicting_entries() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);
     let effects = node.append(2, 3, (1, 1), &[3, 3], 0);
     assert_eq!(node.log_terms(), [1, 3, 3]);
@@ -44,7 +44,7 @@ fn delayed_append_does_not_truncate_log() {
 
 /// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
 #[test]
-fn follower_does_not_commit_beyond_end_of_append() {
+fn follower_commits_only_entries_known_to_match_leader() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);
     let effects = node.append(2, 3, (1, 1), &[], 3);
     assert_eq!(effects.committed(), [Index(1)], "2 and 3 may differ from the leader's");
@@ -66,7 +66,7 @@ fn leader_sends_batch_before_persisting_it() {
 
 /// Raft §5.4.2 and Figure 8: a majority of replicas is not enough to commit an entry of an old term.
 #[test]
-fn old_term_entry_commits_only_with_current_term_entry() {
+fn leader_commits_old_entries_only_together_with_new_entry() {
     let mut node = TestNode::leader(4, &[1, 2]); // The leader's no-op of term 4 is at index 3.
     assert!(node.matched(2, 4, 2).committed().is_empty(), "2 is on a majority, but of term 2");
     assert_eq!(node.machine.commit_index(), Index(0));
@@ -75,7 +75,7 @@ fn old_term_entry_commits_only_with_current_term_entry() {
 
 /// Raft §5.3: after a conflict, the leader skips a whole term instead of one entry.
 #[test]
-fn leader_backs_off_by_whole_term() {
+fn leader_skips_back_a_whole_term_after_log_conflict() {
     let mut node = TestNode::leader(8, &[1, 1, 4, 4, 5, 5, 6, 6]);
     let refusal = |prev, first, term: Option<u64>| Body::Appended {
         round: Round(0),
@@ -90,7 +90,7 @@ fn leader_backs_off_by_whole_term() {
 }
 
 #[test]
-fn leader_finds_end_of_short_follower_log_in_one_round_trip() {
+fn leader_resends_from_end_of_log_if_follower_is_behind() {
     let mut node = TestNode::leader(2, &[1; 100]);
     let outcome = AppendOutcome::Conflict { prev: at(1, 100), first: Index(3), term: None };
     let effects = node.receive(2, 2, Body::Appended { round: Round(0), outcome });
@@ -99,7 +99,7 @@ fn leader_finds_end_of_short_follower_log_in_one_round_trip() {
 }
 
 #[test]
-fn appends_are_pipelined_up_to_window_limit() {
+fn leader_sends_appends_until_window_is_full() {
     let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     for _ in 0..100 {
@@ -114,7 +114,7 @@ fn appends_are_pipelined_up_to_window_limit() {
 }
 
 #[test]
-fn lost_probe_is_repeated_at_next_heartbeat() {
+fn leader_retries_unanswered_append_at_next_heartbeat() {
     let mut node = TestNode::leader(2, &[1]);
     let effects = node.fire(Timer::Heartbeat);
     assert_eq!(
@@ -126,7 +126,7 @@ fn lost_probe_is_repeated_at_next_heartbeat() {
 }
 
 #[test]
-fn deposed_leader_reports_queued_proposals_as_dropped() {
+fn leader_drops_queued_proposals_when_it_steps_down() {
     let mut node = TestNode::leader(2, &[1]);
     node.propose("x");
     let effects = node.append(3, 3, (1, 1), &[3], 0);
@@ -158,7 +158,7 @@ fn invalid_messages_are_dropped_and_counted() {
 
 /// Thesis §3.8: recovery rebuilds the log by replaying the records in order.
 #[test]
-fn later_append_record_overwrites_earlier_entries_in_recovery() {
+fn recovery_overwrites_old_entries_with_newer_ones() {
     let records = vec![
         hard_state_record(1, Some(1)),
         Record::Append(entries(1, &[1, 1, 1])),
@@ -171,7 +171,7 @@ fn later_append_record_overwrites_earlier_entries_in_recovery() {
 
 /// Like Nagle's algorithm (RFC 896): proposals wait until the previous batch is committed, and are then sent together.
 #[test]
-fn proposals_are_batched_while_earlier_entries_are_uncommitted() {
+fn leader_batches_proposals_while_waiting_for_a_commit() {
     let mut node = TestNode::leader(2, &[1]);
     node.machine.config.batch_delay = Duration::from_millis(1);
     for follower in [2, 3] {

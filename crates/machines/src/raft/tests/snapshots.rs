@@ -1,4 +1,4 @@
-//! Snapshots, compaction and install (Raft §7, Figure 13).
+//! Tests of taking, sending and installing snapshots, and of log compaction (Raft §7, Figure 13).
 
 use super::*;
 
@@ -77,9 +77,9 @@ fn compaction_retains_latest_entries_for_lagging_followers() {
     assert_eq!((node.machine.log().first_index(), node.machine.snapshot()), (Index(4), at(1, 5)));
 }
 
-/// Records reach the disk in order, so a crash leaves a prefix of the records. Recovery must work from every prefix.
+/// Records reach the disk in order, so a crash can lose only the newest records. Recovery must work however many of them are lost.
 #[test]
-fn crash_at_any_point_during_snapshot_loses_no_entries() {
+fn crash_during_snapshot_loses_no_entries() {
     let mut node = without_retained_entries(TestNode::with(3, vec![]));
     let mut records = vec![hard_state_record(1, None)];
     records.extend(node.append(2, 1, (0, 0), &[1, 1, 1, 1], 3).persisted);
@@ -117,7 +117,7 @@ fn recovery_ignores_incomplete_snapshot() {
     assert_eq!(recovery.push(chunk("stray")), Recovered::Nothing);
     assert_eq!(recovery.push(begin(7)), Recovered::Begun);
     assert_eq!(recovery.push(chunk("a")), Recovered::Chunk(Bytes::from_static(b"a")));
-    // The leader switched back to sending entries, which abandons the snapshot.
+    // The follower abandons the snapshot, because the leader sends entries again.
     assert_eq!(recovery.push(Record::Append(entries(1, &[1]))), Recovered::Nothing);
     assert_eq!(recovery.push(chunk("b")), Recovered::Nothing);
     assert_eq!(recovery.push(Record::SnapshotEnd), Recovered::Nothing);
@@ -160,7 +160,7 @@ fn duplicate_or_reordered_chunks_are_harmless() {
 }
 
 #[test]
-fn snapshot_of_already_committed_entries_is_not_installed() {
+fn follower_ignores_snapshot_if_it_has_committed_more() {
     let mut node = follower_with_applied(5);
     let effects = node.install(1, at(1, 4), 0, true);
     assert_eq!((effects.persisted.len(), effects.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
@@ -169,7 +169,7 @@ fn snapshot_of_already_committed_entries_is_not_installed() {
 
 /// Figure 13, InstallSnapshot RPC 6: entries that follow the snapshot are kept.
 #[test]
-fn install_keeps_later_entries_only_if_log_matches() {
+fn follower_keeps_entries_after_snapshot_only_if_log_matches() {
     let mut node = TestNode::with_log(1, &[1, 1, 1]);
     let effects = node.install(1, at(1, 2), 0, true);
     assert_eq!(effects.persisted[1], Record::SnapshotTail(entries(3, &[1])));
@@ -220,7 +220,7 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
 
 /// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
 #[test]
-fn unacknowledged_install_times_out_and_restarts() {
+fn leader_restarts_snapshot_transfer_after_timeout() {
     let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
     node.matched(2, 2, 3);
     node.snapshot();
@@ -243,9 +243,9 @@ fn unacknowledged_install_times_out_and_restarts() {
     assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
 }
 
-/// Snapshots of a large state are rare, so without this limit the log could use as much memory as the state itself.
+/// Snapshots of a large state are rare. Without a memory limit, the log could use as much memory as the state itself.
 #[test]
-fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
+fn node_frees_old_entries_if_log_exceeds_memory_limit() {
     let mut node = TestNode::with(3, vec![hard_state_record(1, None)]);
     node.machine.config.memory_bytes = entries(1, &[1, 1]).iter().map(Entry::size).sum();
     node.append(2, 1, (0, 0), &[1; 10], 7);
@@ -267,9 +267,9 @@ fn log_over_memory_limit_is_trimmed_unless_follower_needs_it() {
     assert_eq!(node.machine.log().first_index(), Index(3));
 }
 
-/// Based on the etcd-io/raft test `slow_follower_after_compaction`. Heartbeat responses do not free the follower's window in this case.
+/// Based on the etcd-io/raft test `slow_follower_after_compaction`. In this test, heartbeat responses do not free the send window.
 #[test]
-fn follower_with_full_window_gets_snapshot_after_compaction() {
+fn slow_follower_gets_snapshot_after_log_compaction() {
     let mut node = without_retained_entries(TestNode::leader(2, &[1]));
     node.machine.config.window.appends = 2;
     node.matched(2, 2, 2);
@@ -308,7 +308,7 @@ fn unreachable_follower_gets_no_snapshot() {
 }
 
 #[test]
-fn append_overlapping_snapshot_is_accepted() {
+fn follower_accepts_append_that_overlaps_its_snapshot() {
     let mut node = without_retained_entries(follower_with_applied(3));
     node.snapshot();
     let effects = node.append(2, 1, (1, 1), &[1, 1, 1], 4);

@@ -5,7 +5,7 @@ use super::*;
 const MS: Duration = Duration::from_millis(1);
 
 impl TestNode {
-    /// Reports two consecutive disk syncs of duration `took` to the node.
+    /// Simulates two consecutive disk syncs, each of which lasts `took`.
     fn with_syncs_of(mut self, took: Duration) -> Self {
         for _ in 0..2 {
             self.step_with_busy_disk(Input::Synced { took, more: false });
@@ -26,7 +26,7 @@ fn heartbeat_reply(round: u64) -> Body {
     Body::HeartbeatReply { round: Round(round) }
 }
 
-/// If heartbeats waited for the disk, a cluster whose syncs take 250 ms could never keep a leader.
+/// If heartbeats waited for the disk, a cluster whose disk syncs take 250 ms could never keep a leader.
 #[test]
 fn leader_sends_heartbeats_while_its_disk_is_busy() {
     let mut node = TestNode::leader(2, &[1]);
@@ -39,7 +39,7 @@ fn leader_sends_heartbeats_while_its_disk_is_busy() {
 }
 
 #[test]
-fn follower_with_busy_disk_acknowledges_only_heartbeats() {
+fn follower_answers_heartbeats_while_its_disk_is_busy() {
     let mut node = TestNode::with_log(2, &[1]);
     let effects = node.append(2, 2, (1, 1), &[2], 0);
     assert!(effects.meanwhile.is_empty(), "the answer to entries is that they are durable: {effects:?}");
@@ -52,7 +52,7 @@ fn follower_with_busy_disk_acknowledges_only_heartbeats() {
 }
 
 #[test]
-fn heartbeat_replies_maintain_quorum_and_confirm_reads() {
+fn heartbeat_replies_are_enough_to_confirm_leadership() {
     let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.step(Input::Requested(Command::Read { ticket: Ticket(1) }));
@@ -89,7 +89,7 @@ fn follower_with_stalled_disk_counts_as_unreachable() {
 }
 
 #[test]
-fn leader_with_stalled_disk_steps_down_and_does_not_campaign() {
+fn leader_steps_down_if_its_disk_stalls() {
     let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(1), command: Bytes::new() }));
@@ -114,7 +114,7 @@ fn leader_with_stalled_disk_steps_down_and_does_not_campaign() {
 }
 
 #[test]
-fn sole_voter_with_stalled_disk_stays_leader() {
+fn only_node_of_cluster_stays_leader_if_its_disk_stalls() {
     let mut node = TestNode::with(1, Vec::new());
     assert_eq!(node.machine.role(), RoleName::Leader);
     node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(1), command: Bytes::new() }));
@@ -127,7 +127,7 @@ fn sole_voter_with_stalled_disk_stays_leader() {
 }
 
 #[test]
-fn election_timeout_grows_only_after_repeated_slow_syncs() {
+fn election_timeout_grows_if_disk_is_repeatedly_slow() {
     let usual = crate::defaults::ELECTION_TIMEOUT;
     for (syncs, more) in [(0, 0), (1, 0), (37, 0), (50, 50), (250, 850)] {
         let mut node = TestNode::with_log(1, &[1]).with_syncs_of(syncs * MS);
@@ -144,7 +144,7 @@ fn election_timeout_grows_only_after_repeated_slow_syncs() {
 }
 
 #[test]
-fn election_timeout_grows_per_failure_until_leader_is_found() {
+fn election_timeout_grows_after_each_failed_election() {
     let mut node = TestNode::with_log(1, &[1]);
     let start = |effects: &StepEffects| *TestNode::election_timer(effects).start();
     let starts: Vec<_> = (0..7).map(|_| start(&node.fire(Timer::Election)).as_millis()).collect();

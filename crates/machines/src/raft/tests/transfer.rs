@@ -22,7 +22,7 @@ impl StepEffects {
 }
 
 #[test]
-fn successor_gets_timeout_now_once_it_has_every_entry() {
+fn leader_hands_over_only_after_successor_has_caught_up() {
     let mut node = TestNode::leader(1, &[]);
     node.matched(2, 1, 1);
     assert_eq!(node.transfer(Some(2)).timeout_now_recipients(), [n(2)]);
@@ -37,7 +37,7 @@ fn successor_gets_timeout_now_once_it_has_every_entry() {
 
 /// A client may request the next transfer immediately after the previous one, before any follower has responded to the new leader.
 #[test]
-fn new_leader_accepts_transfer_before_successor_has_responded() {
+fn leadership_transfer_can_start_right_after_election() {
     let mut node = TestNode::leader(1, &[]);
     let effects = node.transfer(Some(2));
     assert!(effects.refused().is_empty() && effects.timeout_now_recipients().is_empty());
@@ -48,7 +48,7 @@ fn new_leader_accepts_transfer_before_successor_has_responded() {
 }
 
 #[test]
-fn transfer_without_target_picks_most_up_to_date_follower() {
+fn leader_picks_most_up_to_date_successor_by_default() {
     let mut node = TestNode::leader(1, &[]);
     assert_eq!(node.transfer(None).refused(), [Refusal::CannotLead], "nobody has been heard yet");
     node.matched(3, 1, 1);
@@ -56,7 +56,7 @@ fn transfer_without_target_picks_most_up_to_date_follower() {
 }
 
 #[test]
-fn proposals_wait_during_transfer_and_resume_if_it_fails() {
+fn proposals_wait_during_leadership_transfer() {
     let mut node = TestNode::leader(1, &[]);
     node.matched(2, 1, 1);
     node.transfer(Some(2));
@@ -82,9 +82,9 @@ fn queued_proposals_are_dropped_when_successor_takes_over() {
     assert_eq!((effects.votes(), effects.dropped()), (vec![(n(2), true)], 1));
 }
 
-/// Thesis §4.2.3: in a transfer, the other nodes vote even though they have an active leader.
+/// Thesis §4.2.3: in a leadership transfer, the other nodes vote even though they have an active leader.
 #[test]
-fn transfer_election_bypasses_pre_vote_and_vote_stickiness() {
+fn successor_skips_pre_vote_in_leadership_transfer() {
     let mut node = TestNode::with_log(1, &[1]);
     node.append(2, 1, (1, 1), &[], 1);
     let effects = node.receive(2, 1, Body::TimeoutNow);
@@ -102,7 +102,7 @@ fn transfer_election_bypasses_pre_vote_and_vote_stickiness() {
 }
 
 #[test]
-fn timeout_now_from_non_leader_is_ignored() {
+fn only_leader_can_tell_follower_to_start_election() {
     let mut node = TestNode::with_log(1, &[1]);
     node.append(2, 1, (1, 1), &[], 1);
     node.receive(3, 1, Body::TimeoutNow);

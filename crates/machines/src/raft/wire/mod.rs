@@ -1,7 +1,7 @@
 //! The binary encoding of Raft's messages and records.
 //!
-//! A message consists of a tag, the term and the fields of its body. An append omits the indices of its entries, because they follow from
-//! `prev`. A record of entries stores only the index of the first entry.
+//! A message consists of a tag, the term and the fields of its body. The entries of an append message are encoded without indices, because
+//! the indices follow from `prev`. A disk record stores only the index of its first entry.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 

@@ -135,7 +135,7 @@ proptest! {
 }
 
 #[test]
-fn huge_entry_count_is_rejected_without_allocating() {
+fn decoder_rejects_huge_entry_count_before_allocating() {
     let mut bytes = BytesMut::new();
     bytes.put_u8(kind::APPEND);
     bytes.put_u64(1);
