@@ -1,4 +1,4 @@
-//! Opens, reads and closes the views of the state that backups use.
+//! Serves backups. Each backup reads a view, which is a frozen image of the store, in chunks.
 
 use std::time::Duration;
 
@@ -8,7 +8,7 @@ use crate::defaults::MAX_BACKUPS;
 use crate::kv::view::ViewId;
 use crate::protocol::{Effects, Time};
 
-/// The view of a backup is released if the client reads nothing for this time.
+/// A backup is closed if its client reads nothing for this time.
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
 impl RaftKv {
@@ -27,7 +27,7 @@ impl RaftKv {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer expires at the old deadline and is then set to the new one.
+            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer is not reset here. When it expires, it is set to the new deadline.
             let chunk = self.state.next_chunk(view);
             if chunk.is_none() {
                 self.forget_backup(view);

@@ -1,10 +1,10 @@
-//! Initialises the cluster, and upgrades old clusters so that they keep the names of clients whose sessions were evicted.
+//! Initialises a new cluster, and upgrades a cluster that an older netbelt version has created.
 //!
-//! A new cluster keeps these names from the start. A cluster that an older netbelt initialised needs an upgrade command. This command would
-//! crash any member that still runs the older version, so the leader proposes it only after every member has reported that it is ready.
-//! Until then, all nodes behave like the older version.
+//! The upgrade makes the cluster remember the names of clients whose sessions were evicted. A new cluster does so from the start. The
+//! upgrade command would crash a member that still runs the older version. The leader therefore proposes the command only after every
+//! member has reported that it is ready. Until then, all nodes behave like the older version.
 //!
-//! A follower reports that it is ready by forwarding the upgrade command itself. An old leader cannot decode the command and ignores it.
+//! To report that it is ready, a follower sends the upgrade command to the leader. An old leader cannot decode the command and ignores it.
 
 use super::message::{Message, RequestId};
 use super::node::{Origin, RaftKv, UpgradeReadiness};
@@ -13,11 +13,11 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
-/// A follower repeats its readiness report after this number of entries, in case the report was lost.
+/// A follower that is ready for the cluster upgrade reports this again after this number of entries, in case the report was lost.
 const READY_REPORT_INTERVAL: u64 = 256;
 
 impl RaftKv {
-    /// Returns true if a follower should report its readiness after applying this entry: once per new leader, and then periodically.
+    /// Returns true if a follower should report that it is ready for the upgrade: after a new leader's first entry, and periodically.
     pub(super) const fn should_report_ready(index: u64, is_noop: bool) -> bool {
         is_noop || index.is_multiple_of(READY_REPORT_INTERVAL)
     }

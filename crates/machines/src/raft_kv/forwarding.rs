@@ -10,8 +10,8 @@ use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
 impl RaftKv {
-    /// Handles a write that a follower forwarded. A possible duplicate is ignored. It must not be rejected, because the follower would then
-    /// assume that the write had no effect.
+    /// Handles a write that a follower forwarded. A possible duplicate is ignored instead of rejected, because a rejection would tell the
+    /// follower that the write had no effect.
     pub(super) fn on_forward(
         &mut self,
         now: Time,
@@ -77,7 +77,7 @@ impl RaftKv {
         if request.stage != Stage::Forwarded(term) {
             return;
         }
-        // Ignore a result that does not fit the kind of request, which only a faulty leader sends. The request then stays pending.
+        // Only a faulty leader sends a result of the wrong type. Ignore such a result, so that the request stays pending.
         let fits_request = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
             (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),

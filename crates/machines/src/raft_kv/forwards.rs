@@ -7,11 +7,11 @@ use crate::defaults::MAX_REQUESTS;
 use crate::node_id::NodeId;
 use crate::raft::Term;
 
-/// The ids of the forwarded requests that this node received in its latest term as the leader. They prevent a duplicated message from being
-/// proposed twice. Holds the latest [`MAX_REQUESTS`] ids of each follower.
+/// The ids of the latest [`MAX_REQUESTS`] requests that each follower has forwarded to this leader in one term. The leader uses the ids to
+/// avoid proposing a duplicated request twice.
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
-    /// Requests of this term and earlier terms all count as possibly seen, because the node discarded their ids or restarted.
+    /// Latest term whose request ids were discarded or lost in a restart. Any request up to this term may be a duplicate.
     forgotten_term: Term,
     term: Term,
     by_node: BTreeMap<NodeId, (Option<RequestId>, BTreeSet<RequestId>)>,
@@ -23,7 +23,7 @@ impl ForwardsSeen {
         Self { forgotten_term: term, term, by_node: BTreeMap::new() }
     }
 
-    /// Returns false only if this request has definitely not been seen before.
+    /// Returns true if the request may be a duplicate, and false if it is certainly new.
     pub(super) fn may_have_seen(&self, term: Term, node: NodeId, id: RequestId) -> bool {
         let seen = || self.by_node.get(&node).is_some_and(|(oldest, seen)| *oldest >= Some(id) || seen.contains(&id));
         term <= self.forgotten_term || (term == self.term && seen())

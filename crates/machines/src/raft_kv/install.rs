@@ -27,7 +27,7 @@ impl RaftKv {
         self.step_raft(now, Input::Requested(raft::Command::OfferChunk { to, number, data, done }), out);
     }
 
-    /// Frees the partly received snapshot if Raft has abandoned the install.
+    /// Frees a partly received snapshot if Raft has abandoned its transfer.
     pub(super) fn drop_abandoned_snapshot(&mut self) {
         if !self.raft.is_taking_snapshot() {
             self.snapshots.incoming = None;
@@ -76,7 +76,7 @@ impl RaftKv {
         }
     }
 
-    /// Called after Raft has accepted a chunk. The first chunk aborts any local snapshot in progress.
+    /// Handles a snapshot chunk that Raft has accepted. The first chunk aborts any snapshot that this node is taking itself.
     pub(super) fn on_chunk(&mut self, number: u64, out: &mut Effects<Self>) {
         let parts = self.snapshots.incoming.as_ref().map(|incoming| incoming.parts);
         assert_eq!(parts, Some(number + 1), "what Raft takes has been read before");
@@ -92,7 +92,7 @@ impl RaftKv {
         self.state.replace(state);
         self.changes = Changes::starting_after(self.store().version());
         (self.snapshots.applied_bytes, self.snapshots.latest_bytes) = (0, bytes);
-        // These installs and backups were reading views of the replaced state.
+        // Abort all outgoing snapshots and backups, because they were reading the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();
         let later = self.proposed.split_off(&last.index.next());

@@ -19,7 +19,7 @@ pub struct RequestId(pub u64);
 
 #[derive(Debug)]
 pub struct Command {
-    /// Returned in [`Event::Answered`].
+    /// Id of the request, which [`Event::Answered`] repeats.
     pub id: RequestId,
     pub ask: Ask,
     pub timeout: Duration,
@@ -36,9 +36,9 @@ pub enum Ask {
     Administer(Administration),
     /// Write a snapshot to this node's log, and compact the entries that the snapshot replaces.
     Snapshot,
-    /// Open a view of the state for a backup. The view is linearizable, like [`Ask::Read`].
+    /// Open a view (a frozen image of the store) for a backup. The view is linearizable, like [`Ask::Read`].
     OpenView,
-    /// Open a view of the local state without contacting the leader. The view may be stale.
+    /// Open a view (a frozen image of the store) without contacting the leader. The view may be stale.
     OpenStaleView,
     /// Read the next chunk of a view that [`Ask::OpenView`] opened on this node.
     NextChunk(ViewId),
@@ -100,7 +100,7 @@ pub struct OpenedView {
     pub last: Index,
 }
 
-/// Implements `TryFrom<Answer>` for the content of each variant, for callers that know which variant to expect.
+/// Implements `TryFrom<Answer>`, so that a caller can extract the value of the `Answer` variant that it expects.
 macro_rules! answer_holds {
     ($($kind:pat => $content:expr, $type:ty;)*) => {$(
         impl TryFrom<Answer> for $type {
@@ -129,7 +129,7 @@ pub enum RequestError {
     /// No leader was known before the deadline.
     #[error("no leader")]
     NoLeader,
-    /// A read timed out because no majority confirmed the leader before the deadline.
+    /// A read timed out because the leader could not confirm its leadership with a majority in time.
     #[error("no majority answered in time")]
     TooLate,
     /// The write was submitted, but no result arrived. The write may or may not take effect.
@@ -146,8 +146,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Returns true if the error depends on no record. Such an error is reported without waiting for the disk, because a slow disk may have
-    /// caused the error.
+    /// Returns true if the error can be reported before pending disk writes finish. A slow disk may be the cause of these errors.
     pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -165,7 +164,8 @@ pub enum Event {
     /// this term.
     SnapshotRefused { from: NodeId, why: SnapshotError },
     Changed {
-        /// Version of the latest change. The application may publish [`RaftKv::changes`](super::RaftKv::changes) up to this version.
+        /// Version of the latest change. The application may send clients the [`RaftKv::changes`](super::RaftKv::changes) up to this
+        /// version.
         through: u64,
     },
     /// The role, the term or the known leader changed.
@@ -248,7 +248,7 @@ impl Debug for Message {
 pub enum Forwarding {
     /// The write is committed and applied.
     Applied(Outcome),
-    /// The receiver is not the leader of that term, or lost the leadership before the commit. The request will never take effect.
+    /// The request will never take effect. The node that received it was not the leader, or lost the leadership before the commit.
     NotLeader,
     /// The leader is overloaded and did not execute the request.
     Overloaded,
@@ -260,7 +260,7 @@ pub enum Forwarding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     Raft(raft::Timer),
-    /// The earliest deadline of a request or a view.
+    /// Expires when the next request or backup times out.
     Deadline,
     /// Writes the next chunk of the local snapshot.
     Snapshot,

@@ -1,11 +1,10 @@
 //! A key-value store that is replicated with Raft, as one protocol machine.
 //!
-//! Each request has a deadline, and first waits until a leader is known. A read is then served on this node, using Raft's read index. A
-//! write is proposed if this node is the leader, and is forwarded to the leader otherwise.
+//! A request first waits until a leader is known, or until its deadline. A read is then served on this node, using Raft's read index. The
+//! leader proposes a write itself, and a follower forwards the write to the leader.
 //!
-//! If the leader changes, the outcome of a write may be unknown. A write with a session is then retried with the next leader, because the
-//! session prevents a second execution. A write without a session is never retried. If the outcome stays unknown, the response reports
-//! that.
+//! If the leader changes, the outcome of a write may be unknown. A write with a client session is then retried with the next leader,
+//! because the session prevents a second execution. A write without a session is never retried, and fails with `OutcomeUnknown`.
 //!
 //! The first leader that commits an entry assigns the cluster id.
 //!

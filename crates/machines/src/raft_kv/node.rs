@@ -17,7 +17,7 @@ use crate::raft::{Index, Position, Raft, Term, Ticket};
 /// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
-    /// Writes proposed on this node, forwarded ones included.
+    /// Writes that this node has proposed, including those that followers forwarded to it.
     pub proposals: u64,
     /// Read requests that this node received.
     pub reads: u64,
@@ -35,7 +35,7 @@ pub struct RaftKv {
     /// The origin of each request that is pending in Raft. A write moves to `proposed` once it is appended to the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
-    /// Writes that this node appended as the leader. Each stays here until an entry at its index is committed.
+    /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
     pub(super) proposed: BTreeMap<Index, (Position, Origin)>,
     pub(super) forwards: ForwardsSeen,
     pub(super) snapshots: Snapshots,
@@ -55,7 +55,7 @@ pub(super) struct Request {
 }
 
 impl Request {
-    /// Returns true if the request is a write with a session, which makes retries safe.
+    /// Returns true if the request is a write with a client session. Such a write is safe to retry.
     pub(super) fn has_session(&self) -> bool {
         matches!(&self.work, Work::Write(request) if request.has_session())
     }
@@ -66,7 +66,7 @@ impl Request {
     }
 }
 
-/// The action of a request that cannot be answered immediately.
+/// The operation that a pending request must perform.
 #[derive(Debug)]
 pub(super) enum Work {
     Write(EncodedRequest),
@@ -77,7 +77,7 @@ pub(super) enum Work {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// Waiting for a leader. If `after` is set, the leader must have a later term than `after`.
+    /// The request waits for a leader. If `after` is set, only a leader with a later term is accepted.
     Waiting { after: Option<Term> },
     /// Submitted to Raft, but not appended to the log.
     InRaft,
@@ -87,7 +87,7 @@ pub(super) enum Stage {
     Forwarded(Term),
 }
 
-/// The source of a request, which receives the response.
+/// The sender of a request. The response goes back to this sender.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
     /// The machine created the request itself, and needs no response.
@@ -100,7 +100,7 @@ pub(super) enum Origin {
     },
 }
 
-/// The members that have reported to the leader of `term` that they are ready for the upgrade (see the `cluster_init` module).
+/// The members that have told the leader of `term` that they are ready for the cluster upgrade (see the `cluster_init` module).
 #[derive(Debug, Default)]
 pub(super) struct UpgradeReadiness {
     pub(super) term: Term,
@@ -129,8 +129,8 @@ impl RaftKv {
         }
     }
 
-    /// Limits the number of client sessions, for simulations with few clients. All nodes of a cluster must use the same limit at every
-    /// start.
+    /// Limits the number of client sessions, so that a simulation with few clients reaches the limit. All nodes of a cluster must always
+    /// use the same limit.
     #[must_use]
     pub fn remembering(mut self, clients: usize) -> Self {
         self.state.limit_clients(clients);
@@ -164,9 +164,8 @@ impl RaftKv {
         self.requests.len()
     }
 
-    /// Runs a query on the local store without waiting for the disk. `announced` is the version of the last
-    /// [`Event::Changed`](super::Event::Changed), up to which the store is durable. Returns `None` if the queried data may have changed
-    /// since that version.
+    /// Runs a query without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet. `announced`
+    /// is the latest durable version, as reported by [`Event::Changed`](super::Event::Changed).
     pub fn read_durable(&self, query: &Query, announced: u64) -> Option<Answer> {
         let since = self.changes.after(announced).ok();
         let has_changed = match query {

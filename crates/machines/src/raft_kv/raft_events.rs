@@ -17,7 +17,7 @@ struct DeferredWork {
 }
 
 impl RaftKv {
-    /// Steps Raft, and translates its effects into this machine's effects in the same order.
+    /// Passes one input to Raft, and converts Raft's effects into `RaftKv` effects in the same order.
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
         self.raft.step(now, input, &mut effects);
@@ -72,8 +72,8 @@ impl RaftKv {
         {
             request.stage = Stage::Proposed;
         }
-        // An older proposal with this index was truncated from this log. Its outcome is unknown, because another node may still have it and
-        // commit it.
+        // The new proposal may replace an older one with the same index, which was truncated from this node's log. The outcome of the older
+        // proposal is unknown, because another node may still commit it.
         if let Some((_, Origin::Local(id))) = self.proposed.insert(position.index, (position, origin)) {
             self.on_unknown_outcome(id, out);
         }
@@ -96,7 +96,7 @@ impl RaftKv {
             should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
-                    // At a leader's no-op, all earlier entries have been applied, so the leader knows whether the cluster is initialised.
+                    // A new leader knows whether the cluster is initialised once it applies its no-op, which follows all earlier entries.
                     let is_current_term = entry.position.term == self.raft.hard_state().current_term;
                     init |= is_current_term && self.raft.role() == RoleName::Leader && self.should_init_cluster();
                     None

@@ -13,8 +13,8 @@ use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 
 /// Rebuilds a node by replaying its records, oldest first.
 ///
-/// Only one snapshot is kept in memory, by default the first. A second complete snapshot is rare, because older records are deleted when a
-/// snapshot completes. An incomplete second snapshot is common: the node may have stopped while writing it.
+/// Recovery loads only one snapshot into memory, by default the first. That is usually the right one, because a complete snapshot causes
+/// all older records to be deleted. A later snapshot is usually incomplete, because the node stopped while writing it.
 #[derive(Debug)]
 pub struct Recovery {
     raft: raft::Recovery,
@@ -39,7 +39,7 @@ pub enum RecoverError {
 }
 
 impl Recovery {
-    /// Starts a recovery that restores the first snapshot in the records. `initial` holds the founding members of the cluster.
+    /// Starts a recovery that restores the first snapshot in the records. `initial` holds the original members of the cluster.
     pub fn new(initial: raft::Configuration) -> Self {
         let raft = raft::Recovery::new(initial);
         Self {
@@ -53,7 +53,7 @@ impl Recovery {
         }
     }
 
-    /// Starts a second pass, which restores the snapshot whose number [`Recovery::lacks`] returned.
+    /// Starts a second pass over the records. `snapshot` is the number of the snapshot to restore, as returned by [`Recovery::lacks`].
     pub fn keeping(initial: raft::Configuration, snapshot: usize) -> Self {
         Self { snapshot_to_restore: snapshot, ..Self::new(initial) }
     }
@@ -85,8 +85,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Returns the number of the latest complete snapshot if this pass did not restore it. The caller must then replay all records again
-    /// with `keeping`. Call this after the last record.
+    /// Call this after the last record. Returns the number of the latest complete snapshot if that snapshot was not restored. The caller
+    /// must then replay all records into a new `Recovery::keeping`.
     pub fn lacks(&self) -> Option<usize> {
         self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }

@@ -52,8 +52,8 @@ impl RaftKv {
         self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
     }
 
-    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. Without the last two checks,
-    /// writes would pile up behind a stalled disk, because clients time out and then send new writes.
+    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. A node with a stalled disk must
+    /// reject writes, because clients keep sending new writes as their old ones time out.
     pub(super) fn accepts_writes(&self, now: Time) -> bool {
         !self.is_overloaded()
             && !self.raft.disk_stands_still(now)
@@ -156,8 +156,8 @@ impl RaftKv {
         self.fail_request(id, error, out);
     }
 
-    /// Resolves or retries the requests that were passed to an earlier leader, because this node cannot learn their outcome. Writes without
-    /// a session stay pending if this node proposed them itself. The new leader's commits will reveal their outcome.
+    /// Retries or completes the requests that were sent to the previous leader, because their responses may never arrive. A write without a
+    /// session stays pending if this node appended it. The new leader's commits will show whether that write succeeded.
     pub(super) fn on_leader_change(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
             return; // The old leader may still come back and respond.
@@ -171,7 +171,7 @@ impl RaftKv {
         let ids: Vec<_> = self.requests.iter().filter(|(_, request)| lost(request)).map(|(id, _)| *id).collect();
         for id in ids {
             match (&self.requests[&id].work, leader) {
-                // The leader has changed. The transfer succeeded if it named the new leader, or named no successor.
+                // The transfer succeeded if the requested node is the new leader, or if no particular node was requested.
                 (Work::Administer(Administration::Transfer(to)), Some(leader)) => {
                     let taken_over = to.is_none_or(|to| to == leader);
                     let error = RequestError::Refused(Refusal::NotTakenOver);
@@ -182,7 +182,7 @@ impl RaftKv {
         }
     }
 
-    /// Handles a write whose outcome is unknown. Retries the write if it has a session, and fails it otherwise.
+    /// Handles a write whose outcome is unknown. A write with a client session is retried, and any other write fails.
     pub(super) fn on_unknown_outcome(&mut self, id: RequestId, out: &mut Effects<Self>) {
         match self.requests.get_mut(&id) {
             Some(request) if request.has_session() => {
@@ -194,8 +194,8 @@ impl RaftKv {
         }
     }
 
-    /// Schedules a retry of the waiting requests. Raft may report a lost request when the new leader is already known, so the retry cannot
-    /// wait for the next role change.
+    /// Schedules an immediate retry of the requests that wait for a leader. The new leader may already be known, in which case no role
+    /// change would trigger the retry.
     pub(super) fn schedule_retry(&mut self, out: &mut Effects<Self>) {
         self.deadlines.ring_soon(out);
     }
@@ -209,7 +209,7 @@ impl RaftKv {
     pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         let Some(request) = self.requests.remove(&id) else { return };
         let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
-        // The cluster has discarded the request's outcome or session, so it cannot determine whether an earlier attempt succeeded.
+        // If the cluster has forgotten the client's session or result, it cannot tell whether an earlier attempt succeeded.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
         if answer.as_ref().is_err_and(|error| error.is_independent_of_disk()) {
             out.emit_at_once(Event::Answered { id, answer });

@@ -89,7 +89,7 @@ impl Snapshots {
         }
     }
 
-    /// Counts an applied command of `size` bytes towards the next snapshot.
+    /// Adds an applied command of `size` bytes to the byte count that triggers the next snapshot.
     pub(super) const fn count_applied(&mut self, size: usize) {
         self.applied_bytes += size as u64;
     }

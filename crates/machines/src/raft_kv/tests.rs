@@ -57,10 +57,10 @@ fn flush_and_count_entries(node: &mut RaftKv) -> usize {
     node.raft().log().len()
 }
 
-/// The duplicate arrives after the leader has stepped down. A rejection would report a failure to the client, although the first copy can
-/// still be committed (simulation seed 974).
+/// The duplicate request arrives after the leader has stepped down. A rejection would report a failure to the client, although the original
+/// request can still be committed (simulation seed 974).
 #[test]
-fn duplicate_of_accepted_forward_is_ignored_not_rejected() {
+fn node_ignores_duplicate_of_forwarded_write() {
     let mut node = leader();
     receive(&mut node, forward(7, 2));
     assert_eq!(flush_and_count_entries(&mut node), 2, "the leader's own and the forwarded one");
@@ -74,13 +74,13 @@ fn duplicate_of_accepted_forward_is_ignored_not_rejected() {
 }
 
 #[test]
-fn forward_for_term_before_restart_is_ignored_not_rejected() {
+fn restarted_node_ignores_writes_forwarded_in_earlier_term() {
     let mut node = leader();
     assert!(receive(&mut node, forward(7, 1)).is_empty());
     assert_eq!(receive(&mut node, forward(7, 9)), refusal(7, 9));
 }
 
-/// A sole voter commits immediately, so Raft must report `Proposed` before `Committed`.
+/// A single-node cluster commits immediately. Raft must still emit the `Proposed` event before the `Committed` event.
 #[test]
 fn single_node_cluster_responds_to_write() {
     let config = Config::new(NodeId::numbered(1), 0, [NodeId::numbered(1)]);
@@ -98,7 +98,7 @@ fn single_node_cluster_responds_to_write() {
 
 /// The error must not be `NoLeader`, because the node is still the leader.
 #[test]
-fn unconfirmed_read_fails_with_too_late_error() {
+fn read_times_out_if_leader_cannot_reach_majority() {
     let mut node = leader();
     let ask = Ask::Read(Query::Version);
     step(&mut node, Input::Requested(Command { id: RequestId(1), ask, timeout: Duration::from_millis(1) }));
@@ -141,7 +141,7 @@ fn recovery_uses_later_of_two_complete_snapshots() {
 }
 
 #[test]
-fn undecodable_forwarded_command_is_not_appended() {
+fn leader_ignores_malformed_forwarded_write() {
     let mut node = leader();
     let rubbish = Message::Forward { id: RequestId(1), term: Term(2), request: Bytes::from_static(b"rubbish") };
     assert!(receive(&mut node, rubbish).is_empty());
@@ -149,7 +149,7 @@ fn undecodable_forwarded_command_is_not_appended() {
 }
 
 #[test]
-fn evicted_forward_ids_still_count_as_seen() {
+fn request_counts_as_duplicate_after_its_id_is_evicted() {
     let mut seen = ForwardsSeen::since(Term(0));
     let node = NodeId::numbered(2);
     for id in 0..=MAX_REQUESTS as u64 {
@@ -168,7 +168,7 @@ fn acknowledge(node: &mut RaftKv, term: u64) -> Vec<Message> {
 }
 
 #[test]
-fn cluster_id_is_set_by_first_leader_and_never_changes() {
+fn first_leader_sets_permanent_cluster_id() {
     let mut node = leader();
     assert_eq!(node.state().cluster(), None);
     acknowledge(&mut node, 2);
@@ -206,9 +206,9 @@ fn old_cluster_is_upgraded_once_all_members_are_ready() {
     assert_eq!(node.state().cluster(), Some(5));
 }
 
-/// The leader checks only the first bytes, so that a newer netbelt can change the rest of the report.
+/// The leader checks only the first bytes of an upgrade readiness report, so that a newer netbelt can change the rest.
 #[test]
-fn readiness_report_is_recognised_by_its_prefix() {
+fn leader_accepts_truncated_upgrade_readiness_report() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
@@ -224,7 +224,7 @@ fn readiness_report_is_recognised_by_its_prefix() {
 }
 
 #[test]
-fn follower_in_old_cluster_reports_upgrade_readiness() {
+fn follower_reports_that_it_is_ready_for_cluster_upgrade() {
     for (keep_forgotten, expected_reports) in [(false, 1), (true, 0)] {
         let mut node = leader();
         node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }));
@@ -246,9 +246,9 @@ fn heartbeat(term: u64) -> Message {
     Message::Raft(raft::Message { term: Term(term), body: Body::Append(append) })
 }
 
-/// A response of the wrong kind from a faulty peer must not crash the caller that waits for the result.
+/// A faulty leader may send a response of the wrong type. That response must not crash the caller that waits for the result.
 #[test]
-fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
+fn follower_ignores_response_of_wrong_type() {
     let set = Forwarding::Applied(Outcome::Set { version: 1 });
     let deleted = Forwarding::Applied(Outcome::Deleted { existed: true });
     let named = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
@@ -279,7 +279,7 @@ fn response_of_wrong_kind_to_forwarded_request_is_ignored() {
 }
 
 #[test]
-fn write_is_retried_with_new_leader_only_if_it_has_session() {
+fn only_writes_with_session_are_retried_after_leader_change() {
     let session = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
     let expected = [(Some(session), Some(4)), (None, None)];
     for (session, sent_again_in) in expected {
@@ -344,13 +344,13 @@ impl LaggingFollower {
         !effects.sent.is_empty()
     }
 
-    /// Returns the node that recovery builds from the persisted records.
+    /// Simulates a restart, and returns the node that is recovered from the persisted records.
     fn restarted(&self) -> RaftKv {
         RaftKv::recover(self.node.raft().config().clone(), u64::MAX, self.records.iter().cloned()).unwrap()
     }
 }
 
-/// Returns the chunks of a snapshot that is large enough to need at least three.
+/// Returns a snapshot that consists of at least three chunks.
 fn snapshot_chunks() -> Vec<Bytes> {
     let mut state = State::default();
     for number in 0..20 {
@@ -364,7 +364,7 @@ fn snapshot_chunks() -> Vec<Bytes> {
 }
 
 #[test]
-fn damaged_snapshot_chunk_is_rejected_and_state_is_unchanged() {
+fn follower_rejects_damaged_snapshot_chunk() {
     let parts = snapshot_chunks();
     let last = parts.len() as u64 - 1;
     let install_all_chunks = |follower: &mut LaggingFollower, term| {
