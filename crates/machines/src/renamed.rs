@@ -1,6 +1,6 @@
 //! Keeps the old names of public functions working.
 
-/// Defines a deprecated function that calls its successor: `renamed!(old(self: &Self, count: u64) -> bool => Self::new);`
+/// Defines a deprecated alias for a renamed function: `renamed!(old(self: &Self, count: u64) -> bool => Self::new);`
 #[doc(hidden)]
 #[macro_export]
 macro_rules! renamed {
