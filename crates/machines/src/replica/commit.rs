@@ -1,4 +1,4 @@
-//! Advances the commit offset and maintains the in-sync set.
+//! Advances the commit offset. Also maintains the in-sync set: the nodes that must store a write in `sync` mode.
 
 use std::collections::BTreeSet;
 
@@ -11,11 +11,11 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// Commits the entries that have as many copies as the replication mode requires.
+    /// Commits the entries that are stored on as many nodes as the replication mode requires.
     ///
-    /// An entry of an earlier epoch is committed only together with an entry of the current epoch, because it could otherwise still be
-    /// overwritten (Raft §5.4.2). The leader counts its own copy at once. This is safe because later effects wait until its record is
-    /// durable.
+    /// An entry of an earlier leader is committed only together with an entry of the current leader, because it could otherwise still be
+    /// overwritten (Raft §5.4.2). The leader counts itself before its disk write has finished. This is safe because all later effects wait
+    /// for that write.
     pub(super) fn advance_commit(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let reached = match self.config.replication {
@@ -46,12 +46,12 @@ impl Replica {
         }
     }
 
-    /// Returns the highest offset that all nodes of the in-sync set have. After a change of the set, the old set also counts until all
-    /// nodes of the new set have the `InSync` entry.
+    /// Returns the highest offset that all nodes of the in-sync set have stored. After a change of the set, the nodes of the old set are
+    /// also required until all nodes of the new set have stored the change.
     fn offset_on_in_sync_set(&self, now: Time) -> Offset {
         let (since, nodes) = self.log.in_sync();
         if nodes.len() < self.config.min_in_sync() {
-            return Offset(0); // the set is incomplete because some peers are still unnamed
+            return Offset(0); // the set is incomplete, because the names of some peers are not known yet
         }
         let reached = self.offset_on_all(nodes);
         if mutant!("replica_shrinks_after_acknowledging") {
@@ -107,8 +107,8 @@ impl Replica {
 
     /// Removes lagging followers from the in-sync set, and ends an expired leadership transfer.
     ///
-    /// The new set is a log entry. The remaining nodes must have this entry on disk before a write is acknowledged without the removed
-    /// nodes. Only one change can be uncommitted at a time, and the set never shrinks below its minimum size.
+    /// Each change of the in-sync set is a log entry. The leader keeps waiting for a removed node until all remaining nodes have stored
+    /// this entry. Only one change can be uncommitted at a time. The set never shrinks below its minimum size.
     pub(super) fn review_followers(&mut self, now: Time, out: &mut Effects<Self>) {
         self.end_late_transfer(now, out);
         let (since, nodes) = self.log.in_sync();

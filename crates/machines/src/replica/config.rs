@@ -15,13 +15,13 @@ use crate::quorum::majority;
 
 /// Maximum bytes in flight to one follower. This is 100 ms at 40 MB/s.
 const REPLICA_WINDOW: usize = 4 << 20;
-/// A leader resends data that a follower has not acknowledged within this time. It is longer than a disk write, and much shorter than the
-/// election timeout.
+/// A leader resends data that a follower has not acknowledged within this time. The time is longer than a disk write, and much shorter than
+/// the election timeout.
 const REPLICA_RESEND: Duration = Duration::from_millis(250);
-/// Delay after which a leader notifies its followers of a commit, unless a later append has already done so.
+/// Delay before a leader announces a commit in a separate message, if no append has announced the commit by then.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 
-/// Configuration of a node. The rule, the replication mode and the timeouts must be the same on all nodes.
+/// Configuration of a node. The election rule, the replication mode and the timeouts must be the same on all nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub id: NodeId,
@@ -30,7 +30,7 @@ pub struct Config {
     /// Number of peers whose names are not known yet. They report their names when they connect.
     pub unnamed: usize,
     pub rule: Rule,
-    /// If true, a returning node with a preferred id does not take over from the current leader. Ignored with `Rule::Vote`.
+    /// If true, the current leader stays when a node with a better id (see `rule`) returns. Ignored with `Rule::Vote`.
     pub sticky: bool,
     pub replication: Replication,
     /// Minimum number of followers. Its meaning depends on the replication mode:
@@ -46,9 +46,9 @@ pub struct Config {
     pub heartbeat: Duration,
     /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Bytes of the log that are kept so that returning followers can catch up. A snapshot is written each time the log grows by this size.
+    /// Number of log bytes that are kept so that returning followers can catch up. Also the log growth that triggers a snapshot.
     pub backlog: u64,
-    /// Number of writes after which the leader makes all nodes hash their state. Zero disables these hashes.
+    /// Number of writes between two consistency checks, in which all nodes hash their state. Zero disables the checks.
     pub hash_every: u64,
     /// Maximum size of the entries in one message or record.
     pub max_append_bytes: usize,
@@ -56,9 +56,9 @@ pub struct Config {
     pub window: usize,
     /// Time after which an unacknowledged append or chunk is resent.
     pub resend: Duration,
-    /// Delay before the leader sends a new commit offset in a message of its own, if no append has carried it.
+    /// Delay before the leader announces a commit in a separate message, if no append has announced the commit by then.
     pub note: Duration,
-    /// Seed for the random ids of epochs. It must be random and must never be reused.
+    /// Seed for the random id that each new leader generates. The seed must be random and must never be reused.
     pub seed: u64,
 }
 
@@ -100,7 +100,7 @@ pub enum ConfigError {
 }
 
 impl Config {
-    /// Creates a configuration with the default timeouts, the default rule and asynchronous replication.
+    /// Creates a configuration with the default timeouts, the default election rule and asynchronous replication.
     pub fn new(id: NodeId, seed: u64, peers: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             id,
@@ -158,9 +158,9 @@ impl Config {
         *self.election_timeout.start()
     }
 
-    /// Returns how long a candidate waits for votes before it retries. The wait is one to two times the width of the election timeout
-    /// range, or the full election timeout if that width is zero. The random wait separates simultaneous candidates, and resolves a split
-    /// vote in less than a full election timeout.
+    /// Returns the range from which a candidate draws its wait before it retries an election. The random wait separates simultaneous
+    /// candidates. The range is one to two times the spread of the election timeout, so a split vote is resolved quickly. If the election
+    /// timeout has no spread, the wait is one election timeout.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {
@@ -174,8 +174,8 @@ impl Config {
         self.lag_timeout.unwrap_or(self.timeout())
     }
 
-    /// Returns the minimum size of the in-sync set. With `Rule::Vote`, the set is at least a majority, so that every later leader needs the
-    /// vote of a node in the set.
+    /// Returns the minimum size of the in-sync set. With `Rule::Vote`, the set is at least a majority, so that no node can be elected
+    /// without a vote from the set.
     pub fn min_in_sync(&self) -> usize {
         let replicas = self.min_replicas + 1;
         if self.rule == Rule::Vote { replicas.max(majority(self.nodes())) } else { replicas }
@@ -238,7 +238,7 @@ mod tests {
     }
 
     #[test]
-    fn no_loss_guarantee_needs_votes_and_majority_of_copies() {
+    fn guarantee_warns_of_data_loss_in_unsafe_modes() {
         for rule in Rule::ALL {
             for replication in Replication::ALL {
                 let config = Config { rule, replication, ..three() };

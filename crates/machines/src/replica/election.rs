@@ -13,7 +13,7 @@ use crate::protocol::{Effects, Time};
 use crate::quorum::majority;
 
 impl Replica {
-    /// Starts the node as a follower without a leader, and announces it to all peers.
+    /// Starts the node as a follower without a leader, and sends a first heartbeat to all peers.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         self.started_at = now;
         self.broadcast(&Body::Alive { last: self.election_position(), leader: None }, out);
@@ -22,9 +22,8 @@ impl Replica {
         self.elect_if_all_peers_are_up(now, out);
     }
 
-    /// Returns the position by which nodes are ranked in an election. With `Rule::Vote`, this is the last entry, as in Raft. With the other
-    /// rules, it is the last client write. Otherwise an isolated leader could outrank nodes that accepted writes, because each new leader
-    /// appends a `Begin` entry.
+    /// Returns the log position by which nodes are ranked in an election: the last entry with `Rule::Vote`, and otherwise the last client
+    /// write. Without votes, the last entry is unsuitable, because an isolated node can elect itself and append a `Begin` entry.
     pub(super) fn election_position(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
@@ -49,7 +48,7 @@ impl Replica {
         } else if !matches!(self.role, Role::Leader(_)) {
             // A candidate ignores heartbeats and keeps waiting for votes.
         } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.is_peer_ahead(from) {
-            // The peer has later writes. Step down, so that a leader that lost its data or was isolated does not overwrite them.
+            // The peer has newer writes. This leader may have lost its data or been isolated, and must not overwrite those writes.
             self.send(from, Body::TakeOver, out);
             self.step_down(now, Reason::Behind, out);
         } else if term > self.term() {
@@ -59,14 +58,14 @@ impl Replica {
         }
     }
 
-    /// Returns true if the position that `peer` last reported is ahead of this node's position.
+    /// Returns true if the log of `peer` was more up to date than this node's log at the peer's last report.
     fn is_peer_ahead(&self, peer: NodeId) -> bool {
         let own = self.election_position().reach();
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
     }
 
-    /// Steps down because a peer has a higher term. `other` is the leader that the peer follows. If there is none and the rule has no
-    /// votes, this node at once becomes the leader again, in an even higher term.
+    /// Steps down because a peer has a higher term. `other` is the leader that the peer follows. If the peer has no leader and elections
+    /// need no votes, this node immediately becomes the leader again in a higher term.
     pub(super) fn on_newer_term(&mut self, now: Time, other: Option<NodeId>, out: &mut Effects<Self>) {
         if self.config.rule == Rule::Vote || other.is_some() {
             self.step_down(now, Reason::OtherLeader, out);
@@ -76,7 +75,7 @@ impl Replica {
         }
     }
 
-    /// Skips the first election timeout if all peers are up, no peer has a leader, and this node is the best candidate.
+    /// Starts an election right after start-up if all peers are up, no peer has a leader, and this node is the best candidate.
     fn elect_if_all_peers_are_up(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let just_started = follower.leader.is_none() && follower.reason == Reason::Start;
@@ -129,8 +128,8 @@ impl Replica {
 
     /// Returns true if this node is eligible to become the leader.
     ///
-    /// In `sync` mode without votes, the reachable nodes must overlap with every possible in-sync set. `is_best_candidate` then ensures
-    /// that no write is lost. The overlap is not required if `min_replicas` is 0, or with `Rule::Vote`, where the voters compare logs.
+    /// In `sync` mode without votes, this node must reach enough nodes to include a member of any possible in-sync set. The best candidate
+    /// among these nodes then has all acknowledged writes. This condition does not apply if `min_replicas` is 0.
     pub(super) fn may_start_election(&self) -> bool {
         let is_exempt = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();
@@ -141,7 +140,7 @@ impl Replica {
         is_in_sync && !self.has_hash_mismatch && !self.is_rejoining
     }
 
-    /// Returns true if no live peer outranks this node. The more up-to-date log wins, and the preferred id breaks a tie.
+    /// Returns true if no live peer is a better candidate. The more up-to-date log wins, and the node ids break a tie.
     pub(super) fn is_best_candidate(&self) -> bool {
         let own = self.election_position().reach();
         self.peers.iter().filter(|(_, peer)| peer.is_alive).all(|(id, peer)| {

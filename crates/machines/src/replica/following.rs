@@ -1,5 +1,5 @@
-//! The follower's side of replication: accepts appends, and rolls back entries that the leader lacks. The *fork* is the last entry that
-//! both logs have in common.
+//! The follower's side of replication: accepts appends, and rolls back entries that the leader lacks. The *fork* is the last entry that the
+//! logs of the follower and the leader have in common.
 
 use super::message::{Append, Body, Event, Rejected, RejectedWrite};
 use super::node::Replica;
@@ -20,7 +20,7 @@ impl Replica {
         (self.lag.last, self.lag.bytes) = (last, bytes);
         let Role::Follower(follower) = &self.role else { return };
         if follower.diverged.is_some() {
-            return; // ignore appends until the diverged writes are saved in a file
+            return; // a rollback is waiting until the affected writes are saved in a file
         }
         if !self.log.had(prev) || self.differs() {
             return self.send_histories(from, epoch, out);
@@ -51,18 +51,18 @@ impl Replica {
             self.commit = commit;
         }
         if matched.offset >= last {
-            self.lag.caught_up_at = Some(now); // set before `apply`, because the reads that it serves report the lag
+            self.lag.caught_up_at = Some(now); // must be set before `apply`, which serves reads that report the lag
         }
         self.apply(now, out);
         if let Role::Follower(follower) = &mut self.role {
-            // Drop an incoming full copy if the appends have already brought the state that far.
+            // Stop receiving a full copy of the leader's state if this node has already applied all entries that the copy covers.
             follower.incoming.take_if(|incoming| incoming.base.at.offset <= self.applied);
         }
         self.send_appended(from, epoch, matched.offset, out);
     }
 
-    /// Returns the send time of the newest message from the leader. Responses carry this time, so that the leader knows how recent they
-    /// are.
+    /// Returns the send time of the newest message from the leader. Each response echoes this time, so that the leader can detect stale
+    /// responses.
     pub(super) fn leader_send_time(&self) -> Time {
         match &self.role {
             Role::Follower(follower) => follower.leader.map_or(Time::ZERO, |leadership| leadership.sent),
@@ -75,7 +75,7 @@ impl Replica {
         self.send(to, Body::Appended { epoch, sent: self.leader_send_time(), matched }, out);
     }
 
-    /// Sends the epochs of this log to the leader, so that the leader can find the fork.
+    /// Sends the leader a summary of this node's log, so that the leader can find the last entry that both logs have in common.
     pub(super) fn send_histories(&self, to: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let body = Body::Histories {
             epoch,
@@ -88,9 +88,8 @@ impl Replica {
         self.send(to, body, out);
     }
 
-    /// Starts the rollback of the entries after `fork`, which the leader lacks. The writes among them are first saved in a file. If a
-    /// snapshot has replaced some of these entries, [`Replica::end_copy`] saves the writes instead, by comparing the state with the
-    /// leader's state.
+    /// Starts to roll back the entries after `fork`, which the leader lacks. The affected writes are first saved in a file. If some of
+    /// these entries are already compacted, [`Replica::end_copy`] saves the affected values later instead.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
         let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)).collect();
@@ -106,9 +105,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Reports this node's last write to the leader before a rollback, so that a leader without writes of its own steps down instead.
-    /// Returns true while the rollback must wait for the response. Leaders of older versions do not respond, so the wait ends after an
-    /// election timeout. Always returns false with `Rule::Vote`.
+    /// Warns the leader that a rollback would discard this node's writes, so that a leader without writes of its own can step down. Returns
+    /// true while the rollback must wait for the leader's response. The wait ends after an election timeout, because older netbelt versions
+    /// do not respond. Always returns false with `Rule::Vote`.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };
@@ -129,8 +128,8 @@ impl Replica {
         Some(RejectedWrite { position: entry.position, operation, acknowledged })
     }
 
-    /// Rolls back the state and truncates the log at `fork`, after the later writes have been saved in a file. On disk, the next append
-    /// overwrites the removed entries. If the node restarts before that, it detects the fork again.
+    /// Rolls back the state and the in-memory log to `fork`, once the affected writes are saved in a file. The entries stay on disk until
+    /// the next append overwrites them. If the node restarts before that append, it repeats the rollback.
     pub(super) fn on_saved(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         if follower.diverged != Some(Diverged { fork }) {
@@ -152,7 +151,7 @@ impl Replica {
         if is_possible && self.roll_back(fork.offset) {
             self.log.cut_after(fork.offset);
         } else {
-            // A rollback is impossible, so a full copy must replace the state.
+            // A rollback is impossible, so this node needs a full copy of the leader's state.
             if let Role::Follower(follower) = &mut self.role {
                 follower.resync_fork = Some(fork);
                 follower.has_unsaved_writes = fork.offset < self.log.base().at.offset;
@@ -172,7 +171,7 @@ impl Replica {
         }
     }
 
-    /// Undoes the entries that were applied after `offset`. Returns false if their undo data has been dropped.
+    /// Undoes the entries that were applied after `offset`. Returns false if the data needed to undo them is no longer in memory.
     fn roll_back(&mut self, offset: Offset) -> bool {
         if self.applied.since(offset) > self.undo.len() {
             return false;

@@ -52,8 +52,8 @@ impl Replica {
         }
     }
 
-    /// Appends the leader's hash to the log once all live followers have reported theirs, or after one heartbeat interval. If a majority
-    /// agrees on a different hash, the leader steps down instead, so that no follower copies its wrong state.
+    /// Appends the leader's state hash to the log, once all live followers have reported their hashes or one heartbeat interval has passed.
+    /// If a majority agrees on a different hash, the leader steps down instead, so that no follower copies its wrong state.
     pub(super) fn settle_hash(&mut self, now: Time, out: &mut Effects<Self>) {
         let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waiting_since) else { return };
         if !matches!(self.role, Role::Leader(_)) {
@@ -112,7 +112,7 @@ impl Replica {
     ) {
         let reported = &mut self.hashing.follower_hashes;
         if !self.log.contains(at) || at.reach() < reported.0.reach() {
-            return; // the hash is from another epoch, or is stale
+            return; // the hash is stale, or refers to an entry that this log lacks
         }
         if at != reported.0 {
             *reported = (at, BTreeMap::new());
@@ -170,7 +170,7 @@ impl Replica {
         waiting
     }
 
-    /// Returns the result of the latest hash comparison, unless it is older than offset `at`.
+    /// Returns the result of the latest hash comparison, or `None` if the hashes were computed before offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
         let reported = if self.hashing.follower_hashes.0 == hashed_at {

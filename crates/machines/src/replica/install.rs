@@ -17,9 +17,9 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// The leader's side of a full copy.
+/// The leader's side: sends a full copy of the state.
 impl Replica {
-    /// Starts to send a full copy to the follower `to`. Does nothing if the follower is down.
+    /// Starts to send a full copy of the state to the follower `to`. Does nothing if the follower is down.
     pub(super) fn begin_install(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
         if !self.peers.get(&to).is_some_and(|peer| peer.is_alive) {
@@ -95,7 +95,7 @@ impl Replica {
         self.send_chunk(now, from, out);
     }
 
-    /// Resends the chunk in flight. If the follower has not responded for an election timeout, abandons the copy instead.
+    /// Resends the unacknowledged chunk of a full copy. Abandons the copy if the follower has not responded for an election timeout.
     pub(super) fn resend_chunk(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.followers.get_mut(&to) else { return };
@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// Returns the offset after which the log must be kept for followers that receive a full copy or are catching up after one. If these
-    /// entries were compacted, the follower would need yet another copy.
+    /// Returns the highest offset that may be compacted while followers catch up through a full copy of the state. If later entries were
+    /// compacted, a follower would need yet another copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
@@ -122,11 +122,12 @@ impl Replica {
         needed.min()
     }
 
-    /// Abandons full copies that are too slow, before the log that is kept for them exhausts the memory. The limit for the log is the size
-    /// of the state plus four backlogs.
+    /// Abandons all full copies in progress if the log that is kept for their followers uses too much memory. The limit is the size of the
+    /// state plus four times `Config::backlog`.
     pub(super) fn abandon_slow_copies(&mut self) {
         let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode they may wait for this copy.
+        // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode their commit may need the
+        // follower that is receiving the copy.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
         if log <= limit || !is_copying(&self.role) || log - self.memory_after(self.commit) <= limit {
@@ -141,7 +142,7 @@ impl Replica {
     }
 }
 
-/// The follower's side of a full copy.
+/// The follower's side: receives a full copy of the state.
 impl Replica {
     pub(super) fn on_chunk(&mut self, now: Time, from: NodeId, chunk: Chunk, out: &mut Effects<Self>) {
         if !self.follow(now, from, chunk.epoch, chunk.sent, out) {
@@ -155,18 +156,18 @@ impl Replica {
         }
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
-        // If the fork is in the compacted part of this log, the node needs the copy even if it has already applied `base`.
+        // If the logs diverge at an entry that this node has compacted, the node cannot roll back. It then needs even an older copy.
         let is_fork_compacted = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !is_fork_compacted {
             follower.incoming.take_if(|incoming| incoming.base == base);
-            return self.send_appended(from, epoch, base.at.offset, out); // this node already has the state in the copy
+            return self.send_appended(from, epoch, base.at.offset, out); // this node has already applied all entries that the copy covers
         }
         let needs_resync = follower.resync_fork.is_some();
         if self.log.had(base.at) && base.at.offset < self.log.base().at.offset && !needs_resync && !is_fork_compacted {
-            return; // stale copy: installing it would lose entries that were acknowledged later
+            return; // the copy is stale: installing it would lose acknowledged entries
         }
         if follower.incoming.as_ref().is_some_and(|incoming| incoming.base.at.offset > base.at.offset) {
-            return; // chunk of an older copy
+            return; // this node is already receiving a newer copy
         }
         let expected = follower.incoming.as_ref().filter(|incoming| incoming.base == base).map_or(0, |i| i.next_chunk);
         if number == 0 && expected == 0 {
@@ -189,7 +190,7 @@ impl Replica {
         let next = match &self.role {
             Role::Follower(follower) => {
                 let same = follower.incoming.as_ref().filter(|incoming| incoming.base.at == at);
-                // A gap in the chunk numbers means that this node has lost chunks, so it requests the copy from chunk 0.
+                // If the chunk numbers have a gap, this node has lost chunks and must request the copy again from chunk 0.
                 same.map_or(0, |incoming| incoming.next_chunk).min(if number > expected { 0 } else { u64::MAX })
             }
             Role::Candidate(_) | Role::Leader(_) => 0,
@@ -201,7 +202,7 @@ impl Replica {
         self.send(to, Body::ChunkTaken { sent: self.leader_send_time(), at, next }, out);
     }
 
-    /// Handles the first chunk of a full copy. If this node has entries that the leader lacks, it starts their rollback instead.
+    /// Handles the first chunk of a full copy. If this node has entries that the leader lacks, starts to roll them back instead.
     fn begin_copy(
         &mut self,
         now: Time,
@@ -211,7 +212,7 @@ impl Replica {
         data: Bytes,
         out: &mut Effects<Self>,
     ) {
-        // If this log contains the leader's `last` entry, any later entries came from the leader after it sent this chunk.
+        // If this node has the leader's last entry, the logs have not diverged. Any later entries just arrived before this delayed chunk.
         let has_no_diverged_entries = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
@@ -236,8 +237,8 @@ impl Replica {
         self.send_chunk_taken(from, at, 1, out);
     }
 
-    /// Handles the last chunk. If this node's snapshot includes writes that the leader lacks, the node first saves their values in a file,
-    /// and installs the copy afterwards.
+    /// Handles the last chunk of a full copy, and installs the copy. If this node's snapshot contains writes that the leader lacks, their
+    /// values are first saved in a file.
     fn end_copy(&mut self, now: Time, from: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(mut incoming) = follower.incoming.take() else { return };
@@ -258,8 +259,8 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));
     }
 
-    /// Returns this node's values that `other` lacks. An equal value with another version counts as missing, because the leader may still
-    /// overwrite it. All returned writes get the position of the snapshot, because their original positions are unknown.
+    /// Returns the values that this node has and `other` lacks, as writes. A value also counts as missing if only its version differs,
+    /// because the leader may still overwrite it. The original log positions are unknown, so all writes get the snapshot's position.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);
@@ -282,7 +283,7 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         let at = base.at;
-        // If this log contains the last entry of the copy, keep the later entries up to the fork, because the leader has them too.
+        // Keep the entries that follow the copy, as far as they match the leader's log.
         let fork = if let Role::Follower(follower) = &self.role { follower.resync_fork } else { None };
         let is_common = |entry: &&Entry| fork.is_none_or(|fork| entry.position.offset <= fork.offset);
         let tail: Vec<_> = match self.log.contains(at) {

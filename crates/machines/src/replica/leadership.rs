@@ -15,7 +15,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Replica {
-    /// Makes this node the leader. It appends a `Begin` entry, which announces the new epoch to all peers.
+    /// Makes this node the leader, and appends a `Begin` entry to announce the new leadership to all peers.
     pub(super) fn become_leader(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if self.config.rule != Rule::Vote {
             self.counters.elections += 1;
@@ -46,8 +46,8 @@ impl Replica {
         self.complete_promotions(out);
     }
 
-    /// Returns the in-sync set for a new leader: the latest set plus the leader, or all nodes if there is no set yet. Returns `None` if no
-    /// change is needed.
+    /// Returns the in-sync set that a new leader must announce, or `None` if no change is needed. The new set is the latest set plus the
+    /// leader. The very first set contains all nodes.
     fn first_in_sync_set(&self) -> Option<BTreeSet<NodeId>> {
         if self.config.replication != Replication::Sync {
             return None;
@@ -96,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// Follows the leader `from` and returns true. Returns false instead if the term of `from` is stale, or if the current leader has the
-    /// same term and a preferred id.
+    /// Accepts `from` as the leader and returns true. Returns false if `from` has a stale term. Also returns false if the current leader
+    /// has the same term and wins the tie-break by id.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -119,7 +119,7 @@ impl Replica {
         let is_equal = term == self.term() && rival.is_some_and(|rival| rival != from);
         let is_worse = is_equal && !self.config.rule.prefers(from, rival.unwrap_or(from));
         if is_worse && !mutant!("replica_equal_term_deposes") {
-            self.send_heartbeat(now, from, out); // informs the sender of the preferred leader
+            self.send_heartbeat(now, from, out); // tells the sender which leader has won the tie-break
             return false;
         }
         if matches!(self.role, Role::Leader(_)) {
@@ -180,7 +180,7 @@ impl Replica {
                 peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
-                // Abandon any full copy to this peer. When the peer returns, the leader probes it and starts a new copy if needed.
+                // Stop sending a full copy of the state to this peer. When the peer returns, the leader starts a new copy if needed.
                 if let Role::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.followers.get_mut(id)
                     && let Some(view) = progress.abandon_copy()
@@ -191,8 +191,8 @@ impl Replica {
         }
     }
 
-    /// Returns true if no majority has responded to this leader for an election timeout. Another leader may then exist (Raft thesis §6.2).
-    /// Applies only to `Rule::Vote`. The check uses the clock, so it also detects that the leader was paused.
+    /// Returns true if this leader has had no response from a majority for an election timeout, even if only because it was paused. Another
+    /// leader may then exist (Raft thesis §6.2). Applies only to `Rule::Vote`.
     pub(super) fn has_lost_its_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         // A new leader is exempt for one election timeout, because its followers have had no time to respond.
@@ -200,8 +200,8 @@ impl Replica {
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
-    /// Returns true if a majority has acknowledged a message that this leader sent within the last election timeout. Those followers do not
-    /// vote for another node until a timeout after they received the message. Without votes, every leader passes this check.
+    /// Returns true if a majority has acknowledged a message that this leader sent within the last election timeout. Those followers cannot
+    /// have voted for another node yet. Unless the rule is `Rule::Vote`, returns true for every leader.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows =
@@ -209,8 +209,8 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader to transfer its leadership if this follower has a preferred id and all entries. Does nothing with `Rule::Vote` or
-    /// `sticky`.
+    /// Asks the leader to hand over to this follower, if the follower has caught up and wins the tie-break by id. Does nothing with
+    /// `Rule::Vote` or `Config::sticky`.
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };

@@ -6,7 +6,7 @@ use super::message::Base;
 use super::types::{Entry, Epoch, Offset, Payload, Position};
 use crate::node_id::NodeId;
 
-/// Number of past epochs that the log records. A follower that has missed more gets a full copy.
+/// Number of past epochs (periods of leadership) that the log records. A follower that has missed more gets a full copy of the state.
 pub(super) const REPLICA_HISTORIES: usize = 1024;
 
 /// Consecutive log entries. `base` summarises the earlier entries that were compacted.
@@ -14,11 +14,11 @@ pub(super) const REPLICA_HISTORIES: usize = 1024;
 pub struct Log {
     base: Base,
     entries: VecDeque<Entry>,
-    /// All known epochs, including those of `base`, each with its first offset, oldest first.
+    /// The first offset of each known epoch (period of leadership), oldest first. Includes the epochs of compacted entries.
     histories: Vec<(Epoch, Offset)>,
     /// Size of the log up to its last entry, including compacted entries.
     bytes: u64,
-    /// The in-sync sets in `entries`, each with its offset.
+    /// The changes of the in-sync set among `entries`, each with its offset.
     in_sync: VecDeque<(Offset, BTreeSet<NodeId>)>,
 }
 
@@ -37,12 +37,13 @@ impl Log {
         &self.base
     }
 
-    /// Returns the position of the last entry, or of the base if the log is empty.
+    /// Returns the position of the last entry, even if that entry is compacted.
     pub fn last(&self) -> Position {
         self.entries.back().map_or(self.base.at, |entry| entry.position)
     }
 
-    /// Returns the position of the last client write. Every compacted entry counts as a write, except the first entry of each epoch.
+    /// Returns the position of the last client write. The types of compacted entries are unknown, so they count as writes, except for each
+    /// leader's first entry.
     pub fn last_write(&self) -> Position {
         let writes = |entry: &&Entry| matches!(entry.payload, Payload::Write(_));
         if let Some(entry) = self.entries.iter().rev().find(writes) {
@@ -66,7 +67,7 @@ impl Log {
         self.entries.is_empty()
     }
 
-    /// Returns the size of the log, including compacted entries. For the same last entry, the size is the same on every node.
+    /// Returns the size of the log, including compacted entries. Nodes with the same last entry report the same size.
     pub const fn bytes(&self) -> u64 {
         self.bytes
     }
@@ -86,12 +87,12 @@ impl Log {
         self.entries.get(self.index_of(offset)?)
     }
 
-    /// Returns the position of the entry at `offset`. Also works for the offset of the base.
+    /// Returns the position of the entry at `offset`. Also works for the last compacted entry.
     pub fn position(&self, offset: Offset) -> Option<Position> {
         if offset == self.base.at.offset { Some(self.base.at) } else { self.get(offset).map(|entry| entry.position) }
     }
 
-    /// Returns true if `position` is an entry of this log or its base.
+    /// Returns true if the entry at `position` is in this log or is the last compacted entry.
     pub fn contains(&self, position: Position) -> bool {
         self.position(position.offset) == Some(position)
     }
@@ -155,7 +156,7 @@ impl Log {
         }
     }
 
-    /// Removes the entries up to and including `through`, and advances the base.
+    /// Removes the entries up to and including `through`, and updates the summary of the compacted entries in `base`.
     pub fn compact(&mut self, through: Offset) {
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.position.offset <= through) {
             self.base.bytes += entry.size() as u64;
@@ -172,7 +173,7 @@ impl Log {
         }
     }
 
-    /// Returns the base that the log would have after compaction up to `offset`.
+    /// Returns a summary of the entries up to `offset`, which would be the log's `base` after compacting them.
     pub fn base_at(&self, offset: Offset) -> Base {
         let at = self.position(offset).unwrap_or(self.base.at);
         let mut histories: Vec<_> = self.histories.iter().filter(|(_, first)| *first <= at.offset).copied().collect();
@@ -217,8 +218,8 @@ impl Log {
         self.in_sync.iter().rev().find(|(at, _)| *at <= offset).map_or(&self.base.in_sync, |(_, nodes)| nodes)
     }
 
-    /// Appends the entries of a record, and overwrites existing entries from their first offset on. Returns false if the entries would
-    /// leave a gap or overlap the compacted part.
+    /// Appends entries that were read from disk, and overwrites any existing entries from their first offset on. Returns false if the new
+    /// entries would leave a gap or overlap compacted entries.
     pub(super) fn replay(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|entry| entry.position.offset) else { return true };
         if first <= self.base.at.offset || first > self.last().offset.next() {
@@ -229,7 +230,7 @@ impl Log {
         true
     }
 
-    /// Like `replay`, but skips the entries up to the base. Used for the log of a snapshot that is not complete yet.
+    /// Like `replay`, but skips entries that are already compacted. Used while recovery reads a snapshot.
     pub(super) fn replay_after_base(&mut self, entries: &[Entry]) -> bool {
         let known = entries.iter().take_while(|entry| entry.position.offset <= self.base.at.offset).count();
         self.replay(&entries[known..])
@@ -283,7 +284,7 @@ mod tests {
     }
 
     #[test]
-    fn last_common_entry_is_in_latest_shared_epoch() {
+    fn last_common_entry_of_two_logs_is_found() {
         let (a, b, c, d) = (epoch(1, 7), epoch(2, 8), epoch(3, 9), epoch(3, 10));
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a])), Some(2), "one is shorter");
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a, b])), Some(2), "they fork");
@@ -293,7 +294,7 @@ mod tests {
     }
 
     #[test]
-    fn compacted_log_keeps_its_epochs() {
+    fn log_remembers_epochs_of_compacted_entries() {
         let (a, b, c) = (epoch(1, 7), epoch(2, 8), epoch(3, 9));
         let mut short = log(&[a, a, b, b, c]);
         let bytes = short.bytes();
@@ -310,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn in_sync_set_survives_compaction_but_not_truncation() {
+    fn in_sync_set_survives_log_compaction() {
         let set = |count: usize| (1..=count).map(NodeId::numbered).collect::<BTreeSet<_>>();
         let mut log = log(&[epoch(1, 7)]);
         for (offset, count) in [(2, 3), (3, 2)] {
@@ -326,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn from_respects_byte_limit_but_returns_at_least_one_entry() {
+    fn reading_entries_respects_byte_limit() {
         let log = log(&[epoch(1, 7); 5]);
         let size = log.get(Offset(1)).unwrap().size();
         assert_eq!(log.from(Offset(2), 2 * size).len(), 2);

@@ -20,10 +20,10 @@ pub struct Message {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Heartbeat of a node that is not the leader, sent to all peers. Unless the rule is `Vote`, a leader also sends it to a node that has
-    /// no leader.
+    /// Heartbeat that a follower or candidate sends to all peers. Unless the rule is `Rule::Vote`, a leader also sends this message to a
+    /// node that has no leader.
     Alive {
-        /// Position of the sender's last entry with `Rule::Vote`, and of its last write with the other rules.
+        /// Position of the sender's last client write, or of its last entry if the rule is `Rule::Vote`.
         last: Position,
         /// The leader that the sender follows.
         leader: Option<NodeId>,
@@ -35,7 +35,7 @@ pub enum Body {
     },
     /// Pre-vote grant: the sender would vote for the receiver.
     Willing,
-    /// Vote request for the term of the message (Raft's RequestVote).
+    /// Requests a vote in the message's term (Raft's RequestVote).
     Claim {
         /// Position of the sender's last entry.
         last: Position,
@@ -46,7 +46,7 @@ pub enum Body {
     Promise,
     /// Entries from the leader's log. An append without entries is a heartbeat.
     Append(Append),
-    /// Acknowledges an append: the follower has the leader's log up to `matched` on its disk.
+    /// Acknowledges an append. The follower has stored all entries up to `matched` on its disk.
     Appended {
         /// Epoch of the append.
         epoch: Epoch,
@@ -61,7 +61,7 @@ pub enum Body {
         epoch: Epoch,
         /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
-        /// Epochs in the follower's log, each with its first offset, oldest first.
+        /// The first offset of each epoch (period of leadership) in the follower's log, oldest first.
         histories: Vec<(Epoch, Offset)>,
         /// Offset of the last compacted entry. The follower cannot roll back beyond this offset.
         base: Offset,
@@ -70,18 +70,18 @@ pub enum Body {
         /// True if the follower needs a full copy because its state is wrong.
         whole: bool,
     },
-    /// One chunk of a full copy, for a follower that cannot catch up from the leader's log.
+    /// One chunk of a full copy of the state, for a follower that cannot catch up from the leader's log.
     Chunk(Chunk),
     /// Acknowledges a chunk: the follower has all chunks before `next` on its disk.
     ChunkTaken {
         /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
-        /// Last entry that the full copy covers. It identifies the copy.
+        /// Identifies the full copy by the last entry that the copy covers.
         at: Position,
         /// Number of the next chunk that the follower expects.
         next: u64,
     },
-    /// Asks the leader to transfer its leadership to the sender, which has a preferred id or was promoted.
+    /// Asks the leader to hand over to the sender, because the sender wins the tie-break by id or an operator has promoted it.
     HandOver,
     /// Tells an up-to-date follower to become the leader.
     TakeOver,
@@ -117,8 +117,8 @@ pub struct Chunk {
     pub sent: Time,
     /// Summary of the log entries that the full copy replaces.
     pub base: Base,
-    /// Epochs that start after `base` in the leader's log, each with its first offset, oldest first. The follower uses them to detect which
-    /// of its entries the leader lacks.
+    /// The first offset of each epoch (period of leadership) that starts after `base`, oldest first. The follower uses this list to find
+    /// where its log diverges from the leader's log.
     pub later: Vec<(Epoch, Offset)>,
     /// Offset of the leader's last entry.
     pub last: Offset,
@@ -135,7 +135,7 @@ pub struct Base {
     pub at: Position,
     /// Size of the log up to `at`.
     pub bytes: u64,
-    /// Epochs up to `at`, each with its first offset, oldest first. If there are too many, the oldest are dropped.
+    /// The first offset of each epoch (period of leadership) up to `at`, oldest first. If there are too many, the oldest are dropped.
     pub histories: Vec<(Epoch, Offset)>,
     /// The in-sync set at position `at`. Empty if the log had none.
     pub in_sync: BTreeSet<NodeId>,
@@ -153,9 +153,9 @@ pub enum Command {
         /// The `fork` field of the `Rejected` event.
         fork: Position,
     },
-    /// Reports the name of a peer that was unnamed so far.
+    /// Reports the name of a peer whose name was unknown so far.
     Introduced { peer: NodeId },
-    /// Reports that an unnamed peer is in fact this node or an already named peer, so the cluster has one node fewer.
+    /// Reports that a peer with an unknown name has turned out to be this node or a known peer. The cluster thus has one node fewer.
     NoPeer,
 }
 
@@ -217,7 +217,7 @@ pub enum Answer {
     /// This node is the leader.
     Promoted {
         term: Term,
-        /// Number of entries that a peer has and this node lacks. `None` if the number is unknown because some peers are unreachable.
+        /// Number of entries that a peer has and this node lacks. `None` if some peers are unreachable, so that the number is unknown.
         may_lose: Option<u64>,
         /// The unreachable peers, whose logs are unknown.
         unheard: BTreeSet<NodeId>,
@@ -228,7 +228,7 @@ pub enum Answer {
         at: Offset,
         /// Hash of the leader's state.
         hash: StateHash,
-        /// For each follower that responded in time, true if its hash equals the leader's hash.
+        /// Whether each follower's hash equals the leader's hash. Followers that did not respond in time are omitted.
         followers: BTreeMap<NodeId, bool>,
     },
     /// The request succeeded and has no result.
@@ -241,7 +241,7 @@ pub enum RequestError {
     /// The request was rejected because this node is not the leader.
     #[error("Not the leader")]
     NotLeader { role: RoleName, leader: Option<NodeId> },
-    /// The write was rejected because it requires a term other than the current term.
+    /// The write was rejected because the client required a term that is not the current term.
     #[error("{}", other_term(*asked, *current))]
     TermMoved {
         /// The term that the write requires.
@@ -293,7 +293,7 @@ pub enum RequestError {
     #[error("{ahead} is at least {entries} entries ahead of this node: promote {ahead} instead")]
     Behind {
         ahead: NodeId,
-        /// Lower bound of the number of entries that this node lacks.
+        /// This node lacks at least this number of entries.
         entries: u64,
     },
     #[error("no follower had all data in time: this node remains the leader")]
@@ -322,8 +322,8 @@ pub enum Event {
     Answered { id: RequestId, answer: Result<Answer, RequestError> },
     /// This node's role or its leader has changed.
     RoleChanged { role: RoleName, term: Term, leader: Option<NodeId>, reason: Reason },
-    /// This node has writes that its leader lacks. The application must save them in a file and then send [`Command::Saved`]. Only then
-    /// does the node truncate its log. If the node restarts before that, the event is emitted again.
+    /// This node must roll back writes that its leader lacks. The application must first save the writes in a file and then send
+    /// [`Command::Saved`]. If the node restarts before the rollback, the event is emitted again.
     Rejected(Rejected),
     /// The log was truncated to remove entries that the leader lacks (see [`Event::Rejected`]).
     Cut {
@@ -347,12 +347,12 @@ pub enum Event {
         /// Offset at which the state was hashed.
         at: Offset,
         own: StateHash,
-        /// The leader's hash. If this node is the leader, the hash on which the majority agrees.
+        /// The hash that is assumed to be correct: the leader's hash, or the majority's hash if this node is the leader.
         leader: StateHash,
     },
     /// No message has arrived from the peer for an election timeout.
     PeerDown { peer: NodeId },
-    /// A message has arrived from a peer that was down or not yet contacted.
+    /// A message has arrived from a peer for the first time, or for the first time since the peer went down.
     PeerUp { peer: NodeId },
 }
 
@@ -387,15 +387,15 @@ pub enum Reason {
     HandedOver,
     /// An operator has promoted this node.
     Promoted,
-    /// Another leader has a higher term, or the same term and a preferred id.
+    /// Another leader has a higher term, or has the same term and wins the tie-break by id.
     OtherLeader,
-    /// A node that has no leader reported a higher term than the leader's.
+    /// A node without a leader has reported a term that is higher than this leader's term.
     HigherTerm,
-    /// A peer that does not follow this leader has later writes than this leader.
+    /// A peer has newer writes than this leader, and does not follow this leader.
     Behind,
     /// The leader's hash differs from the hash on which a majority agrees.
     Differs,
-    /// The leader had no response from a majority for an election timeout (rule `vote` only).
+    /// The leader had no response from a majority for an election timeout (`Rule::Vote` only).
     LostMajority,
 }
 
@@ -419,7 +419,7 @@ impl Reason {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     Heartbeat,
-    /// Expires if no message from the leader, or too few votes, arrive in time.
+    /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
     /// Expires after all queued inputs are processed, so that pending writes are appended together.
     Flush,
@@ -435,7 +435,7 @@ pub enum Timer {
     Hash,
 }
 
-/// Role of a node, as shown by `status`.
+/// Role of a node, as shown in the node's status.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum RoleName {
     /// The node follows a leader or waits for a leader.

@@ -23,10 +23,10 @@ use crate::protocol::Time;
 #[derive(Debug)]
 pub struct Replica {
     pub(super) config: Config,
-    /// Current term and vote. They are stored on disk before any message depends on them.
+    /// Current term and vote. The node stores them on disk before it sends any message that depends on them.
     pub(super) vote: Promise,
-    /// True while the node catches up after it may have lost its data (`Rule::Vote` only). The node does not vote until its log is as up to
-    /// date as the log of every peer. Until then, `vote.to` is `None`.
+    /// True while the node catches up after a possible data loss (`Rule::Vote` only). The node does not vote until it has caught up with
+    /// every peer. Until then, `vote.to` is `None`.
     pub(super) is_rejoining: bool,
     /// Highest term that this node has seen. Never less than `vote.term`.
     pub(super) highest_term: Term,
@@ -62,7 +62,7 @@ pub(super) struct Peer {
     pub(super) leader: Option<NodeId>,
 }
 
-/// Data from which a follower computes its lag: the leader's last offset and log size, and when the follower last had all entries.
+/// Data from which a follower computes its lag: the leader's last offset, the leader's log size, and the time of the last catch-up.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Lag {
     pub(super) last: Offset,
@@ -83,9 +83,9 @@ pub struct Counters {
     pub reads: u64,
     /// Writes that this node has rolled back because its leader lacked them.
     pub rejected: u64,
-    /// Full copies that this node has installed.
+    /// Full copies of the leader's state that this node has installed.
     pub whole_resyncs: u64,
-    /// Full copies that this node has started to send.
+    /// Full copies of the state that this node has started to send.
     pub whole_sent: u64,
     pub hashes: u64,
     /// Hash comparisons that showed that this node's state was wrong.
@@ -106,7 +106,7 @@ pub struct FollowerStatus {
     pub behind: Option<Duration>,
     /// In `sync` mode, true if the follower is in the in-sync set. In other modes, true if its lag is below the lag timeout.
     pub in_sync: bool,
-    /// True while the follower receives a full copy.
+    /// True while the follower receives a full copy of the leader's state.
     pub resyncs: bool,
 }
 
@@ -163,9 +163,8 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Marks a node whose data directory is empty, so that it may have lost votes and acknowledged writes. The peers still know the terms
-    /// of those votes and have those writes. Therefore the node votes only after it has received a message from every peer and has caught
-    /// up with their logs.
+    /// Marks a node that starts with an empty data directory. Such a node may have lost earlier votes and acknowledged writes. It therefore
+    /// votes only after it has received a message from every peer and has caught up with their logs.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         self.is_rejoining = self.config.rule == Rule::Vote && self.vote.to.is_none() && self.config.nodes() > 1;
@@ -226,7 +225,7 @@ impl Replica {
         self.state.store()
     }
 
-    /// Returns each named peer, with true if a message from that peer arrived within the election timeout.
+    /// Returns each known peer and whether it is up. A peer is up if it has sent a message within the election timeout.
     pub fn peers(&self) -> impl Iterator<Item = (NodeId, bool)> {
         self.peers.iter().map(|(id, peer)| (*id, peer.is_alive))
     }
@@ -235,12 +234,12 @@ impl Replica {
         self.unnamed
     }
 
-    /// Returns true if this node's state is wrong. The node then rejects reads until it has a full copy.
+    /// Returns true if this node's state is known to be wrong. The node then rejects reads until it has a copy of the leader's state.
     pub const fn differs(&self) -> bool {
         self.has_hash_mismatch || matches!(&self.role, Role::Follower(follower) if follower.resync_fork.is_some())
     }
 
-    /// Returns true while this node receives a full copy.
+    /// Returns true while this node receives a full copy of the leader's state.
     pub const fn is_resyncing(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.incoming.is_some())
     }
@@ -250,7 +249,7 @@ impl Replica {
         matches!(&self.role, Role::Follower(follower) if follower.diverged.is_some())
     }
 
-    /// Returns the time since this node last had all entries of the leader: zero on the leader, `None` if the node has not caught up yet.
+    /// Returns the time since this node was last fully caught up: zero on the leader, and `None` if the node has not caught up yet.
     pub fn lag(&self, now: Time) -> Option<Duration> {
         match self.role {
             Role::Leader(_) => Some(Duration::ZERO),
@@ -258,7 +257,7 @@ impl Replica {
         }
     }
 
-    /// Returns the number of entries that the leader had at the last contact and that this node has not applied.
+    /// Returns the number of entries that this node must apply to reach the leader's last reported offset.
     pub fn lag_entries(&self) -> u64 {
         match self.role {
             Role::Leader(_) => 0,
@@ -266,7 +265,7 @@ impl Replica {
         }
     }
 
-    /// Returns the size of the entries that the leader had at the last contact and that this node has not applied.
+    /// Returns the size of the entries that this node must apply to reach the leader's last reported offset.
     pub fn lag_bytes(&self) -> u64 {
         match self.role {
             Role::Leader(_) => 0,
@@ -323,8 +322,8 @@ impl Replica {
         self.counters
     }
 
-    /// Returns how long the follower has been behind or unresponsive, whichever is longer. Gaps between responses count only if they reach
-    /// the election timeout. Returns `None` if the follower has never responded.
+    /// Returns how long the follower has been behind or unresponsive, whichever is longer. A follower counts as unresponsive only after an
+    /// election timeout. Returns `None` if the follower has never responded.
     pub(super) fn follower_lag(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
         let since_ack = now.since(progress.acked_send_time?);

@@ -28,8 +28,8 @@ pub(super) enum Work {
     Read { key: Bytes, after: Offset },
     /// Waits until another node is the leader.
     StepDown,
-    /// Waits until this node is the leader. `may_lose` is the number of entries by which a peer is ahead. This number is exact
-    /// (`is_certain`) if the old leader or a majority must approve the promotion.
+    /// Waits until this node is the leader. `may_lose` is the number of entries that a peer has and this node lacks. `is_certain` is true
+    /// if that number is exact, because the old leader or a majority approves the promotion.
     Promote { may_lose: u64, is_certain: bool },
     /// Waits for the hashes of the state at offset `at`.
     Verify { at: Option<Offset> },
@@ -45,7 +45,7 @@ pub(super) struct Undo {
     pub(super) version: u64,
 }
 
-/// Undo data of the most recently applied entries, in log order.
+/// The data needed to roll back the most recently applied entries, in log order.
 #[derive(Debug, Default)]
 pub(super) struct UndoList {
     entries: VecDeque<Undo>,
@@ -108,7 +108,7 @@ pub(super) struct OwnSnapshot {
     pub(super) at: Offset,
     /// Size of the log up to `at`.
     pub(super) bytes: u64,
-    /// Value of [`UndoList::total`] when the latest snapshot was complete.
+    /// Value of [`UndoList::total`] at the time when the latest snapshot was completed.
     pub(super) undo_total: u64,
     pub(super) in_progress: Option<SnapshotInProgress>,
 }
@@ -120,7 +120,7 @@ pub(super) struct SnapshotInProgress {
 }
 
 impl OwnSnapshot {
-    /// Creates the state of a node whose latest snapshot ends at `base`.
+    /// Creates the snapshot bookkeeping for a node whose latest snapshot ends at `base`.
     pub(super) const fn after(base: &Base) -> Self {
         Self { at: base.at.offset, bytes: base.bytes, undo_total: 0, in_progress: None }
     }
@@ -156,7 +156,7 @@ impl Hashing {
         self.running.is_some()
     }
 
-    /// Discards the hashes of all states after `offset`. Returns the view that the caller must close.
+    /// Discards the hashes that were computed after `offset`. If this aborts a running hash, returns its view for the caller to close.
     pub(super) fn discard_after(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);
