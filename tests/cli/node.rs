@@ -21,7 +21,7 @@ fn temp() -> tempfile::TempDir {
 // Start-up and configuration
 
 #[test]
-fn text_ready_line_contains_id_and_address() {
+fn startup_message_contains_id_and_address() {
     let dir = temp();
     let mut command = raft_node();
     command.args(["--id", "n1", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
@@ -33,7 +33,7 @@ fn text_ready_line_contains_id_and_address() {
 }
 
 #[test]
-fn json_ready_line_and_ready_file_contain_id_and_address() {
+fn ready_event_is_written_to_stdout_and_ready_file() {
     let dir = temp();
     let file = dir.path().join("ready.json");
     let mut command = node_in(dir.path(), "n1");
@@ -140,7 +140,7 @@ fn env_vars_set_addresses_and_data_directory() {
 }
 
 #[test]
-fn port_env_var_binds_loopback_unless_insecure_is_set() {
+fn node_listens_on_loopback_if_only_port_variable_is_set() {
     let start = |insecure: &str| {
         let dir = temp();
         let mut command = raft_node();
@@ -211,7 +211,7 @@ fn assert_all_there(node: &TestNode) {
     }
 }
 
-/// Returns the offset at which the last frame of a log ends. Assumes that the last byte of the frame is not zero.
+/// Returns the offset at which the last record in a log file ends. Assumes that the last byte of that record is not zero.
 fn end_of_log(bytes: &[u8]) -> usize {
     (bytes.iter().rposition(|byte| *byte != 0).expect("there is a frame") + 1).next_multiple_of(8)
 }
@@ -234,7 +234,7 @@ fn data_directory_of_another_node_is_rejected() {
 }
 
 #[test]
-fn member_restarted_without_peer_option_still_needs_quorum() {
+fn node_remembers_its_peers_after_restart() {
     let dir = temp();
     let mut member = node_in(dir.path(), "n1");
     member.args(["--peer", "n2=127.0.0.1:1"]);
@@ -248,7 +248,7 @@ fn member_restarted_without_peer_option_still_needs_quorum() {
 
 /// The node refuses to start, because a mistake in `--peer` could otherwise split the cluster.
 #[test]
-fn peer_option_naming_non_member_is_rejected() {
+fn node_refuses_to_start_if_peer_is_not_cluster_member() {
     let dir = temp();
     drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
@@ -268,7 +268,7 @@ fn existing_member_ignores_join_option() {
 }
 
 #[test]
-fn failed_join_is_reported_and_does_not_create_cluster() {
+fn node_does_not_create_own_cluster_if_join_fails() {
     let dir = temp();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--join", "127.0.0.1:1"]);
@@ -287,7 +287,7 @@ fn failed_join_is_reported_and_does_not_create_cluster() {
 }
 
 #[test]
-fn joined_event_is_printed_after_join_and_after_restart() {
+fn node_prints_joined_event_once_it_is_a_member() {
     let (dir, text) = (temp(), temp());
     let first = TestNode::alone(dir.path());
     let addr = first.addr.to_string();
@@ -314,7 +314,7 @@ fn joined_event_is_printed_after_join_and_after_restart() {
 }
 
 #[test]
-fn joining_node_reports_unreachable_advertised_address() {
+fn joining_node_reports_that_leader_cannot_reach_it() {
     let dir = temp();
     let first = TestNode::alone(dir.path());
     let mut command = node_in(dir.path(), "n2");
@@ -335,7 +335,7 @@ fn joining_node_reports_unreachable_advertised_address() {
 }
 
 #[test]
-fn join_with_own_address_is_rejected() {
+fn node_cannot_join_its_own_address() {
     let dir = temp();
     let refused = |arguments: &[&str], own: &str| {
         let mut command = raft_node();
@@ -354,7 +354,7 @@ fn join_with_own_address_is_rejected() {
 }
 
 #[test]
-fn wildcard_listener_uses_advertised_or_source_address() {
+fn node_advertises_usable_address_when_listening_on_wildcard() {
     let dir = temp();
     let with = |options: &[&str]| {
         let mut command = raft_node();
@@ -404,7 +404,7 @@ fn peer_option_overrides_stored_member_address() {
 }
 
 #[test]
-fn directory_with_unrelated_files_is_rejected_and_unchanged() {
+fn node_rejects_data_directory_with_unrelated_files() {
     let dir = temp();
     let path = dir.path().join("n1");
     fs::create_dir(&path).unwrap();
@@ -414,7 +414,7 @@ fn directory_with_unrelated_files_is_rejected_and_unchanged() {
 }
 
 #[test]
-fn regular_file_as_data_directory_is_rejected() {
+fn data_directory_cannot_be_a_regular_file() {
     let dir = temp();
     let path = dir.path().join("n1");
     fs::write(&path, "x").unwrap();
@@ -423,7 +423,7 @@ fn regular_file_as_data_directory_is_rejected() {
 }
 
 #[test]
-fn directory_in_use_is_rejected_and_first_node_keeps_running() {
+fn second_node_cannot_use_same_data_directory() {
     let dir = temp();
     let node = TestNode::alone(dir.path());
     let path = dir.path().join("n1");
@@ -437,7 +437,7 @@ fn directory_in_use_is_rejected_and_first_node_keeps_running() {
 }
 
 #[test]
-fn corrupt_log_is_rejected_with_file_and_offset() {
+fn error_for_corrupt_log_names_file_and_offset() {
     let dir = temp();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
@@ -456,7 +456,7 @@ fn corrupt_log_is_rejected_with_file_and_offset() {
 }
 
 #[test]
-fn torn_log_tail_is_truncated_without_data_loss() {
+fn node_removes_incomplete_write_from_end_of_log() {
     let dir = temp();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
@@ -471,7 +471,7 @@ fn torn_log_tail_is_truncated_without_data_loss() {
     assert_all_there(&node);
     node.set("key5", "after the cut");
     assert_eq!(node.stop().code(), Some(0));
-    // A second restart truncates nothing, and keeps the write that followed the truncation.
+    // After a second restart, the node must not truncate the log again. The key that was written after the truncation must survive.
     let node = TestNode::start(node_in(dir.path(), "n1"));
     assert_all_there(&node);
     assert_eq!(node.value("key5").as_deref(), Some("after the cut"));
@@ -479,7 +479,7 @@ fn torn_log_tail_is_truncated_without_data_loss() {
 }
 
 #[test]
-fn log_file_without_trailing_zeros_is_accepted() {
+fn node_accepts_log_file_without_zero_padding() {
     let dir = temp();
     let file = written_data(dir.path());
     let bytes = fs::read(&file).unwrap();
@@ -499,7 +499,7 @@ fn corrupt_identity_file_is_named_in_error() {
 }
 
 #[test]
-fn snapshot_in_newer_format_is_rejected_and_left_unchanged() {
+fn node_rejects_snapshot_in_newer_format() {
     let dir = temp();
     drop(TestNode::alone(dir.path()));
     let log = dir.path().join("n1/log");
@@ -590,11 +590,11 @@ fn second_signal_stops_node_immediately() {
 }
 
 #[test]
-fn node_survives_stdout_closed_after_ready_line() {
+fn node_keeps_running_if_stdout_is_closed() {
     let dir = temp();
     let mut process = Process::start_with_read_mode(node_in(dir.path(), "n1"), ReadMode::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
-    // With --json, the node prints its role after the ready line, so it writes to the closed pipe.
+    // With `--json`, the node prints its role after the `ready` event. This write goes to the closed pipe.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
     eventually("a healthy node", || match http::get(addr, "/health") {
         Ok(response) if response.status == 200 => Ok(()),
@@ -617,7 +617,7 @@ fn node_survives_closed_stderr() {
 }
 
 #[test]
-fn logs_go_to_stderr_and_quiet_silences_them() {
+fn node_logs_to_stderr_unless_quiet_option_is_set() {
     let dir = temp();
     let node = TestNode::alone(dir.path());
     node.process.err.line_with("leader in term 1");

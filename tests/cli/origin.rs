@@ -75,7 +75,7 @@ fn cross_origin_request_gets_403_on_every_endpoint() {
 }
 
 #[test]
-fn non_browser_and_same_origin_requests_are_served() {
+fn node_serves_requests_that_are_not_cross_origin() {
     let (node, _dir) = alone();
     let port = node.addr.port();
     let localhost = format!("localhost:{port}");
@@ -103,7 +103,7 @@ fn non_browser_and_same_origin_requests_are_served() {
 }
 
 #[test]
-fn loopback_node_rejects_unknown_host_name_with_421() {
+fn node_on_loopback_rejects_unknown_host_header() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--advertise", "kv.example:7001"]);
@@ -124,7 +124,8 @@ fn loopback_node_rejects_unknown_host_name_with_421() {
         send(node.addr, "GET", "/kv/secret", &same, "").expect(421);
     }
     send(node.addr, "GET", "/kv/secret", &["host: kv.example"], "").expect(200);
-    // Peer handshakes skip the host check, because peers identify themselves and a browser cannot send this `upgrade` header.
+    // The node does not check the `Host` header of a handshake from another node. This is safe, because a browser cannot send this
+    // `upgrade` header.
     let peer = ["host: evil.example", "connection: upgrade", "upgrade: netbelt-raft/2"];
     send(node.addr, "GET", "/peer", &peer, "").expect(400);
     send(node.addr, "GET", "/kv/secret", &peer, "").expect(421);
@@ -164,7 +165,7 @@ fn missing_duplicate_or_invalid_host_header_gets_400() {
 
 // Tests with a real browser
 
-/// A proxy in front of a node that records the method, path and response status of each request.
+/// A proxy between the browser and a node. The proxy records the method, path and response status of each request.
 struct Recorder {
     addr: SocketAddr,
     lines: Arc<Mutex<Vec<String>>>,
@@ -266,7 +267,7 @@ fn browse(profile: &Path, mode_flag: &str, url: &str) -> Option<Process> {
 }
 
 #[test]
-fn page_in_real_browser_cannot_read_or_write_node() {
+fn web_page_cannot_access_node_through_real_browser() {
     const SLOW_START: Duration = Duration::from_secs(90);
     let (node, dir) = alone();
     node.set("secret", "of the node");

@@ -15,7 +15,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
     command
 }
 
-/// Gives the child one second to access a pipe that is not ready. Returns early if the child exits instead of waiting for the pipe.
+/// Waits until the child exits, for at most one second. This gives the child time to try a read or write that would block.
 fn wait_up_to_one_second(child: &Child) {
     let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).unwrap();
     poll(&mut [PollFd::new(&end, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 })).unwrap();
@@ -35,7 +35,7 @@ fn through_full_pipe(mut command: Command) -> (String, Option<i32>) {
 }
 
 #[test]
-fn full_non_blocking_pipe_loses_no_output() {
+fn no_output_is_lost_if_non_blocking_pipe_is_full() {
     let commands: [fn() -> Command; 7] = [
         || with(worker_pool(), &["-k", "seq", ":::", "30000", "5"]),
         || with(worker_pool(), &["-k", "--shell", "seq {} >&2; false", ":::", "30000", "5"]),

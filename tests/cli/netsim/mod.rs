@@ -1,4 +1,4 @@
-//! Tests the scripts, seeded runs and pictures of `netsim`.
+//! Tests `netsim`: scripted simulations, random simulations from a seed, and diagrams.
 
 use serde_json::Value;
 
@@ -13,7 +13,7 @@ mod sweep;
 mod sync;
 
 #[test]
-fn examples_and_script_commands_in_help_fit_80_columns() {
+fn help_examples_fit_in_80_columns() {
     for protocol in ["raft", "bully", "replica", "dht", "sync"] {
         let help = sim(&[protocol, "--help"]).expect(0).stdout;
         let examples = help.split("Examples:\n").nth(1).unwrap_or_else(|| panic!("no examples in:\n{help}"));

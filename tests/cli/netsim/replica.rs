@@ -1,4 +1,4 @@
-//! Tests the seeded runs, lost-write reports and scripts of `netsim replica`.
+//! Tests `netsim replica`: random simulations, scripted simulations, and the report of lost writes.
 
 use serde_json::json;
 
@@ -12,7 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
-fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
+fn seed_range_summary_counts_lost_writes_and_faults() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
     let result = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
     let all = json_lines(&result);
@@ -31,7 +31,7 @@ fn sweep_counts_lost_writes_and_injects_every_fault_kind() {
 }
 
 #[test]
-fn vote_rule_with_semi_sync_loses_no_writes() {
+fn semi_sync_loses_no_writes_if_leader_is_chosen_by_vote() {
     let arguments =
         ["replica", "--seeds", "0..10", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
     let summary = json_lines(&sim(&arguments).expect(0)).pop().unwrap();
@@ -40,7 +40,7 @@ fn vote_rule_with_semi_sync_loses_no_writes() {
 }
 
 #[test]
-fn options_override_settings_chosen_by_seed() {
+fn options_override_randomly_chosen_settings() {
     let options = ["--rule", "vote", "--replication", "async", "--min-replicas", "1", "--lag-timeout", "200ms"];
     let first =
         sim(&[&["replica", "--seed", "5", "--until", "2s", "--nodes", "3"][..], &options].concat()).expect(0).stdout;
@@ -53,7 +53,7 @@ fn options_override_settings_chosen_by_seed() {
 }
 
 #[test]
-fn script_prints_each_response_when_request_completes() {
+fn script_prints_result_when_request_completes() {
     let text = "nodes 3 rule=vote replication=semi-sync\nrun 2000\nput 2 a x\nput 1 a x\nrun 100\nget 3 a 2\ndelete 1 a 7\nverify 1\n\
                 run 500\nsnapshot 1\nrun 500\nstep-down 1 3\nrun 1000\nexpect 3 state=leader store=a=x\npromote 2\nrun 1000\n\
                 expect 2 state=leader lacks=none\n";
@@ -79,7 +79,7 @@ fn script_prints_each_response_when_request_completes() {
 }
 
 #[test]
-fn diverged_node_keeps_rejected_writes_until_save_command() {
+fn diverged_node_rolls_back_only_after_save_command() {
     let text = "nodes 3 saves=by-hand\nrun 2000\nput 1 a before\nrun 100\nisolate 1\nput 1 a lost\nrun 16000\nput 2 b kept\n\
                 run 100\nheal\nrun 8000\nexpect 1 is=diverged store=a=lost rejected=none\nsave 1\nrun 3000\n\
                 expect 1 is=none store=a=before,b=kept rejected=a=lost lacks=a=lost\nsave 1\n";
@@ -119,7 +119,7 @@ fn json_output_reports_lost_write_in_last_line() {
 }
 
 #[test]
-fn write_that_only_a_stopped_node_has_counts_as_lost() {
+fn write_counts_as_lost_if_only_stopped_nodes_have_it() {
     let text = "nodes 3\nrun 2000\nisolate 1\nput 1 a one\ncrash 1\nrun 16000\n";
     script(text).expect(0).expect_stderr(&["lost: n1 acknowledged a=one", "and only stopped nodes have it: n1"]);
     let all_stopped = script(&format!("{text}crash 2\ncrash 3\n")).expect(0);
@@ -127,7 +127,7 @@ fn write_that_only_a_stopped_node_has_counts_as_lost() {
 }
 
 #[test]
-fn failed_expect_exits_1_and_script_error_exits_2() {
+fn script_exit_code_shows_kind_of_failure() {
     script("nodes 3\nrun 2000\nexpect 1 state=follower\n").expect(1).expect_stderr(&["line 3", "state=leader"]);
     script("nodes 3 rule=best\n").expect(2).expect_stderr(&["rule=lowest|highest|vote"]);
     script("nodes 3\nput 1 a\n").expect(2).expect_stderr(&["put N KEY VALUE"]);
@@ -136,12 +136,12 @@ fn failed_expect_exits_1_and_script_error_exits_2() {
     script("nodes 3\npromote 1 gently\n").expect(2).expect_stderr(&["gently", "promote N [force]"]);
 }
 
-/// A script in which node 3 is isolated and becomes a leader, while the other nodes accept two writes.
+/// A script in which node 3 is cut off from the network and becomes a second leader. Meanwhile, the other nodes accept two writes.
 const ISOLATED_LEADER: &str =
     "nodes 3 replication=async rule=lowest\nrun 8000\nisolate 3\nput 1 a one\nput 1 b two\nrun 8000\n";
 
 #[test]
-fn rejoining_leader_without_writes_causes_no_data_loss() {
+fn no_write_is_lost_when_isolated_leader_reconnects() {
     script(&format!(
         "{ISOLATED_LEADER}snapshot 1\nsnapshot 2\nrun 100\nheal\nrun 8000\nexpect 3 lacks=none store=a=one,b=two\n"
     ))
@@ -150,7 +150,7 @@ fn rejoining_leader_without_writes_causes_no_data_loss() {
 }
 
 #[test]
-fn wiped_isolated_leader_receives_data_after_rejoining() {
+fn wiped_leader_gets_data_back_after_partition_heals() {
     let alone =
         "nodes 3 replication=async rule=lowest\nrun 8000\nput 1 a one\nrun 1000\nisolate 1\nwipe 1\nrun 20000\n";
     script(&format!("{alone}heal\nrun 9000\nexpect 1 lacks=none store=a=one\nexpect 2 store=a=one\n")).expect(0);

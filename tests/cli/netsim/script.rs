@@ -8,7 +8,7 @@ use crate::common::{netsim, run_with};
 /// A script that starts three nodes and elects node 1 as the leader.
 const ELECTED: &str = "nodes 3\nfire 1 election\ndeliver all\n";
 
-/// Runs `text` after the election, and returns only the output of `text`.
+/// Runs the script [`ELECTED`] followed by the script `text`. Returns only the output of `text`.
 fn after_election(text: &str) -> Vec<Value> {
     let mut all = json_lines(&script(&format!("{ELECTED}{text}")).expect(0));
     all.split_off(3)
@@ -38,13 +38,13 @@ fn state_command_prints_every_field() {
 }
 
 #[test]
-fn state_without_node_id_prints_all_nodes_in_order() {
+fn state_command_prints_all_nodes_by_default() {
     let ids: Vec<_> = after_election("state\n").iter().map(|state| state["id"].clone()).collect();
     assert_eq!(ids, [1, 2, 3]);
 }
 
 #[test]
-fn propose_returns_log_index_or_error() {
+fn propose_command_returns_log_index_or_error() {
     let all = after_election("propose 1 x\npropose 2 y\n");
     assert_eq!((&all[0]["propose"], &all[0]["index"], &all[0]["term"]), (&json!("x"), &json!(2), &json!(1)));
     assert_eq!((&all[1]["ok"], &all[1]["error"], &all[1]["leader"]), (&json!(false), &json!("not leader"), &json!(1)));
@@ -59,7 +59,7 @@ fn read_completes_after_majority_confirms_leader() {
 }
 
 #[test]
-fn messages_in_flight_are_shown_oldest_first() {
+fn pending_command_lists_oldest_message_first() {
     let all = json_lines(&script("nodes 3 prevote=off\nfire 2 election\npending\n").expect(0));
     let links: Vec<_> =
         all.iter().filter(|a| !a["type"].is_null()).map(|a| (a["from"].clone(), a["to"].clone())).collect();
@@ -78,7 +78,7 @@ fn script_continues_after_failed_command() {
 }
 
 #[test]
-fn script_error_exits_2_and_quotes_line() {
+fn script_error_message_quotes_invalid_line() {
     for (text, expected) in [
         ("nodes 3\n\n# good so far\nfrie 1 election\n", vec!["line 4", "frie 1 election", "unknown command 'frie'"]),
         ("fire 1 election\n", vec!["line 1", "start it with 'nodes COUNT'"]),
@@ -94,20 +94,20 @@ fn script_error_exits_2_and_quotes_line() {
 }
 
 #[test]
-fn output_before_script_error_is_printed() {
+fn script_error_does_not_discard_earlier_output() {
     let all = json_lines(&script("nodes 3\nstate 1\nnonsense\n").expect(2));
     assert_eq!(all[1]["id"], 1);
 }
 
 #[test]
-fn elapse_for_one_node_makes_only_that_node_a_candidate() {
+fn elapse_command_affects_only_given_node() {
     let all = json_lines(&script("nodes 3\nelapse 400 2\nstate\n").expect(0));
     let states: Vec<_> = all[2..].iter().map(|state| state["state"].clone()).collect();
     assert_eq!(states, ["follower", "candidate", "follower"]);
 }
 
 #[test]
-fn without_check_quorum_follower_votes_despite_live_leader() {
+fn follower_may_vote_against_leader_if_check_quorum_is_off() {
     let elect_another = "fire 2 election\ndeliver all\nstate 2\n";
     let sticky = script(&format!("nodes 3 prevote=off\nfire 1 election\ndeliver all\n{elect_another}")).expect(0);
     assert_eq!(json_lines(&sticky).last().unwrap()["state"], "candidate");
@@ -124,7 +124,7 @@ fn new_member_is_promoted_to_voter_after_catching_up() {
 }
 
 #[test]
-fn snapshot_compacts_log_and_keeps_applied_data() {
+fn snapshot_command_compacts_log_without_losing_data() {
     let all = after_election("propose 1 a\npropose 1 b\ndeliver all\nsnapshot 1\ncrash 1\nrestart 1\nstate 1\n");
     let state = all.last().unwrap();
     assert_eq!((&state["first"], &state["last"], &state["log"]), (&json!(4), &json!(3), &json!([])));
@@ -132,7 +132,7 @@ fn snapshot_compacts_log_and_keeps_applied_data() {
 }
 
 #[test]
-fn failed_expect_exits_1_and_prints_actual_values() {
+fn expect_command_prints_actual_values_if_it_fails() {
     let good =
         "expect 1 state=leader term=1 leader=n1 voted_for=1 data=\nexpect n2 leader=1 members=n1,n2,n3 read=waits\n";
     let oks: Vec<_> = after_election(good).iter().map(|response| response["ok"].clone()).collect();
@@ -152,7 +152,7 @@ fn failed_expect_exits_1_and_prints_actual_values() {
 
 /// Shows why a node that has lost its disk must not vote.
 #[test]
-fn wiped_node_voting_twice_elects_two_leaders_in_one_term() {
+fn two_leaders_are_elected_if_wiped_node_votes_again() {
     let first =
         "nodes 3 prevote=off checkquorum=off\nfire 1 election\ndeliver 1 2\ndeliver 2 1\nexpect 1 state=leader\n";
     let second = "fire 3 election\ndeliver 3 2\ndeliver 2 3\n";
@@ -162,7 +162,7 @@ fn wiped_node_voting_twice_elects_two_leaders_in_one_term() {
 }
 
 #[test]
-fn a_message_can_be_delivered_or_dropped_by_its_type() {
+fn script_can_select_messages_by_type() {
     let all = after_election("propose 1 x\nfire 1 heartbeat\ndeliver 1 2 heartbeat\npending\n");
     let kinds: Vec<_> = all.iter().filter(|a| a["from"] == 1 && a["to"] == 2).map(|a| a["entries"].clone()).collect();
     assert_eq!((kinds.len(), kinds[0].as_array().unwrap().len()), (1, 1), "the append is still in flight: {all:?}");
@@ -180,7 +180,7 @@ fn options_can_be_set_per_node() {
 }
 
 #[test]
-fn progress_prints_replication_state_of_followers() {
+fn progress_command_prints_state_of_each_follower() {
     let all = after_election("cut 1 3\npropose 1 x\ndeliver all\nprogress 1\nprogress 2\n");
     let known = |peer: usize| all.iter().find(|response| response["peer"] == peer).unwrap();
     assert_eq!((&known(2)["match_index"], &known(2)["next_index"]), (&json!(2), &json!(3)));
@@ -191,7 +191,7 @@ fn progress_prints_replication_state_of_followers() {
 }
 
 #[test]
-fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
+fn trace_replaces_normal_output_if_written_to_stdout() {
     let mut command = netsim();
     command.args(["raft", "--script", "-", "--trace", "-"]);
     let trace = run_with(command, format!("{ELECTED}state\nexpect 1 state=leader\n")).expect(0);
@@ -211,7 +211,7 @@ fn trace_on_stdout_replaces_other_output_and_can_be_drawn() {
     assert_eq!(json_lines(&failed)[0]["event"], "trace", "what happened until then");
 }
 
-/// No script can make a correct Raft violate a property, so `scripts/mutants.sh` runs this test with an injected bug.
+/// This test needs a Raft implementation that violates a safety property. Therefore `scripts/mutants.sh` runs it with an injected bug.
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
 fn violation_exits_1_and_names_line_command_and_property() {

@@ -1,4 +1,4 @@
-//! Tests seeded runs of `netsim raft`: order of results, determinism and traces.
+//! Tests the random simulations of `netsim raft`: order of results, determinism and traces.
 
 use std::fs;
 
@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{json_lines, sim};
 
 #[test]
-fn a_sweep_ends_with_a_summary() {
+fn output_for_seed_range_ends_with_summary() {
     let result = sim(&["raft", "--seeds", "0..6", "--until", "3s", "--json", "--check-determinism"]).expect(0);
     let mut all = json_lines(&result);
     let summary = all.pop().unwrap();
@@ -18,7 +18,7 @@ fn a_sweep_ends_with_a_summary() {
 }
 
 #[test]
-fn seeded_run_prints_its_settings_and_is_deterministic() {
+fn same_seed_gives_same_output() {
     let run = || sim(&["raft", "--seed", "17", "--nodes", "3", "--until", "2s"]).expect(0).stdout;
     let first = run();
     assert!(first.starts_with("seed 17, 3 nodes: pre-vote"), "{first}");
@@ -37,7 +37,7 @@ fn only_requested_faults_are_injected() {
 }
 
 #[test]
-fn trace_is_json_lines_sorted_by_time() {
+fn trace_lines_are_sorted_by_time() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl");
     sim(&["raft", "--seed", "3", "--until", "2s", "--trace", path.to_str().unwrap()]).expect(0);

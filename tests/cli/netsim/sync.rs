@@ -1,11 +1,11 @@
-//! Tests `netsim sync`, which simulates `sync-peer` under storms of random file changes and faults.
+//! Tests `netsim sync`, which simulates `sync-peer` with many random file changes and faults.
 
 use serde_json::json;
 
 use super::{json_lines, sim};
 
 #[test]
-fn sweep_passes_and_injects_every_fault_kind() {
+fn simulation_passes_with_every_kind_of_fault() {
     let result = sim(&["sync", "--peers", "3", "--seeds", "0..20", "--json", "--check-determinism"]).expect(0);
     let summary = json_lines(&result).pop().unwrap();
     assert_eq!((&summary["seeds"], &summary["failed"]), (&json!(20), &json!(0)));
@@ -18,7 +18,7 @@ fn sweep_passes_and_injects_every_fault_kind() {
 }
 
 #[test]
-fn trace_is_deterministic_and_shorter_with_fewer_steps() {
+fn same_seed_gives_same_trace() {
     let trace = |steps| sim(&["sync", "--seed", "7", "--steps", steps, "--trace", "-"]).expect(0).stdout;
     let whole = trace("30");
     assert_eq!(whole, trace("30"));
@@ -29,7 +29,7 @@ fn trace_is_deterministic_and_shorter_with_fewer_steps() {
 }
 
 #[test]
-fn seeded_run_prints_its_settings() {
+fn simulation_prints_its_settings() {
     let result = sim(&["sync", "--seed", "5", "--peers", "2", "--faults", "crash,power"]).expect(0);
     assert!(
         result.stdout.starts_with("seed 5, 2 peers: of ") && result.stdout.contains("seed 5: every property held"),

@@ -7,14 +7,14 @@ use super::*;
 use crate::common::{Process, run, signal, write_script};
 
 #[test]
-fn each_line_is_a_job_and_is_appended_to_the_command() {
+fn each_input_line_is_appended_to_command() {
     let result = run_pool("a b\nc\n\nlast", &["--keep-blank", "--", "printf", "<%s>\n"]).expect(0);
     assert_eq!(sorted(&result.stdout), ["<>", "<a b>", "<c>", "<last>"]);
     assert_eq!(result.stderr, "");
 }
 
 #[test]
-fn command_without_double_dash_keeps_its_own_options() {
+fn options_after_command_name_are_passed_to_command() {
     assert_eq!(run_pool("x", &["-j2", "printf", "-v%s", "--json"]).expect(0).stdout, "-v--json-vx");
 }
 
@@ -38,7 +38,7 @@ fn nul_separated_jobs_can_contain_newlines() {
 }
 
 #[test]
-fn non_utf8_job_is_reported_in_base64() {
+fn non_utf8_input_is_reported_in_base64() {
     let result = run_pool(b"\xff\xfe\n".to_vec(), &["--json", "--", "printf", "%s"]).expect(0);
     let (jobs, _) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["input_base64"], &jobs[0]["stdout_base64"]), (&"//4=".into(), &"//4=".into()), "{}", jobs[0]);
@@ -71,14 +71,14 @@ fn job_killed_by_signal_has_no_exit_code() {
 }
 
 #[test]
-fn failed_job_is_reported_and_other_jobs_still_run() {
+fn other_jobs_still_run_after_one_job_fails() {
     let result = run_pool("0\n7\n0\n", &["--", "sh", "-c", "exit $1", "sh"]).expect(1);
     result.expect_stderr(&["job 2 (7): exit code 7", "2 of 3 jobs succeeded, 1 failed"]);
     assert_eq!(run_pool("0\n7\n", &["-q", "--", "sh", "-c", "exit $1", "sh"]).expect(1).stderr.lines().count(), 1);
 }
 
 #[test]
-fn missing_or_non_executable_command_fails_only_its_job() {
+fn job_fails_if_its_command_cannot_be_executed() {
     let dir = tempfile::tempdir().unwrap();
     let plain = dir.path().join("plain");
     fs::write(&plain, "text").unwrap();
@@ -95,7 +95,7 @@ fn missing_or_non_executable_command_fails_only_its_job() {
 }
 
 #[test]
-fn oversized_input_or_nul_byte_fails_only_its_job() {
+fn job_fails_if_input_is_too_long_or_contains_nul() {
     // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
     let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
     let result = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
@@ -123,7 +123,7 @@ fn ten_thousand_jobs_are_each_run_once() {
 }
 
 #[test]
-fn concurrent_jobs_reach_but_never_exceed_worker_count() {
+fn number_of_running_jobs_is_limited_to_worker_count() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["a", "b", "c"] {
         fifo(&dir.path().join(name));
@@ -138,7 +138,7 @@ fn concurrent_jobs_reach_but_never_exceed_worker_count() {
 }
 
 #[test]
-fn full_queue_pauses_reading_of_input() {
+fn pool_stops_reading_input_while_queue_is_full() {
     let dir = tempfile::tempdir().unwrap();
     let gate = dir.path().join("gate");
     fifo(&gate);
@@ -178,7 +178,7 @@ fn dry_run_prints_the_commands_and_runs_none() {
 }
 
 #[test]
-fn empty_or_unreadable_stdin_runs_no_job() {
+fn no_job_runs_if_stdin_is_empty_or_unreadable() {
     assert_eq!(run_pool("", &["--", "false"]).expect(0).stdout, "");
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" -- false <&-", env!("CARGO_BIN_EXE_worker-pool")]);
@@ -189,7 +189,7 @@ fn empty_or_unreadable_stdin_runs_no_job() {
 }
 
 #[test]
-fn demo_doubles_each_number_once_and_names_worker() {
+fn demo_subcommand_doubles_each_number_once() {
     let result = run(pool(&["demo"])).expect(0);
     let lines: Vec<_> = result.stdout.lines().collect();
     assert_eq!(lines.len(), 6, "{}", result.stdout);
@@ -217,7 +217,7 @@ fn a_command_named_demo_can_be_run() {
 }
 
 #[test]
-fn tries_option_counts_first_attempt_but_retries_does_not() {
+fn tries_and_retries_options_limit_number_of_attempts() {
     for (option, number, attempts) in
         [("--tries", "1", 1), ("--tries", "3", 3), ("--retries", "3", 4), ("--tries", "0", 6)]
     {
@@ -229,7 +229,7 @@ fn tries_option_counts_first_attempt_but_retries_does_not() {
 }
 
 #[test]
-fn workdir_applies_to_jobs_and_not_to_the_job_log() {
+fn workdir_option_does_not_affect_job_log_path() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--workdir", "sub", "--joblog", "log", "touch"];
     run_pool_in(dir.path(), "a", &arguments).expect(6).expect_stderr(&["--workdir sub", "No such file"]);

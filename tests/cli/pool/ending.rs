@@ -51,7 +51,7 @@ fn timeout_kills_jobs_of_nested_pool() {
 }
 
 #[test]
-fn timeout_spares_processes_of_other_jobs() {
+fn timeout_does_not_kill_processes_of_other_jobs() {
     let dir = tempfile::tempdir().unwrap();
     // Job 1 times out. Job 2 succeeds and leaves a background process, which is allowed.
     let script = "case $1 in 1) exec sleep 1000;; 2) setsid sleep 1000 >/dev/null 2>&1 & echo $! >> pids;; esac";
@@ -111,7 +111,7 @@ fn job_completes_while_its_background_process_keeps_running() {
 }
 
 #[test]
-fn exited_job_does_not_time_out_while_child_holds_output() {
+fn job_does_not_time_out_if_only_its_child_still_runs() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! >> pids; echo done; exit $1";
     let arguments = ["--timeout", "2s", "--grace", "1000s", "--retries", "1", "--backoff", "1ms", "--joblog", "log"];
@@ -131,7 +131,7 @@ fn exited_job_does_not_time_out_while_child_holds_output() {
 }
 
 #[test]
-fn child_output_after_job_exit_is_collected() {
+fn output_of_child_is_collected_after_job_exits() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "(read _ < gate; echo late) & echo early; echo $$ > pids";
@@ -175,7 +175,7 @@ fn each_attempt_has_its_own_timeout() {
 }
 
 #[test]
-fn halt_soon_finishes_running_jobs_and_starts_no_more() {
+fn halt_soon_option_lets_running_jobs_finish() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     // Job 1 fails only after job 2 has started.
@@ -189,7 +189,7 @@ fn halt_soon_finishes_running_jobs_and_starts_no_more() {
 }
 
 #[test]
-fn halt_now_kills_running_jobs() {
+fn halt_now_option_kills_running_jobs() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) read _ < gate; exit 1;; *) sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; esac";
@@ -201,7 +201,7 @@ fn halt_now_kills_running_jobs() {
 }
 
 #[test]
-fn halt_triggers_at_failure_count_or_percentage() {
+fn pool_halts_when_failure_limit_is_reached() {
     let fail = |halt: &str, jobs: &[&str]| {
         let arguments = [&["-j1", "--json", "--halt", halt, "sh", "-c", "exit $1", "sh", ":::"], jobs].concat();
         let (jobs, summary) = jobs_and_summary(&crate::common::run(pool(&arguments)).expect(1));
@@ -222,7 +222,7 @@ fn failures_do_not_halt_pool_by_default() {
 }
 
 #[test]
-fn first_option_prints_first_success_and_kills_other_jobs() {
+fn first_option_kills_other_jobs_after_one_succeeds() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) echo slow; sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; 2) echo bad; exit 1;; \
@@ -244,9 +244,9 @@ fn first_option_fails_if_no_job_succeeds() {
 }
 
 #[test]
-fn closed_stdout_stops_all_jobs_quietly() {
+fn pool_stops_all_jobs_if_stdout_is_closed() {
     let dir = tempfile::tempdir().unwrap();
-    // Only job 1 prints a line, so the pool must detect the closed pipe without a failed write.
+    // The pool must detect the closed pipe although no write fails, because nothing is printed after the one line of job 1.
     let script =
         "case $1 in 1) until [ -s pids ]; do :; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
     for arguments in [&[][..], &["--json"]] {

@@ -19,7 +19,7 @@ fn jobs_can_be_given_as_arguments() {
 }
 
 #[test]
-fn several_sources_give_every_combination() {
+fn pool_runs_every_combination_of_several_input_lists() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("numbers"), "1\n2\n").unwrap();
     let run = |arguments: &[&str], stdin: &str| {
@@ -56,7 +56,7 @@ fn jobs_can_be_read_from_file() {
 }
 
 #[test]
-fn separator_without_inputs_runs_no_job() {
+fn no_job_runs_if_nothing_follows_triple_colon() {
     for arguments in [&["echo", ":::"][..], &["echo", ":::", "a", ":::"]] {
         let result = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
         assert_eq!(result.stdout, "");
@@ -67,7 +67,7 @@ fn separator_without_inputs_runs_no_job() {
 }
 
 #[test]
-fn separator_after_double_dash_is_passed_to_command() {
+fn triple_colon_is_ordinary_argument_after_double_dash() {
     assert_eq!(run_pool("a\n", &["--", "echo", ":::", "b"]).expect(0).stdout, "::: b a\n");
     assert_eq!(ordered(&["echo", "--", ":::", "a"]).expect(0).stdout, "-- a\n", "these dashes are the command's own");
     run_pool("", &["--", "echo", ":::", "b"])
@@ -76,7 +76,7 @@ fn separator_after_double_dash_is_passed_to_command() {
 }
 
 #[test]
-fn max_args_passes_several_lines_to_one_command() {
+fn max_args_option_passes_several_lines_to_one_command() {
     for option in ["-n2", "-L2", "-N2", "--max-args=2", "--max-lines=2"] {
         let result = run_pool("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
         assert_eq!(result.stdout, "<a b><c><end\n><d><end\n>", "{option}");
@@ -102,7 +102,7 @@ fn oversized_batch_is_split_across_commands() {
 }
 
 #[test]
-fn colsep_splits_line_into_columns() {
+fn colsep_option_splits_line_into_columns() {
     let table = "a b , c\nd,e,f\n";
     let of = |command: &[&str]| run_pool(table, &[&["-k", "--colsep", ","], command].concat()).expect(0).stdout;
     assert_eq!(of(&["printf", "<%s>", "{2}", "{1}"]), "<c><a b><e><d>");
@@ -124,8 +124,8 @@ fn placeholders_select_parts_of_path() {
 }
 
 #[test]
-fn numbered_placeholder_is_literal_with_single_input() {
-    // Scripts that predate numbered placeholders may contain text such as `{3}`, and must keep working.
+fn numbered_placeholder_is_not_replaced_if_job_has_one_input() {
+    // Existing user scripts may contain text such as `{3}`, for example in a regular expression. These scripts must keep working.
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), "no 12 but 345\n").unwrap();
     let grep = ["grep", "-oE", "[0-9]{3}"];
@@ -135,7 +135,7 @@ fn numbered_placeholder_is_literal_with_single_input() {
 }
 
 #[test]
-fn custom_placeholder_replaces_braces() {
+fn custom_placeholder_can_be_used_instead_of_braces() {
     for option in [&["-I", ",,"][..], &["-I,,"]] {
         let result = run_pool("a b\n", &[option, &["printf", "<%s>", ",,.bak", "{}"]].concat()).expect(0);
         assert_eq!(result.stdout, "<a b.bak><{}>");

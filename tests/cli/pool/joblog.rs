@@ -15,7 +15,8 @@ fn lines(log: &Path) -> Vec<Vec<String>> {
     lines.map(|line| line.splitn(9, '\t').map(str::to_owned).collect()).collect()
 }
 
-/// Runs `jobs` in `dir` with the job log `log`, and expects the exit code `code`. Returns the jobs that ran, separated by spaces.
+/// Runs `worker-pool --joblog log` in `dir` with the input `jobs`, and asserts that it exits with `code`. Returns the inputs of the jobs
+/// that ran, separated by spaces.
 fn run_logged(dir: &Path, jobs: &str, arguments: &[&str], code: i32) -> String {
     let script = "echo ran $1 >> ran; exit ${2-0}";
     let arguments = [&["-j1", "--joblog", "log"], arguments, &["--", "sh", "-c", script, "sh"]].concat();
@@ -44,7 +45,7 @@ fn the_log_has_the_columns_of_gnu_parallel() {
 }
 
 #[test]
-fn resume_runs_only_jobs_missing_from_log() {
+fn resume_skips_jobs_that_are_in_job_log() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(run_logged(dir.path(), "a\nb\n", &[], 0), "a b");
     assert_eq!(run_logged(dir.path(), "a\nb\n", &["--resume"], 0), "");
@@ -54,7 +55,7 @@ fn resume_runs_only_jobs_missing_from_log() {
 }
 
 #[test]
-fn resume_with_changed_input_matches_jobs_by_command() {
+fn resume_recognises_finished_jobs_by_their_command() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\nb\n", &[], 0);
     assert_eq!(run_logged(dir.path(), "new\nb\na\na\n", &["--resume"], 0), "new a", "the second a has no line yet");
@@ -65,7 +66,7 @@ fn resume_with_changed_input_matches_jobs_by_command() {
 }
 
 #[test]
-fn failed_jobs_are_rerun_only_with_resume_failed() {
+fn failed_jobs_run_again_only_with_resume_failed_option() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--", "sh", "-c", "[ -e fixed ] || exit $1", "sh"];
     let go = |option: &str, code| {
@@ -95,7 +96,7 @@ fn resume_reports_skipped_jobs() {
 }
 
 #[test]
-fn resume_ignores_worker_number_in_command() {
+fn resume_recognises_job_even_if_worker_number_differs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["-j4", "--joblog", "log", "--resume", "--", "echo", "{%}", "{}"];
     assert_eq!(run_pool_in(dir.path(), seq(20), &arguments).expect(0).stdout.lines().count(), 20);
@@ -173,7 +174,7 @@ fn unwritable_log_is_reported_before_any_job_runs() {
 }
 
 #[test]
-fn second_pool_cannot_use_locked_log() {
+fn second_pool_cannot_use_same_job_log() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = pool(&["--joblog", "log", "--", "sh", "-c", "echo $$ >> pids; read _ < gate"]);
@@ -189,7 +190,7 @@ fn second_pool_cannot_use_locked_log() {
 }
 
 #[test]
-fn dry_run_with_resume_lists_new_jobs_and_writes_no_log() {
+fn dry_run_does_not_write_job_log() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\n", &[], 0);
     let before = fs::read(dir.path().join("log")).unwrap();
@@ -254,8 +255,9 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     }
 }
 
+/// The job log has the format of release 7e886a0.
 #[test]
-fn log_of_release_7e886a0_can_be_resumed() {
+fn job_log_from_older_release_can_be_resumed() {
     let dir = tempfile::tempdir().unwrap();
     let commands = ["echo http://h/a%20b", r"echo 'it'\''s'", r"echo $'a\tb\351\''"];
     let lines = commands.map(|command| format!("1\t:\t1700000000.125\t     0.001\t0\t2\t0\t0\t{command}\n"));

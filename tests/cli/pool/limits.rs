@@ -8,7 +8,8 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::common::{Process, copy_program, run};
 
-/// Runs `jobs` jobs of `seconds` each under the `ulimit` command `limits`. Asserts that each job succeeds and is logged once.
+/// Runs the `ulimit` command `limits`, and then a pool with `jobs` jobs that each sleep for `seconds`. Asserts that each job succeeds and
+/// appears once in the job log.
 fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
     let dir = tempfile::tempdir().unwrap();
     let script =
@@ -25,7 +26,7 @@ fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> 
 }
 
 #[test]
-fn jobs_beyond_file_limit_wait_and_all_run() {
+fn jobs_wait_if_open_file_limit_is_reached() {
     assert_eq!(
         assert_all_jobs_run("ulimit -n 256", 150, "150", 0.3)
             .expect_stderr(&["at most", "of 150 jobs", "ulimit -n"])
@@ -43,7 +44,7 @@ fn file_limit_of_1024_is_enough_for_150_workers() {
 }
 
 #[test]
-fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
+fn low_file_limit_never_causes_partial_results() {
     let mut successes = 0;
     for files in (5..64).step_by(3).chain([16]) {
         let mut command = Command::new("bash");
@@ -62,7 +63,7 @@ fn pool_runs_all_jobs_or_fails_to_start_at_any_file_limit() {
 }
 
 #[test]
-fn long_output_can_spill_to_files_at_low_file_limit() {
+fn long_output_is_complete_despite_low_file_limit() {
     let mut command = Command::new("bash");
     let script = "ulimit -n 64; exec \"$0\" -j 20 -k -- sh -c 'head -c 1200000 /dev/zero; echo' sh";
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
@@ -70,7 +71,7 @@ fn long_output_can_spill_to_files_at_low_file_limit() {
 }
 
 #[test]
-fn jobs_do_not_inherit_a_raised_limit_of_files() {
+fn jobs_run_with_original_open_file_limit() {
     for soft in [1024, 40] {
         let mut command = Command::new("bash");
         let script = format!("ulimit -S -n {soft}; ulimit -H -n; exec \"$0\" -j 300 -- sh -c 'ulimit -n' sh");
@@ -87,7 +88,7 @@ fn jobs_do_not_inherit_a_raised_limit_of_files() {
     }
 }
 
-/// Returns the id of a user without processes. The process limit is per user, so processes of other tests would count against it.
+/// Returns the id of a user that has no processes. The kernel limits processes per user, so each test needs its own user.
 fn idle_user() -> u32 {
     static NEXT: AtomicU32 = AtomicU32::new(0);
     let owner = |entry: std::io::Result<fs::DirEntry>| Some(entry.ok()?.metadata().ok()?.uid());
@@ -118,7 +119,7 @@ fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Comma
 }
 
 #[test]
-fn pool_runs_all_jobs_or_fails_to_start_at_any_process_limit() {
+fn low_process_limit_never_causes_partial_results() {
     let dir = tempfile::tempdir().unwrap();
     let mut successes = 0;
     for processes in 1..=14 {
@@ -137,7 +138,7 @@ fn pool_runs_all_jobs_or_fails_to_start_at_any_process_limit() {
 }
 
 #[test]
-fn jobs_can_fork_at_low_process_limit_as_with_xargs() {
+fn jobs_can_fork_despite_low_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     for processes in [13, 16, 18] {
         let Some(mut command) = limited_to(processes, idle_user(), dir.path(), "worker-pool") else { return };
@@ -147,7 +148,7 @@ fn jobs_can_fork_at_low_process_limit_as_with_xargs() {
 }
 
 #[test]
-fn unstarted_job_is_not_logged_and_runs_on_resume() {
+fn resume_runs_jobs_that_could_not_be_started() {
     let dir = tempfile::tempdir().unwrap();
     let logged = ["--joblog", "log", "--resume", "-j2", "--", "echo"];
     let user = idle_user();
@@ -170,7 +171,7 @@ fn unstarted_job_is_not_logged_and_runs_on_resume() {
 }
 
 #[test]
-fn signal_cancels_jobs_waiting_at_process_limit() {
+fn signal_stops_pool_while_process_limit_blocks_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut command) = limited_to(6, idle_user(), dir.path(), "worker-pool") else { return };
     command.args(["-j4", "--", "sh", "-c", "echo $$ >> pids; exec sleep 1000", "sh"]);

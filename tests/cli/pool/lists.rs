@@ -17,7 +17,7 @@ fn blank_lines_are_skipped_by_default() {
 }
 
 #[test]
-fn halt_percentage_ignores_blank_lines_and_header() {
+fn failure_percentage_does_not_count_blank_lines_or_header() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "code\n1\n\n\n\n0\n").unwrap();
     let arguments = ["-j1", "-a", "jobs", "--header", "--halt", "soon,fail=50%", "--json", "--shell", "exit {code}"];
@@ -42,7 +42,7 @@ fn utf16_input_is_rejected_before_any_job_runs() {
 }
 
 #[test]
-fn carriage_returns_get_one_warning() {
+fn pool_warns_once_about_carriage_returns() {
     let result = printed("a\r\nb\r\n", &[]).expect(0).expect_stderr(&["job 1 ends with a carriage return", "tr -d"]);
     assert_eq!((result.stdout.as_str(), result.stderr.lines().count()), ("<a\r><b\r>", 1));
     for arguments in [&["--csv"][..], &["--colsep", ","], &["--quiet"]] {
@@ -51,7 +51,7 @@ fn carriage_returns_get_one_warning() {
 }
 
 #[test]
-fn csv_fields_keep_delimiters_quotes_and_newlines() {
+fn csv_fields_can_contain_commas_quotes_and_newlines() {
     let list = "\u{feff}\"1 big, 2 small\",\"2\"\"x4\"\"\", 3\r\n\r\n\"a\n\nb\",\r\n";
     assert_eq!(printed(list, &["--csv"]).expect(0).stdout, "<1 big, 2 small><2\"x4\">< 3><a\n\nb><>");
     assert_eq!(printed("1,5;\"a;b\"", &["--csv", "--colsep", ";"]).expect(0).stdout, "<1,5><a;b>");

@@ -73,7 +73,7 @@ fn fifo(path: &Path) {
     assert!(Command::new("mkfifo").arg(path).status().expect("there is mkfifo").success());
 }
 
-/// Writes a line to a named pipe as soon as a job reads from the pipe. Fails after a timeout, whereas a normal write would block for ever.
+/// Waits until a job opens the named pipe for reading, and then writes a line to the pipe. Panics after a timeout.
 #[track_caller]
 fn open_gate(path: &Path) {
     let mut options = fs::OpenOptions::new();

@@ -34,7 +34,7 @@ fn long_output_is_printed_completely() {
 }
 
 #[test]
-fn output_at_size_limit_stays_in_memory() {
+fn output_up_to_1_mib_stays_in_memory() {
     let at_bound = |bytes: usize| {
         let script = format!("head -c {bytes} /dev/zero | tr '\\0' x");
         let (jobs, _) = jobs_and_summary(&run_pool("1\n", &["--json", "--", "sh", "-c", &script]).expect(0));
@@ -49,7 +49,7 @@ fn output_at_size_limit_stays_in_memory() {
 }
 
 #[test]
-fn json_mode_keeps_long_output_in_file() {
+fn long_output_is_saved_to_file_in_json_mode() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = pool(&["--json", "--", "sh", "-c", PRINT]);
     command.env("TMPDIR", dir.path());
@@ -65,7 +65,7 @@ fn json_mode_keeps_long_output_in_file() {
 }
 
 #[test]
-fn spill_file_is_removed_if_its_event_cannot_be_written() {
+fn temporary_file_is_removed_if_stdout_write_fails() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
     // Writes to /dev/full fail. A closed pipe would not work for this test, because the pool would stop the job too early.
@@ -88,7 +88,7 @@ fn truncated_output_ends_at_character_boundary() {
 }
 
 #[test]
-fn failure_to_create_spill_file_exits_6() {
+fn pool_fails_if_temporary_file_cannot_be_created() {
     for arguments in [&["--json"][..], &[]] {
         let arguments = [arguments, &["-j1", "--", "sh", "-c", "yes 0123456789"]].concat();
         let mut command = pool(&arguments);
@@ -99,7 +99,7 @@ fn failure_to_create_spill_file_exits_6() {
 }
 
 #[test]
-fn text_mode_removes_spill_files() {
+fn temporary_files_are_removed_in_text_mode() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = pool(&["--", "sh", "-c", PRINT]);
     command.env("TMPDIR", dir.path());
@@ -120,7 +120,7 @@ fn tag_option_prefixes_each_line_with_job_input() {
 }
 
 #[test]
-fn line_buffer_prints_lines_while_jobs_run() {
+fn line_buffer_option_prints_lines_while_jobs_run() {
     let dir = tempfile::tempdir().unwrap();
     for gate in ["gate1", "gate2"] {
         fifo(&dir.path().join(gate));
@@ -142,7 +142,7 @@ fn line_buffer_prints_lines_while_jobs_run() {
 }
 
 #[test]
-fn line_buffer_neither_loses_nor_splits_lines() {
+fn line_buffer_option_keeps_every_line_intact() {
     let line = "0123456789".repeat(20);
     let script = format!("yes {line} | head -n 20000");
     let result = run(pool(&["-j4", "--lb", "--tag", "sh", "-c", &script, ":::", "1", "2", "3", "4"])).expect(0);
@@ -154,9 +154,8 @@ fn line_buffer_neither_loses_nor_splits_lines() {
 }
 
 #[test]
-fn line_buffer_loses_nothing_while_the_reader_pauses() {
-    // The output of the first job fills all queues. The output of the second job fits into its pipe, so that job exits before its output is
-    // read.
+fn line_buffer_option_loses_no_output_if_reader_is_slow() {
+    // The output of job 1 fills all queues of the pool. The output of job 2 fits into a pipe, so job 2 exits before the pool reads it.
     let dir = tempfile::tempdir().unwrap();
     let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |
         { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;

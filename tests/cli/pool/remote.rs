@@ -15,7 +15,7 @@ use crate::common::{Process, inside, run, signal, write_script};
 const SSHD: &str = "/usr/sbin/sshd";
 const HOSTS: [(u8, &str); 2] = [(2, "a"), (3, "b")];
 
-/// A test network with the pool on machine 1 and two SSH hosts. Jobs can read the name of their host from `$WHERE`.
+/// A test network of three machines: one runs `worker-pool`, and two are SSH hosts. Jobs can read their host's name from `$WHERE`.
 struct Farm {
     _servers: Vec<Process>,
     net: Net,
@@ -64,7 +64,7 @@ impl Farm {
         self.dir.path().join(name)
     }
 
-    /// Returns a `worker-pool` command for machine 1. Its jobs run in the test directory.
+    /// Returns a command that runs `worker-pool` on machine 1 of the test network. The jobs run in the test directory.
     fn pool(&self, arguments: &[&str]) -> Command {
         let mut command = pool(&[&["--workdir", "."], arguments].concat());
         command.current_dir(self.dir.path()).env("WHERE", "here");
@@ -76,7 +76,7 @@ impl Farm {
         run(self.pool(arguments))
     }
 
-    /// Returns the id of the sshd process that serves the pool's session on `host`. A job must have run [`HANG`] on that host.
+    /// Returns the PID of the sshd process on `host` that the pool is connected to. A job must first have run the script [`HANG`] there.
     fn session(&self, host: &str) -> u32 {
         let agent = &pids(&self.path(&format!("agent.{host}")), 1)[0];
         let status = fs::read_to_string(format!("/proc/{agent}/status")).unwrap();
@@ -96,8 +96,8 @@ impl Farm {
     }
 }
 
-/// A script that starts a daemon and hangs on the first attempt of each job.
-/// The script appends the process ids of the job, the daemon and the remote agent to `pids`.
+/// A job script that hangs on the first attempt, after it has started a daemon. It appends three PIDs to the file `pids`: its own, the
+/// daemon's, and that of the remote `worker-pool`.
 const HANG: &str =
     "if mkdir first.{}; then echo $PPID > agent.$WHERE; setsid sleep 1000 & echo $$ $! $PPID >> pids; wait; fi 2>&-";
 
@@ -136,7 +136,7 @@ fn each_job_is_logged_once_despite_lost_connections() {
 }
 
 #[test]
-fn jobs_of_lost_host_are_reported_and_can_be_resumed() {
+fn lost_jobs_can_be_resumed_after_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let with = |option| ["-S", "a/2", option, "--joblog", "log", "--shell", HANG, ":::", "x", "y"];
     let process = Process::start(farm.pool(&with("--resume")));
@@ -152,7 +152,7 @@ fn jobs_of_lost_host_are_reported_and_can_be_resumed() {
 }
 
 #[test]
-fn run_ends_with_exit_1_when_no_host_is_left() {
+fn pool_fails_when_no_host_is_left() {
     let Some(farm) = Farm::start("") else { return };
     let process = Process::start(farm.pool(&["-S", "a/1", "--json", "--shell", HANG, ":::", "x", "y"]));
     pids(&farm.path("pids"), 3);
@@ -199,7 +199,7 @@ fn options_behave_the_same_remotely_and_locally() {
 }
 
 #[test]
-fn jobs_are_spread_over_hosts_and_retried_on_another_host() {
+fn jobs_are_distributed_over_all_hosts() {
     let Some(farm) = Farm::start("") else { return };
     let together = "echo $WHERE >> all; until [ $(wc -l < all) = 5 ]; do sleep .1; done; echo $WHERE # {}";
     let (jobs, _) = jobs_and_summary(
@@ -217,7 +217,7 @@ fn jobs_are_spread_over_hosts_and_retried_on_another_host() {
 }
 
 #[test]
-fn host_without_matching_binary_requires_bring_option() {
+fn bring_option_copies_worker_pool_binary_to_host() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
@@ -241,7 +241,7 @@ fn host_without_matching_binary_requires_bring_option() {
 }
 
 #[test]
-fn remote_jobs_finish_after_ctrl_c_but_stop_after_sigkill() {
+fn signals_to_pool_also_apply_to_remote_jobs() {
     let Some(farm) = Farm::start("") else { return };
     fifo(&farm.path("gate"));
     let mut command = farm.pool(&["-S", "a/1", "--shell", "echo $$ > begun; read _ < gate; echo {}", ":::", "x", "y"]);
@@ -270,7 +270,7 @@ fn slow_login_to_one_host_does_not_disconnect_other_host() {
 }
 
 #[test]
-fn delayed_job_is_not_lost_when_host_disconnects() {
+fn job_is_not_lost_if_host_disconnects_during_start_delay() {
     let Some(farm) = Farm::start("") else { return };
     let script = format!("[ {{}} = y ] || {HANG}");
     let process =

@@ -4,7 +4,7 @@ use super::*;
 use crate::common::run;
 
 #[test]
-fn shell_runs_pipeline_with_input_as_one_word() {
+fn shell_option_passes_input_as_one_word() {
     let result = run_pool("a  b\n", &["--shell", "--", "printf '%s' {} | tr a-z A-Z"]).expect(0);
     assert_eq!(result.stdout, "A  B");
     assert_eq!(
@@ -15,7 +15,7 @@ fn shell_runs_pipeline_with_input_as_one_word() {
 }
 
 #[test]
-fn shell_without_command_runs_each_line_as_command() {
+fn shell_option_runs_each_input_line_if_no_command_is_given() {
     let result = run_pool("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
     let (jobs, _) = jobs_and_summary(&result);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
@@ -23,7 +23,7 @@ fn shell_without_command_runs_each_line_as_command() {
 }
 
 #[test]
-fn shell_syntax_without_shell_option_gets_hint() {
+fn error_suggests_shell_option_if_command_has_shell_syntax() {
     run_pool("a\n", &["echo {} | rev"]).expect(1).expect_stderr(&["cannot run echo a | rev", "use --shell"]);
     assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }
@@ -66,7 +66,7 @@ fn dry_run_output_can_be_pasted_into_shell() {
 }
 
 #[test]
-fn placeholder_works_in_arithmetic_case_and_here_documents() {
+fn placeholder_works_inside_nested_shell_syntax() {
     for (script, job, wanted) in [
         ("echo $(({} * 2)) \"$((1 + {}))\"", "21", "42 22\n"),
         ("echo \"$(case {} in x) ;; a*) printf '<%s>' {};; esac)\"", "a  *", "<a  *>\n"),

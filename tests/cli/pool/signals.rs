@@ -19,7 +19,7 @@ fn start_with_blocked_job(dir: &Path, arguments: &[&str]) -> (Process, std::proc
 }
 
 #[test]
-fn first_signal_finishes_running_job_and_starts_no_more() {
+fn running_job_may_finish_after_first_signal() {
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let dir = tempfile::tempdir().unwrap();
         let (mut process, _stdin) = start_with_blocked_job(dir.path(), &[]);

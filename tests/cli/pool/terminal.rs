@@ -90,7 +90,7 @@ fn wait_for_state(pids: &[String], wanted: impl Fn(&str) -> bool) {
 }
 
 #[test]
-fn ctrl_z_stops_the_pool_and_its_jobs_and_fg_continues_both() {
+fn ctrl_z_suspends_pool_and_jobs_until_fg_command() {
     let dir = tempfile::tempdir().unwrap();
     for job in 1..=2 {
         fifo(&dir.path().join(format!("gate{job}")));
@@ -143,7 +143,7 @@ fn suspended_time_does_not_count_towards_timeout() {
 }
 
 #[test]
-fn sigtstp_is_ignored_without_job_control_shell() {
+fn sigtstp_is_ignored_if_shell_has_no_job_control() {
     // Use a session without a job-control shell, as with `ssh host worker-pool` or in a container.
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
@@ -161,9 +161,9 @@ fn sigtstp_is_ignored_without_job_control_shell() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// A process that enters a container from outside has session id 0 and group id 0 in the container. These ids must not cause a panic.
+/// Inside a container, a session and a process group that were created outside have the id 0. This id must not cause a panic.
 #[test]
-fn sigtstp_is_ignored_if_session_is_outside_container() {
+fn sigtstp_is_ignored_if_session_leader_is_outside_container() {
     let container = ["--pid", "--fork", "--mount-proc"];
     if !Command::new("unshare").args(container).arg("true").status().is_ok_and(|status| status.success()) {
         return eprintln!("SKIPPED: no process namespace can be made here");
@@ -182,7 +182,7 @@ fn sigtstp_is_ignored_if_session_is_outside_container() {
 }
 
 #[test]
-fn job_that_uses_terminal_is_killed_and_reported() {
+fn job_is_killed_if_it_uses_terminal() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     let wants = ["read x < /dev/tty", "sh -c 'read x < /dev/tty; :'; :", "stty -echo < /dev/tty"];
@@ -213,7 +213,7 @@ fn tty_option_gives_job_the_terminal() {
 }
 
 #[test]
-fn tty_job_obeys_ctrl_z_fg_ctrl_c_and_timeout() {
+fn job_can_be_suspended_and_stopped_with_tty_option() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "sh -c 'echo $$ $PPID > $0; exec sleep 1000' $1; :\n").unwrap();
@@ -243,7 +243,7 @@ fn tty_option_fails_without_terminal() {
 }
 
 #[test]
-fn job_stopped_by_sigstop_is_not_killed() {
+fn pool_does_not_kill_job_after_sigstop() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("job"), "echo $$ >> pids; kill -STOP $$; echo went on\n").unwrap();
     let mut command = pool(&["--", "sh", "job"]);
@@ -265,7 +265,7 @@ fn job_stopped_by_sigstop_is_not_killed() {
 }
 
 #[test]
-fn progress_bar_shows_time_left_only_after_first_job_ends() {
+fn progress_bar_estimates_time_only_after_first_job_ends() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["gate1", "gate2", "gate3", "more"] {
         fifo(&dir.path().join(name));

@@ -37,7 +37,7 @@ fn invalid_arguments_are_rejected_with_hint() {
 }
 
 #[test]
-fn unsupported_xargs_and_parallel_options_get_hints() {
+fn error_suggests_alternative_to_unsupported_option() {
     for (options, hint) in [
         (&["--jobs", "4"][..], "-j N"),
         (&["-X"], "-n 1000"),

@@ -15,7 +15,7 @@ fn worker_count_can_be_percentage_of_processors() {
 }
 
 #[test]
-fn worker_count_follows_changes_to_file() {
+fn worker_count_is_reloaded_when_its_file_changes() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "1\n").unwrap();
     fifo(&dir.path().join("gate"));
@@ -35,7 +35,7 @@ fn worker_count_follows_changes_to_file() {
 }
 
 #[test]
-fn invalid_worker_file_fails_at_start_but_only_warns_later() {
+fn invalid_worker_count_file_is_fatal_only_at_startup() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "some\n").unwrap();
     let arguments = ["-j", "workers", "--", "sh", "-c", "echo none > workers; echo $1", "sh"];

@@ -15,7 +15,7 @@ fn replica(arguments: &[&str]) -> ProcessResult {
 }
 
 #[test]
-fn dump_and_restore_preserve_data() {
+fn dumped_data_can_be_restored_on_another_node() {
     let (first, dir) = single_node();
     put(&first, "/key/a/b%20%25", "{\"x\":\n1.0}").expect(200);
     put(&first, "/key/nothing", "null").expect(200);
@@ -71,7 +71,7 @@ fn rolled_back_writes_can_be_restored() {
 }
 
 #[test]
-fn dump_finds_leader_and_status_lists_every_node() {
+fn dump_and_status_subcommands_work_through_follower() {
     let mut replicas = Replicas::of_three(&[]);
     let leader = replicas.put_at_leader("a", "1");
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -10,7 +10,7 @@ use crate::common::{Server, eventually};
 use crate::disk::Mount;
 
 #[test]
-fn node_on_full_disk_halts_with_reason_and_recovers() {
+fn node_halts_without_data_loss_when_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
     // Log segments are 16 MiB, so only one fits on this disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "24m") else { return };
@@ -56,11 +56,11 @@ fn node_on_full_disk_halts_with_reason_and_recovers() {
 }
 
 #[test]
-fn node_on_full_disk_uses_reserve_to_compact_log() {
+fn node_compacts_log_in_reserved_space_when_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
-    // The disk holds three 16 MiB segments and the 16 MiB reserve.
+    // The disk has space for three log segments of 16 MiB, and for the 16 MiB that the node reserves for a full disk.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
-    let flags = ["--backlog", "1GiB"]; // so large that the backlog limit never triggers a snapshot
+    let flags = ["--backlog", "1GiB"]; // so large that only the full disk can trigger a snapshot
     let mut node = Server::start(command_in(&mount.0, &flags));
     wait_leader(&node);
     let reserve = mount.0.join("node-1.replica/log/reserve");

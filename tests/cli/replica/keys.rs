@@ -96,7 +96,7 @@ fn invalid_json_and_oversized_values_are_rejected() {
 }
 
 #[test]
-fn unknown_keys_paths_methods_and_parameters_return_errors() {
+fn invalid_requests_get_matching_error_status() {
     let (node, _dir) = single_node();
     assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
     let deleted = send_request(&node, "DELETE", "/key/no", &[], "").expect(404).json();
@@ -160,7 +160,7 @@ fn node_without_leader_rejects_writes_but_serves_reads() {
 }
 
 #[test]
-fn conditional_write_changes_only_the_expected_version() {
+fn conditional_write_succeeds_only_if_version_matches() {
     let (node, _dir) = single_node();
     let write = |method, headers: &[&str], value| send_request(&node, method, "/key/k", headers, value);
     let written = write("PUT", &["if-none-match: *"], "1").expect(200);

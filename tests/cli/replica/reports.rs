@@ -6,7 +6,7 @@ use super::{get, json, put, send_request, single_node, without_leader};
 use crate::common::Server;
 
 #[test]
-fn status_reports_role_keys_and_durability_guarantee() {
+fn status_endpoint_reports_role_keys_and_settings() {
     let (node, _dir) = single_node();
     let written = json(put(&node, "/key/a", "1"));
     let status = json(get(&node, "/status"));
@@ -36,7 +36,7 @@ fn status_reports_role_keys_and_durability_guarantee() {
 }
 
 #[test]
-fn health_endpoints_report_node_state_by_status_code() {
+fn health_endpoints_return_200_or_503_depending_on_state() {
     let (node, _dir) = single_node();
     assert_eq!(json(get(&node, "/health")), object!({ "status": "ok" }));
     for path in ["/readyz", "/livez"] {

@@ -67,7 +67,7 @@ fn options_are_read_from_environment_variables() {
 }
 
 #[test]
-fn peer_list_with_only_own_url_gives_single_node_cluster() {
+fn node_runs_alone_if_its_only_peer_is_itself() {
     let dir = tempfile::tempdir().unwrap();
     let port = crate::common::cluster::reserve_port();
     for rule in ["lowest", "vote"] {
@@ -89,7 +89,7 @@ fn peer_list_with_only_own_url_gives_single_node_cluster() {
 }
 
 #[test]
-fn locked_foreign_copied_or_damaged_directory_is_rejected() {
+fn node_rejects_unusable_data_directory() {
     let (node, dir) = single_node_with(&[]);
     run(command_in(dir.path(), &[])).expect(6).expect_stderr(&["another process uses"]);
     drop(node);
@@ -112,7 +112,7 @@ fn locked_foreign_copied_or_damaged_directory_is_rejected() {
 }
 
 #[test]
-fn semi_sync_without_vote_rule_logs_warning() {
+fn node_warns_that_semi_sync_needs_leader_chosen_by_vote() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--replication", "semi-sync", "--peer", "node-2=127.0.0.1:9"];
     let node = Server::start(command_in(dir.path(), &flags));
@@ -123,7 +123,7 @@ fn semi_sync_without_vote_rule_logs_warning() {
 }
 
 #[test]
-fn ineffective_options_log_warning() {
+fn node_warns_about_options_that_have_no_effect() {
     for (flags, expected) in [
         (
             &["--replication", "semi-sync", "--lag-timeout", "1s"][..],
@@ -139,7 +139,7 @@ fn ineffective_options_log_warning() {
 }
 
 #[test]
-fn rejected_command_succeeds_if_nothing_was_rolled_back() {
+fn list_of_rolled_back_writes_is_empty_on_new_node() {
     let (node, dir) = single_node_with(&[]);
     for json in [&["--json"][..], &[]] {
         let mut command = replica_node();

@@ -1,4 +1,4 @@
-//! Tests of `wait`, `restore`, `verify` and `gc`, with and without a running `sync-peer run`.
+//! Tests the subcommands `wait`, `restore`, `verify` and `gc`, both while `sync-peer run` is running and while it is stopped.
 
 use std::fs;
 
@@ -21,7 +21,7 @@ impl Folder {
 }
 
 #[test]
-fn restore_fetches_old_versions_from_peer() {
+fn restore_subcommand_fetches_old_versions_from_peer() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let large: Vec<u8> = (0..100_000_u32).flat_map(u32::to_le_bytes).collect();
@@ -56,7 +56,7 @@ fn restore_fetches_old_versions_from_peer() {
 }
 
 #[test]
-fn restore_verify_and_gc_work_without_running_peer() {
+fn maintenance_subcommands_work_while_sync_is_stopped() {
     let folder = Folder::of(2);
     let b = folder.dir(0);
     fs::write(folder.dir(1).join("a"), "first").unwrap();
@@ -82,7 +82,7 @@ fn restore_verify_and_gc_work_without_running_peer() {
 }
 
 #[test]
-fn rate_limited_large_file_does_not_delay_small_file() {
+fn large_file_does_not_delay_small_file_if_rate_is_limited() {
     let folder = Folder::of(2);
     let first = Server::start({
         let mut command = folder.command(0, &[], "run");

@@ -1,4 +1,4 @@
-//! Tests of `--copies`, which keeps copies of the current files so that old versions are available without a peer.
+//! Tests the `--copies` option. It keeps a local copy of each file, so that an old version can be restored without a peer.
 
 use std::fs;
 use std::process::Command;
@@ -9,7 +9,7 @@ use super::{Folder, save, sync, tree};
 use crate::common::{Server, eventually};
 use crate::disk::Mount;
 
-/// Changes files that no peer has, and verifies that `checkout` restores their old versions.
+/// Changes files in a directory without peers, and asserts that `sync-peer checkout` restores their old versions.
 fn check_old_versions(folder: &Folder, options: &[&str]) {
     let (dir, large) = (folder.dir(0), "many words ".repeat(20_000));
     save(&dir, &[("changed", "old"), ("deleted", "x"), ("large", &large)]);
@@ -41,12 +41,12 @@ fn check_old_versions(folder: &Folder, options: &[&str]) {
 }
 
 #[test]
-fn old_versions_without_a_peer_come_from_copies() {
+fn old_versions_are_restored_from_local_copies() {
     check_old_versions(&Folder::of(1), &["--copies", "always"]);
 }
 
 #[test]
-fn copies_are_made_by_default_on_reflink_file_system() {
+fn local_copies_are_default_if_file_system_has_reflinks() {
     let folder = Folder::of(1);
     let Some(mount) = Mount::xfs(&folder.home.path().join("disk")) else { return };
     folder.move_to(0, &mount);
@@ -54,7 +54,7 @@ fn copies_are_made_by_default_on_reflink_file_system() {
 }
 
 #[test]
-fn copies_are_removed_to_make_space_for_incoming_files() {
+fn local_copies_are_removed_if_incoming_file_needs_space() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "24m") else { return };
     folder.move_to(1, &mount);
@@ -70,9 +70,9 @@ fn copies_are_removed_to_make_space_for_incoming_files() {
     folder.agree("both to have both", |tree| tree.len() == 2);
 }
 
-/// `restore` must work without a restart, and `forget` must also erase the content from the store.
+/// `sync-peer restore` must work without a restart. `sync-peer forget` must erase the local copy of a file too.
 #[test]
-fn mass_deletion_without_a_peer_is_undone_from_copies() {
+fn local_copy_can_be_restored_after_mass_deletion() {
     let folder = Folder::of(1);
     let dir = folder.dir(0);
     (0..14).for_each(|number| save(&dir, &[(&format!("{number}"), &format!("private {number}"))]));

@@ -32,7 +32,7 @@ fn fill(mount: &Mount) -> PathBuf {
 }
 
 #[test]
-fn full_disk_is_reported_and_sync_resumes_when_space_is_freed() {
+fn sync_resumes_after_full_disk_gets_free_space() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "12m") else { return };
     folder.move_to(1, &mount);
@@ -49,7 +49,7 @@ fn full_disk_is_reported_and_sync_resumes_when_space_is_freed() {
     folder.agree("both have it", |tree| tree.len() == 3);
     assert_eq!(fs::read(b.join("large")).unwrap(), large);
 
-    // Fill the disk completely, so that the log can record neither remote nor local changes.
+    // Fill the disk completely, so that the peer cannot write any change to its event log.
     let filler = fill(&mount);
     (0..50).for_each(|file| save(&a, &[("small", "3"), (&format!("more/{file}"), "4")]));
     eventually("to say that the log is full", || {
@@ -111,8 +111,7 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
-    // A program or a peer may write files to the empty mount point. These files must not be mistaken for the full contents of the
-    // directory.
+    // A program may write files to the empty mount point. The peer must not conclude that all other files of the directory were deleted.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);

@@ -86,7 +86,7 @@ fn sqlite(path: &Path, text: &[u8]) {
 type Save = fn(&Path, &[u8]);
 
 #[test]
-fn editor_saves_sync_as_complete_versions_without_deletes() {
+fn peer_receives_only_complete_versions_when_editor_saves() {
     const LAST: usize = 5;
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
@@ -108,7 +108,7 @@ fn editor_saves_sync_as_complete_versions_without_deletes() {
             scope.spawn(move || {
                 for number in 1..=LAST {
                     save(&path, &version(number));
-                    pause_ms(150); // if the next save started before the watcher reports the close, the file could be read half-written
+                    pause_ms(150); // lets the peer notice that the file was closed; otherwise it could read the next version half-written
                 }
             });
         }
@@ -144,10 +144,11 @@ fn new_file_is_sent_only_after_writer_closes_it() {
     assert_eq!(number_of(&text), Some(1), "{} bytes", text.len());
 }
 
-/// A program has the file open while a peer's version replaces it. Later writes go to the replaced inode and must be kept too.
+/// A program keeps a file open while `sync-peer` replaces the file with a newer version. The program then writes to the old inode, and this
+/// data must not be lost.
 #[test]
-fn write_to_open_file_replaced_by_peer_is_not_lost() {
-    // Test a large file too. The write would be lost if the peer kept only those chunks of the old version that the new version lacks.
+fn write_is_not_lost_if_peer_replaces_open_file() {
+    // Test a large file too. Large files are stored in chunks, and the write would be lost if only the changed chunks were kept.
     for initial in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));

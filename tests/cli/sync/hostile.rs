@@ -99,7 +99,7 @@ impl Attacker {
     }
 }
 
-/// Returns the log line of the attacker's first event, with `fields` added.
+/// Returns the first line of the attacker's event log, with the JSON `fields` added.
 fn line(fields: &str) -> String {
     format!(
         r#"{{"author":"{}.0000000000000001","seq":1,"kind":"create",{fields},"time":"2026-01-02T03:04:05Z"}}"#,
@@ -115,7 +115,7 @@ fn chain_after(line: &str, seq: u64, before: &str) -> String {
     line.replace(r#""seq":1"#, &format!(r#""seq":{seq},"prev":"{}""#, blake3::hash(before.as_bytes())))
 }
 
-/// Returns a batch of `lines` with a valid signature, even if the lines are invalid.
+/// Returns a correctly signed message that contains the event log `lines`, even if the lines are invalid.
 fn batch(lines: &[&str]) -> Message {
     let last = blake3::hash(lines.last().unwrap().as_bytes());
     let seal = key().sign(&[b"netbelt: events up to ", &last.as_bytes()[..]].concat());
@@ -128,7 +128,7 @@ fn content(text: &[u8]) -> ContentId {
 }
 
 #[test]
-fn protocol_violations_of_trusted_peer_are_rejected_and_logged() {
+fn trusted_peer_is_disconnected_if_it_violates_protocol() {
     let folder = folder(2);
     save(&folder.dir(0), &[("a", "1")]);
     let (first, _second) = folder.start_two();
@@ -184,7 +184,8 @@ fn files_are_never_written_through_symlinks() {
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
     let mut attacker = Attacker::connect(&first);
-    // The attacker sends a symlink and a file below it. A second file targets a directory that the user has just replaced with a symlink.
+    // The attacker tries to write through two symlinks. It sends the symlink `d` itself, and the user replaces the directory `mine` with a
+    // symlink.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
     let behind = chain_after(&file("d/x", content(b"evil"), 4), 2, &link);
     let mine = chain_after(&file("mine/y", content(b"evil"), 4), 3, &behind);
@@ -203,7 +204,7 @@ fn files_are_never_written_through_symlinks() {
 }
 
 #[test]
-fn replayed_or_forked_logs_lose_no_files() {
+fn no_file_is_lost_if_peer_sends_repeated_or_conflicting_events() {
     let folder = folder(2);
     let (first, _second) = folder.start_two();
     let mut attacker = Attacker::connect(&first);
@@ -220,7 +221,7 @@ fn replayed_or_forked_logs_lose_no_files() {
 }
 
 #[test]
-fn file_is_not_created_from_wrong_chunk_list() {
+fn file_is_not_created_if_peer_sends_wrong_chunk_list() {
     let folder = folder(2);
     let (first, _second) = folder.start_two();
     let pieces = [vec![1; 70_000], vec![2; 80_000]];
@@ -243,7 +244,7 @@ fn file_is_not_created_from_wrong_chunk_list() {
         while !matches!(attacker.receive().expect("it asks"), Message::GetChunk { .. }) {}
         pieces.iter().for_each(|piece| attacker.send(&Message::Chunk(piece.clone().into())));
     };
-    // Send a manifest whose chunks do not match the content.
+    // Send a chunk list that does not match the file's content.
     let mut attacker = Attacker::connect(&first);
     attacker.send(&batch(&[&huge, &large, &longer]));
     attacker.send(&Message::Followed);
@@ -257,7 +258,7 @@ fn file_is_not_created_from_wrong_chunk_list() {
         first.process.out.line_with("a peer sent a wrong list of its chunks");
         assert_eq!(tree(&folder.dir(0)).len(), 0);
     }
-    // Finally, send the correct manifest and chunks.
+    // Finally, send the correct chunk list and chunks.
     send_manifest(&mut attacker, &genuine);
     send(&mut attacker);
     for name in ["large", "longer"] {
@@ -270,7 +271,7 @@ fn file_is_not_created_from_wrong_chunk_list() {
 }
 
 #[test]
-fn idle_or_invalid_connections_are_closed_and_block_no_peer() {
+fn idle_or_invalid_connections_do_not_block_real_peers() {
     let folder = Folder::of(2);
     let mut command = folder.command(0, &[], "run");
     command.arg("-v");
