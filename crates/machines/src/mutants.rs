@@ -1,7 +1,7 @@
 //! Known bugs that can be activated to prove that the tests find them. `scripts/mutants.sh` shows which test finds which bug.
 //!
-//! Each bug is guarded by `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature `mutants`,
-//! which no release uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
+//! Each bug is enabled by the condition `mutant!("its_name")`. The macro is the constant `false` unless the crate is built with the feature
+//! `mutants`, which no release uses. With the feature, the environment variable `NETBELT_MUTANT` selects the active bug.
 
 pub const NAMES: &[&str] = &[
     // Elections.
@@ -42,7 +42,7 @@ pub const NAMES: &[&str] = &[
     "failed_condition_forgotten",
     "forgotten_name_runs_again",
     "snapshot_forgets_sessions",
-    // The layer between HTTP and the machine.
+    // The layer between HTTP and the state machine.
     "refused_after_proposal",
     // Node identity.
     "wiped_node_votes",
@@ -71,7 +71,7 @@ pub const NAMES: &[&str] = &[
     "replica_resync_drops_the_old_state",
     "replica_shrinks_after_acknowledging",
     "replica_two_promises_a_term",
-    // The host.
+    // The `host` module, which delays outputs until records are on disk.
     "messages_before_barrier",
     "later_batch_durable_too_soon",
     // The DHT.

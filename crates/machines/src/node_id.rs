@@ -65,8 +65,8 @@ impl PartialOrd for NodeId {
 
 impl Ord for NodeId {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Names are padded with zero bytes, which no name contains. Most names differ in the first eight bytes. Comparing those takes one
-        // instruction, whereas comparing all bytes takes a function call.
+        // Compare the first eight bytes first. Most names differ there, and this takes one instruction instead of a function call. The zero
+        // padding does not affect the order, because no name contains a zero byte.
         const HEAD: usize = size_of::<u64>();
         let head = |id: &Self| u64::from_be_bytes(*id.name.first_chunk().expect("a name has room for eight bytes"));
         let is_whole = self.name[HEAD - 1] == 0;
@@ -77,7 +77,7 @@ impl Ord for NodeId {
     }
 }
 
-/// Skips the zero padding, which is most of the bytes. This matters because the model checker mostly hashes node ids.
+/// Hashes the name without its zero padding. This speeds up the model checker, which spends much of its time hashing node ids.
 impl Hash for NodeId {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.name[..usize::from(self.len)].hash(hasher);

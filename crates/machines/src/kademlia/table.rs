@@ -25,18 +25,18 @@ pub(super) const K: usize = 8;
 const PREFIX_BITS: u32 = 5;
 /// Number of closest nodes that the table keeps even if their buckets exceed `K`.
 const NEAR_NODES: usize = 64;
-/// Typical size of the table in a large network: the root buckets, about three intermediate buckets, and the nearest nodes.
+/// Typical number of entries in a large network: one bucket per id prefix, about three deeper buckets, and the nearest nodes.
 const TYPICAL_SIZE: usize = ((1 << PREFIX_BITS) - 1 + 3) * K + NEAR_NODES;
 /// A node is pinged after this time without contact. A bucket with free space is refreshed at the same interval (BEP 5).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// A node is removed after this many consecutive timeouts.
 const MAX_TIMEOUTS: u8 = 2;
 
-/// Maximum number of nodes at one public address while the table has fewer than `NEAR_NODES` nodes. A small network may run on only a few
-/// computers. In a larger table the limit is one, so that a single attacker cannot fill the table.
+/// Maximum number of nodes per public IP address in a small table, because a small network may run on only a few computers. Once the table
+/// has `NEAR_NODES` nodes, the limit is one, so that a single attacker cannot fill the table.
 const MAX_PER_ADDRESS: usize = 2 * K;
 
-/// With this unit, a round-trip time of up to two seconds fits into one byte, and a table entry into 44 bytes.
+/// Unit of the stored round-trip times. Two seconds then fit into one byte, which keeps a table entry at 44 bytes.
 const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
 
 /// A change to the set of live nodes in the table.
@@ -44,23 +44,23 @@ const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
 pub(super) enum Change {
     /// The node is new, or has restarted.
     Joined(Contact),
-    /// The node has stopped, or has another id.
+    /// The node has stopped, or has changed its id.
     Left(Contact),
 }
 
-/// The machine's time in whole seconds. Timestamps and addresses make up most of a table, so this type is kept small.
+/// A timestamp in whole seconds. The type is small because every table entry has one.
 type Seconds = u32;
 
 #[derive(Debug)]
 pub(super) struct Table {
     own: Id,
-    /// All entries, ordered by bucket: first the root buckets, then one bucket for each further bit that an id shares with `own`. A single
-    /// vector saves memory, because a simulation holds 10,000 tables.
+    /// All entries, ordered by bucket. The buckets for the 5-bit prefixes come first, then one bucket for each further bit that an id
+    /// shares with `own`. A single vector saves memory, because a simulation holds 10,000 tables.
     nodes: Vec<RoutingEntry>,
     buckets: Vec<Bucket>,
     /// The replacement cache: for each full bucket, the most recent node that did not fit.
     replacements: Vec<Contact>,
-    /// Lower bound for `last_contact` of all entries.
+    /// No entry has a `last_contact` before this time. This avoids needless scans for stale entries.
     oldest_contact: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
     changes: Vec<Change>,
@@ -144,7 +144,7 @@ impl Table {
         }
         self.nodes.insert(self.buckets[index].end, node);
         self.buckets[index..].iter_mut().for_each(|bucket| bucket.end += 1);
-        // The new node reduces the capacity of the farther buckets, so one of them may be over its limit.
+        // Nearby buckets share one size limit, so the new node may have pushed a farther bucket over its capacity.
         let is_over = |index: &usize| self.bucket(*index).len() > self.capacity(*index);
         if let Some(over) = (1 << PREFIX_BITS..index).find(is_over) {
             self.remove(self.buckets[over].end - 1);
@@ -207,7 +207,7 @@ impl Table {
             return self.insert(index, node);
         }
         let has_timed_out = |node: &RoutingEntry| node.timeouts > 0 || mutant!("dht_evicts_without_ping");
-        // A node whose id does not match its address (BEP 42) could have chosen the id to be near an item. Prefer nodes with a matching id.
+        // Prefer nodes whose id matches their IP address (BEP 42). An attacker could have chosen any other id to get near an item.
         let has_valid_id = |contact: Contact| contact.id.fits(contact.at.ip());
         let shares_address = |contact: Contact| self.nodes_sharing_address(contact.at).next().is_some();
         let is_replaceable = |node: &RoutingEntry| {
@@ -226,7 +226,7 @@ impl Table {
         self.replacements.push(contact);
     }
 
-    /// Records a query from a node. Returns true if the node needs no ping, because it is in the table and responded to its last query.
+    /// Records a query from a node. Returns true if the node needs no ping, because it is in the table and has not timed out.
     pub(super) fn on_query(&mut self, now: Time, contact: Contact) -> bool {
         let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.timeouts == 0);
         node.map(|node| node.last_contact = seconds(now)).is_some()
@@ -242,7 +242,6 @@ impl Table {
         self.find(contact).is_some_and(|at| self.nodes[at].timeouts > 0)
     }
 
-    /// Returns true if the table has an entry with this id and this address.
     pub(super) fn contains(&self, contact: Contact) -> bool {
         self.find(contact).is_some()
     }
@@ -253,8 +252,8 @@ impl Table {
         self.remove(at);
     }
 
-    /// Records a timeout. The node is removed at once if its bucket has a replacement. Otherwise the node stays until `MAX_TIMEOUTS` is
-    /// reached, because a single datagram may be lost. Returns the replacement, which the caller must ping.
+    /// Records a timeout. The node is removed at once if a replacement node is waiting for its bucket. Otherwise the node is removed after
+    /// `MAX_TIMEOUTS` timeouts. Returns the replacement node, which the caller must ping.
     pub(super) fn on_timeout(&mut self, contact: Contact) -> Option<Contact> {
         let at = self.find(contact)?;
         let node = &mut self.nodes[at];
@@ -294,8 +293,8 @@ impl Table {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
-            // Some nodes share a longer prefix with this node than the target does. They are all about equally far from the target, so
-            // their buckets form one group.
+            // Put into one group the buckets that share a longer prefix with this node's id than the target does. Their nodes are all about
+            // equally far from the target.
             let (first, nearer, farther) = match root == own {
                 false => (root, 0..0, 0..0),
                 true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),
@@ -353,7 +352,7 @@ impl Table {
         Some(id)
     }
 
-    /// Makes the bucket of `around` due for another refresh. Called when a refresh found new nodes, because there may be more.
+    /// Schedules another refresh of the bucket for the id `around`. Called when a refresh found new nodes, because there may be more.
     pub(super) fn schedule_refresh(&mut self, around: Id) {
         let index = self.bucket_index(around);
         if let Some(bucket) = self.buckets.get_mut(index) {
@@ -413,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn closest_matches_full_sort_by_distance() {
+    fn table_returns_closest_nodes_in_order_of_distance() {
         for count in [3, 50, 2000] {
             let (table, _, mut rng) = filled_table(count);
             for bits in 0..200 {
@@ -442,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn node_with_valid_bep42_id_evicts_node_with_invalid_id() {
+    fn full_bucket_prefers_ids_that_match_their_ip_address() {
         let mut table = Table::new(Id([0; Id::LEN]));
         let at = |host: u32| Endpoint::new(std::net::Ipv4Addr::from_bits(80 << 24 | host << 8 | 1).into(), 1);
         let bound = |host: u32| {

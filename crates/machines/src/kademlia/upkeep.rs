@@ -1,4 +1,4 @@
-//! Maintenance of a node: joins the network, refreshes the routing table, hands over items and expires old data.
+//! Maintenance of a node: joins the network, refreshes the routing table, copies items to other nodes and deletes expired data.
 
 use std::ops::RangeInclusive;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use super::pending::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// After this timeout, a join ends with the neighbours found so far.
+/// Time limit for joining the network. After it, the node continues with the neighbours found so far.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between maintenance rounds while the routing table needs work.
 const BUSY_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
@@ -41,14 +41,14 @@ impl Kademlia {
     /// Replaces the bootstrap addresses, and joins the network through them.
     pub(super) fn bootstrap(&mut self, now: Time, mut addrs: Vec<Endpoint>, out: &mut Effects<Self>) {
         addrs.retain(|at| at.is_reachable());
-        addrs.extend(&self.config.contacts); // nodes from an earlier run may be online again
+        addrs.extend(&self.config.contacts); // nodes from before the last restart may be online again
         addrs.truncate(MAX_BOOTSTRAP_ADDRS);
         self.bootstrap_addrs = addrs;
         for family in self.families() {
             if self.bootstrap_addrs.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // Running joins also query the new addresses. Other searches do so only if the routing table is empty.
+            // An attempt to join the network also queries the new addresses. Other searches do so only if the routing table is empty.
             let is_alone = self.networks[&family].table.len() == 0;
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {
@@ -71,7 +71,7 @@ impl Kademlia {
         }
     }
 
-    /// Reports the outcome of a join to the application.
+    /// Reports to the application whether this node has joined the network.
     pub(super) fn on_joined(&mut self, family: Family, out: &mut Effects<Self>) {
         let Some(network) = self.networks.get_mut(&family) else { return };
         let nodes = network.table.len();
@@ -84,8 +84,8 @@ impl Kademlia {
         }
     }
 
-    /// Adds a responding node to the routing table, and records the public address that it reports for this node. Starts a join if the
-    /// table was empty, or if a new public address forces this node to change its id.
+    /// Adds `responder` to the routing table, and records the public address at which `responder` sees this node. Joins the network again
+    /// if the table was empty, or if a new public address forces this node to change its id.
     pub(super) fn record_responder(
         &mut self,
         now: Time,
@@ -130,7 +130,7 @@ impl Kademlia {
         is_any
     }
 
-    /// Starts the handovers that are due.
+    /// Starts to copy stored items to the nodes that have become responsible for them.
     pub(super) fn hand_over(&mut self, now: Time, out: &mut Effects<Self>) {
         for family in [Family::V4, Family::V6] {
             let Some(network) = self.networks.get_mut(&family) else { continue };
@@ -150,7 +150,7 @@ impl Kademlia {
         }
     }
 
-    /// Continues a handover offer after a response. Sends the item if the other node lacks it.
+    /// Handles a response while an item is being copied to another node. Sends the item if that node lacks it.
     pub(super) fn on_offer_response(
         &mut self,
         now: Time,

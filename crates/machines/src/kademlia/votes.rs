@@ -5,14 +5,14 @@ use std::net::IpAddr;
 
 use super::endpoint::Endpoint;
 
-/// Number of most recent votes that are counted.
+/// Number of recent reports of this node's public address that are counted.
 const MAX_VOTERS: usize = 16;
-/// An address needs at least this many votes, and also a majority.
+/// Minimum number of reports that must agree on this node's public address. They must also be a majority.
 const MIN_VOTES: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Votes {
-    /// Pairs of a voter's subnet and the address that it reported. Each subnet has one entry.
+    /// The latest report from each subnet, as a pair of the subnet and the reported public address of this node.
     latest: VecDeque<(IpAddr, IpAddr)>,
     elected: Option<IpAddr>,
 }
@@ -40,7 +40,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn public_address_needs_majority_of_subnets() {
+    fn node_adopts_public_address_only_if_most_subnets_agree() {
         let at = |a: u8, b: u8| Endpoint::new(IpAddr::from([203, a, 113, b]), 1);
         let mut votes = Votes::default();
         for again in 0..20 {

@@ -38,7 +38,7 @@ pub const FORMAT: u8 = 1;
 
 const HEADER_BYTES: usize = 30;
 
-/// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one record, because records are never split.
+/// Maximum length of a chunk. A chunk can exceed `CHUNK_BYTES` by one key-value pair, because pairs are never split.
 const MAX_CHUNK: usize = CHUNK_BYTES + MAX_KEY_BYTES + MAX_VALUE_BYTES + 1024;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -100,7 +100,6 @@ impl Writer {
         out.freeze()
     }
 
-    /// Returns the trailer that ends the backup.
     pub fn end(self) -> Bytes {
         let mut out = BytesMut::with_capacity(16);
         out.put_u32(0);
@@ -143,7 +142,7 @@ impl Reader {
         self.buffer.put_slice(bytes);
     }
 
-    /// Returns the next part, or `None` if the buffer does not hold a complete part. The reader must not be used after an error.
+    /// Returns the next header, chunk or trailer, or `None` if more input is needed. The reader must not be used after an error.
     pub fn next_part(&mut self) -> Result<Option<Part>, BackupError> {
         match self.section {
             Section::Header => self.header(),
@@ -289,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn newer_format_and_non_backup_files_are_rejected() {
+    fn backup_reader_rejects_unknown_file_formats() {
         let mut bytes = backup(Header { cluster: None, version: 1 }, &[]);
         bytes[8] = 2;
         let error = read(&bytes, 64).unwrap_err();

@@ -1,4 +1,4 @@
-//! The latest changes of the store, for watchers. They are local to a node and not replicated, so a node starts with none.
+//! The latest changes of the store, for clients that watch keys. The list is not replicated, so it is empty when a node starts.
 
 use std::collections::VecDeque;
 
@@ -67,7 +67,7 @@ impl Changes {
         self.ring.back().map_or(self.base_version, |change| change.version)
     }
 
-    /// Returns the changes after version `after`, oldest first. The result is empty if this node has not yet reached `after`.
+    /// Returns the changes since the given version, oldest first. The result is empty if this node has not reached that version yet.
     pub fn after(&self, after: u64) -> Result<impl Iterator<Item = &Change>, Gone> {
         let Some(skip) = after.checked_sub(self.base_version) else {
             return Err(Gone { oldest: self.base_version + 1 });
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_discarded_changes_reports_oldest_version() {
+    fn reading_fails_if_changes_were_already_discarded() {
         let mut changes = Changes::starting_after(5);
         assert_eq!(versions(&changes, 4), Err(Gone { oldest: 6 }));
         assert_eq!(versions(&changes, 5), Ok(vec![]));
@@ -106,7 +106,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_limit_evicts_old_changes_but_keeps_newest() {
+    fn oldest_changes_are_dropped_at_byte_limit() {
         let mut changes = Changes::default();
         let value = Bytes::from(vec![0; MAX_CHANGES_BYTES / 2]);
         for version in 1..=3 {

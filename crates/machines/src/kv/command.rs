@@ -5,9 +5,9 @@
 //! | 1 | format, [`FORMAT`] |
 //! | 1 | length of the client name, or 0 without a session |
 //! | n, 8 | client name and sequence number (only with a session) |
-//! | 1 | 1 set, 2 delete, 3 init cluster, 4 init cluster and keep forgotten names |
+//! | 1 | operation: 1 set, 2 delete, 3 `InitCluster`, 4 `InitCluster` with `keep_forgotten` |
 //!
-//! A set or a delete continues with:
+//! A `Set` or `Delete` operation continues with:
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -16,7 +16,7 @@
 //! | 4 + n | value (set only) |
 //! | 4 + n, or 8 | the condition's value, or its version |
 //!
-//! An init cluster continues with the 8-byte cluster id. Numbers are big-endian.
+//! An `InitCluster` operation continues with the 8-byte cluster id. Numbers are big-endian.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
@@ -33,7 +33,7 @@ const DELETE: u8 = 2;
 const INIT_CLUSTER: u8 = 3;
 const INIT_CLUSTER_KEEP_FORGOTTEN: u8 = 4;
 
-/// An operation with an optional id. An operation with an id is applied at most once.
+/// An operation with an optional request id. If the id is present, the operation is applied at most once.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SessionRequest {
     /// Id of the request. A request with an id can safely be retried through any node.
@@ -69,8 +69,8 @@ pub enum Operation {
     InitCluster {
         /// Random id chosen by the first leader.
         cluster: u64,
-        /// If true, nodes start to record the names of [evicted clients](super::forgotten). An older netbelt cannot decode this entry, and
-        /// stops when it applies it.
+        /// If true, nodes start to record the names of [clients whose sessions were evicted](super::forgotten). An older netbelt cannot
+        /// decode such a log entry, and stops.
         keep_forgotten: bool,
     },
 }
@@ -96,26 +96,28 @@ pub struct Versioned {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The key was set.
-    Set { version: u64 },
+    Set {
+        version: u64,
+    },
     /// The key was deleted, or did not exist.
-    Deleted { existed: bool },
+    Deleted {
+        existed: bool,
+    },
     /// The condition did not hold; nothing changed.
     ConditionFailed {
         /// Current value of the key, or `None` if the key does not exist.
         current: Option<Versioned>,
     },
-    /// The request is a retry, and its condition failed on the first attempt. Neither attempt changed anything. The value that the key had
-    /// at the first attempt is not stored.
+    /// The request is a retry, and its condition failed on the first attempt. Neither attempt changed anything.
     FailedEarlier,
-    /// The outcome for this sequence number has been discarded. The request is rejected because it may already have been applied.
+    /// The request is too old for its result to be remembered. It is rejected because it may already have been applied.
     Forgotten,
     /// The client's session may have been evicted. The request is rejected because it may already have been applied.
     NameForgotten,
     /// The request is rejected because its id was already used for a different operation.
     NameTaken,
     ClusterInitialized {
-        /// The id from the first [`Operation::InitCluster`] that was applied.
+        /// The cluster id. If [`Operation::InitCluster`] was applied more than once, the first id counts.
         cluster: u64,
     },
 }
@@ -167,7 +169,7 @@ impl From<TryGetError> for DecodeError {
 }
 
 impl SessionRequest {
-    /// Creates a request without a session.
+    /// Creates a request without an id, so a retry would be applied again.
     pub const fn once(operation: Operation) -> Self {
         Self { session: None, operation }
     }
@@ -247,7 +249,6 @@ impl Operation {
         }
     }
 
-    /// Returns the byte that encodes the kind of this operation.
     const fn kind(&self) -> u8 {
         match self {
             Self::Set { .. } => SET,
@@ -388,7 +389,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_rejected_or_round_trip(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
+        fn decoder_accepts_only_canonical_encodings(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
             let bytes = Bytes::from([&[FORMAT][..], &bytes].concat());
             if let Ok(request) = SessionRequest::decode(bytes.clone()) {
                 prop_assert_eq!(request.encode().into_bytes(), bytes);
@@ -397,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn unknown_request_format_error_names_both_formats() {
+    fn error_names_both_versions_if_request_format_is_unknown() {
         let error = SessionRequest::decode(Bytes::from_static(&[1, 1, 0])).unwrap_err();
         assert_eq!(error, DecodeError::Format(1));
         assert!(error.to_string().contains("format 1") && error.to_string().contains("format 2"));

@@ -2,9 +2,9 @@
 //! retry of a write that was already applied.
 //!
 //! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it started to use the name. Such
-//! names need no memory, because only the highest `since` version of any evicted client is stored. From then on, every name without a
-//! session is rejected if its `since` is at most that version. A client that is rejected wrongly chooses a new name with the current
-//! version. If `since` is not below the current version, the client cannot choose a later one, so the name is handled like a plain name.
+//! names need no memory, because only the highest `since` version of any evicted client is stored. A client without a session is rejected
+//! if its `since` is at most that version. This can hit a client that was never evicted, which then chooses a new name with the current
+//! version. If `since` is not below the current version, no later version is available, so the name is handled like a plain name.
 //!
 //! A plain name is stored as a fingerprint: 64 bits of its SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The
 //! latest `FORGOTTEN_GENERATION` times `FORGOTTEN_GENERATIONS` names are stored, plus up to one more generation. Older names are
@@ -16,10 +16,10 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use sha2::{Digest, Sha256};
 
-/// Number of evicted client names in one generation (a batch of names). A full generation is sorted once, and later dropped as a whole.
+/// Number of evicted client names that are stored together as one batch (a "generation"). A full batch is sorted once, and later dropped as
+/// a whole.
 pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
-/// Number of full generations of evicted client names that are kept in addition to the current one. They hold the latest million names,
-/// which lasts eleven days at one name per second.
+/// Number of full batches of evicted client names to keep. They hold about a million names, or eleven days at one name per second.
 pub(super) const FORGOTTEN_GENERATIONS: usize = 4;
 /// Separates a client name from the store version at which the client started to use the name.
 const SINCE: &str = ";since=";
@@ -27,9 +27,9 @@ const SINCE: &str = ";since=";
 /// The names of evicted clients, in compact form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Forgotten {
-    /// Highest `since` version among the evicted names.
+    /// Highest `VERSION` among the evicted clients with a name of the form `NAME;since=VERSION`.
     since: Option<u64>,
-    /// Full generations, oldest first. Each holds sorted big-endian fingerprints, and is shared with open views.
+    /// Full batches of name hashes, oldest first. Each batch is sorted and big-endian, so snapshots can use it without a copy.
     sealed: VecDeque<Bytes>,
     young: BTreeSet<u64>,
 }
@@ -72,7 +72,7 @@ impl Forgotten {
         self.since
     }
 
-    /// Returns the encoded full generations, and the fingerprints of the youngest generation.
+    /// Returns the hashes of the names in two parts: the full batches in encoded form, and the batch that is still being filled.
     pub(super) fn fingerprints(&self) -> (impl Iterator<Item = &Bytes>, impl Iterator<Item = u64>) {
         (self.sealed.iter(), self.young.iter().copied())
     }
@@ -109,7 +109,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn latest_million_names_are_kept_and_older_are_dropped() {
+    fn only_latest_million_evicted_clients_are_remembered() {
         let mut forgotten = Forgotten::default();
         let capacity = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1);
         let name = |number: usize| format!("client-{number}").into_bytes();
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[test]
-    fn name_with_since_version_needs_no_fingerprint() {
+    fn evicted_client_needs_no_memory_if_its_name_has_version() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 9);
         assert_eq!((forgotten.len(), forgotten.since()), (0, Some(7)));
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn names_with_current_since_version_are_distinguished() {
+    fn eviction_does_not_block_other_clients_of_current_version() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 7);
         assert!(forgotten.may_contain(b"a;since=7", 7));
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn name_with_future_since_version_is_treated_as_plain() {
+    fn future_version_in_client_name_is_ignored() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=18446744073709551615", 7);
         assert!(forgotten.may_contain(b"a;since=18446744073709551615", 8));

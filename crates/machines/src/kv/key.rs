@@ -136,7 +136,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_and_probes_sort_in_byte_order(a in bytes(), b in bytes()) {
+        fn keys_sort_in_byte_order(a in bytes(), b in bytes()) {
             let (x, y) = (Key::new(a.clone().into()), Key::new(b.clone().into()));
             prop_assert_eq!(x.cmp(&y), a.cmp(&b));
             let (x, y): (&dyn Keyed, &dyn Keyed) = (&Probe::new(&a), &y);

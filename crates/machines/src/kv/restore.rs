@@ -9,7 +9,7 @@ use super::snapshot::{Reader, SnapshotError};
 use super::state::State;
 use super::store::Store;
 
-/// Builds a state from snapshot chunks. Memory use depends only on the chunks received, never on the counts in the header.
+/// Builds a state from snapshot chunks. Memory is allocated only for received data, so a corrupt count in the header cannot exhaust it.
 #[derive(Debug, Default)]
 pub struct Restorer {
     reader: Reader,

@@ -5,10 +5,10 @@
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
-//! Older versions of netbelt apply the requests of evicted clients again, so old and new nodes would diverge. In a cluster that an older
-//! version initialised, names are therefore recorded only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with
-//! `keep_forgotten` set. An older node stops when it applies this entry. No client is evicted before a cluster is initialised, because
-//! fewer than `MAX_CLIENTS` writes are accepted until then.
+//! Older versions of netbelt do not record these names, and apply a retry from an evicted client again. Old and new nodes must not diverge.
+//! A cluster that an older version initialised therefore records names only after an
+//! [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set. An older node stops when it applies this
+//! entry. No client is evicted before a cluster is initialised, because fewer than `MAX_CLIENTS` writes are accepted until then.
 
 use std::collections::BTreeMap;
 
@@ -20,8 +20,8 @@ use crate::mutant;
 
 /// Number of results remembered per client to detect retries. A client may have this many requests in flight.
 pub(super) const SESSION_WINDOW: usize = 8;
-/// Maximum number of clients whose requests are remembered. The client with the oldest last write is evicted first. In the worst case, the
-/// sessions take about 4 MiB on every node and in every snapshot.
+/// Maximum number of client sessions. Beyond it, the least recently used session is evicted. In the worst case, the sessions take about 4
+/// MiB on every node and in every snapshot.
 pub(super) const MAX_CLIENTS: usize = 10_000;
 
 /// The sessions of the most recently active clients.
@@ -32,7 +32,7 @@ pub struct Sessions {
     clients: BTreeMap<Bytes, Client>,
     /// Client names by `last_used`, so the least recently used client comes first.
     by_age: BTreeMap<u64, Bytes>,
-    /// Logical clock that counts the outcomes recorded so far.
+    /// Logical clock for the least-recently-used order. It increases with each recorded request.
     clock: u64,
     /// Names of evicted clients, or `None` if the cluster does not record them.
     forgotten: Option<Forgotten>,
@@ -42,7 +42,7 @@ pub struct Sessions {
 pub(super) struct Client {
     /// Value of the logical clock at the client's last recorded request.
     pub(super) last_used: u64,
-    /// Highest sequence number whose outcome has been discarded.
+    /// Highest sequence number among this client's requests whose results are no longer stored.
     pub(super) highest_discarded: Option<u64>,
     /// The latest requests, sorted by sequence number.
     pub(super) outcomes: Vec<AppliedRequest>,
@@ -56,8 +56,8 @@ pub(super) struct AppliedRequest {
     pub(super) outcome: StoredOutcome,
 }
 
-/// An outcome without the key's value, which may be large. Failed conditions are stored too. Otherwise a delayed duplicate could succeed
-/// after the client has already received the failure.
+/// The result of a request, kept to answer retries. It omits the key's value, which may be large. Failed conditions are kept too, so that a
+/// delayed duplicate cannot succeed after the client has received the failure.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoredOutcome {
     Set { version: u64 },
@@ -73,7 +73,7 @@ pub enum Known {
     Answered(Outcome),
     /// The request's condition failed on the first attempt, so the request must not be applied.
     Failed,
-    /// The outcome for this sequence number has been discarded.
+    /// The request is so old that its result is no longer stored.
     Forgotten,
     /// The client's session may have been evicted.
     NameForgotten,
@@ -122,7 +122,7 @@ impl Sessions {
         }
     }
 
-    /// Records the outcome of a request that was [`Known::New`]. `version` is the version of the store after the request.
+    /// Records the outcome of a request that was applied for the first time. `version` is the version of the store after the request.
     pub fn remember(&mut self, id: &SessionId, checksum: u32, outcome: &Outcome, version: u64) {
         let outcome = match outcome {
             Outcome::Set { version } => StoredOutcome::Set { version: *version },
@@ -138,7 +138,7 @@ impl Sessions {
         self.clock += 1;
         let name = match self.clients.get(&id.client) {
             Some(client) => self.by_age.remove(&client.last_used).expect("every client has its place by age"),
-            // Copy the name, because a reference would keep the buffer of the whole batch alive.
+            // Copy the name, because a reference would keep the whole buffer of received requests alive.
             None => Bytes::copy_from_slice(&id.client),
         };
         let client = self.clients.entry(name.clone()).or_default();
@@ -178,7 +178,7 @@ impl Sessions {
         self.forgotten.is_some()
     }
 
-    /// Returns the number of evicted clients whose name is stored as a fingerprint.
+    /// Returns the number of evicted clients for which a hash of the name is stored.
     pub fn forgotten_names(&self) -> usize {
         self.forgotten.as_ref().map_or(0, Forgotten::len)
     }
@@ -219,7 +219,7 @@ mod tests {
     }
 
     #[test]
-    fn outcomes_are_stored_per_client_and_sequence() {
+    fn sessions_remember_result_of_each_request() {
         let mut sessions = Sessions::default();
         sessions.remember(&id("a", 7), 0, &set(1), 0);
         sessions.remember(&id("a", 5), 0, &Outcome::Deleted { existed: true }, 0);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn sequence_below_window_is_not_treated_as_new() {
+    fn old_request_is_recognised_after_its_result_is_discarded() {
         let mut sessions = Sessions::default();
         let last = SESSION_WINDOW as u64 + 1;
         for sequence in 1..=last {

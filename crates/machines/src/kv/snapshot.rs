@@ -4,14 +4,14 @@
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 1 | format: [`FORMAT`], or 1 if forgotten names are not recorded |
+//! | 1 | format: [`FORMAT`], or 1 if the names of evicted clients are not recorded |
 //! | 8 | version of the store |
 //! | 1, 8 | 0; or 1 and the cluster id |
 //! | 8 | logical clock of the sessions |
 //! | 4 | number of clients |
 //! | 8 | number of keys |
-//! | 1, 8 | since format 2: 0; or 1 and the highest `since` version of any forgotten name |
-//! | 4 | since format 2: number of forgotten names |
+//! | 1, 8 | from format 2: 0; or 1 and the highest `since` version in the name of any evicted client |
+//! | 4 | from format 2: number of evicted client names |
 //!
 //! The clients follow, least recently used first:
 //!
@@ -23,8 +23,8 @@
 //! | 1 | number of outcomes, which follow in ascending order of sequence number |
 //! | 21 each | sequence number; operation checksum; 1 set, 2 deleted, 3 condition failed; version, or whether the key existed, or 0 |
 //!
-//! Each [forgotten name](super::forgotten) follows as an 8-byte fingerprint, in ascending order within each generation. The keys come last,
-//! in ascending order:
+//! The [names of evicted clients](super::forgotten) follow as 8-byte hashes, in batches that are each sorted. The keys come last, in
+//! ascending order:
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -50,10 +50,10 @@ use crate::wire::take;
 /// The newest snapshot format. The format is the first byte of a snapshot.
 pub const FORMAT: u8 = 2;
 
-/// The older snapshot format, which has no forgotten names.
+/// The older snapshot format, which does not record the names of evicted clients.
 const WITHOUT_FORGOTTEN: u8 = 1;
 
-/// Maximum number of forgotten names: all full generations, plus the youngest generation, which is never full.
+/// Maximum number of evicted client names in a snapshot: all full batches, plus one batch that is still being filled.
 const MAX_FORGOTTEN: usize = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) - 1;
 
 /// Size of the header, without the fields of format 2.
@@ -62,7 +62,7 @@ pub(super) const HEADER_BYTES: usize = 1 + 8 + 9 + 8 + 4 + 8;
 /// Maximum encoded size of one client.
 pub(super) const CLIENT_BYTES: usize = 1 + MAX_CLIENT_BYTES + 8 + 9 + 1 + 21 * SESSION_WINDOW;
 
-/// Encoded size of one item, excluding the bytes of its key and value.
+/// Encoded size of one key-value pair, excluding the bytes of the key and the value.
 pub(super) const ITEM_BYTES: usize = 2 + 8 + 4;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
@@ -96,7 +96,7 @@ impl From<TryGetError> for SnapshotError {
     }
 }
 
-/// Decodes a snapshot chunk by chunk. It stores the clients and the forgotten names, and passes the items to a callback.
+/// Decodes a snapshot chunk by chunk. Keeps the client sessions, and passes each key-value pair to a callback.
 #[derive(Debug, Default)]
 pub struct Reader {
     header: Option<Header>,

@@ -13,7 +13,7 @@ use super::store::Store;
 use super::view::{View, ViewId};
 use crate::mutant;
 
-/// The replicated state, plus the views that are open on this node.
+/// The replicated state, plus the point-in-time views of it that this node is reading for snapshots or backups.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     store: Store,
@@ -68,8 +68,8 @@ impl State {
         }
     }
 
-    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. The key's value at that attempt is not
-    /// stored, so the outcome includes the current value if the condition still fails.
+    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. The retry always fails. It reports the
+    /// key's current value only if the condition is still false.
     fn fail_again(&self, operation: &Operation) -> Outcome {
         let (Operation::Set { key, condition, .. } | Operation::Delete { key, condition }) = operation else {
             return Outcome::FailedEarlier;
@@ -110,7 +110,7 @@ impl State {
         Self { cluster: Some(cluster), ..self }
     }
 
-    /// Opens a view of the current state. The view uses memory until it is closed.
+    /// Opens a point-in-time view of the state, which later writes do not affect. The view uses memory until it is closed.
     pub fn open_view(&mut self) -> ViewId {
         let id = ViewId(self.next_view);
         self.next_view += 1;
@@ -118,8 +118,8 @@ impl State {
         id
     }
 
-    /// Returns the next chunk of a view, about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES) long. Returns `None` if the view is exhausted
-    /// or closed.
+    /// Returns the next chunk of a snapshot, about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES) long. Returns `None` if the view `id` has
+    /// been read to the end or is closed.
     pub fn next_chunk(&mut self, id: ViewId) -> Option<Bytes> {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
@@ -144,7 +144,7 @@ impl State {
     }
 }
 
-/// Ignores views, because they are local to a node.
+/// Compares only the replicated data. Open views are local to a node.
 impl PartialEq for State {
     fn eq(&self, other: &Self) -> bool {
         self.store == other.store && self.sessions == other.sessions && self.cluster == other.cluster

@@ -44,7 +44,7 @@ impl Store {
             return (failed, None);
         }
         self.version += 1;
-        // Copy the value, because a reference would keep the buffer of the whole batch alive.
+        // Copy the value, because a reference would keep the whole buffer of received requests alive.
         let (version, value) = (self.version, Bytes::copy_from_slice(value));
         let versioned = Versioned { value: value.clone(), version };
         self.bytes += value.len();
@@ -206,7 +206,7 @@ mod tests {
     }
 
     #[test]
-    fn list_pages_have_no_gaps_or_duplicates() {
+    fn paged_listing_returns_each_key_exactly_once() {
         let mut store = Store::default();
         for key in ["a", "b/1", "b/2", "b/3", "b0", "c"] {
             set(&mut store, key, "x", None);
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn byte_count_is_total_length_of_keys_and_values() {
+    fn store_tracks_total_size_of_keys_and_values() {
         let mut store = Store::default();
         set(&mut store, "a", "12345", None);
         set(&mut store, "bc", "1", None);
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn list_page_stops_at_byte_limit_and_sets_more() {
+    fn listing_ends_page_at_byte_limit() {
         let mut store = Store::default();
         let value = Bytes::from(vec![b'x'; 1 << 20]);
         for number in 0..8 {

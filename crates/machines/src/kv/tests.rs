@@ -84,7 +84,7 @@ fn state_after(requests: Vec<SessionRequest>) -> State {
 
 proptest! {
     #[test]
-    fn view_is_unaffected_by_later_writes(
+    fn snapshot_is_unaffected_by_concurrent_writes(
         before in requests(60),
         during in proptest::collection::vec((request(), any::<bool>(), any::<bool>()), 0..100),
     ) {
@@ -159,7 +159,7 @@ proptest! {
     }
 
     #[test]
-    fn corrupted_snapshot_is_rejected_or_round_trips(
+    fn snapshot_decoder_accepts_only_canonical_encodings(
         before in requests(6),
         changes in proptest::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 1..3),
     ) {
@@ -175,7 +175,7 @@ proptest! {
 }
 
 #[test]
-fn retry_of_failed_request_fails_even_if_condition_holds() {
+fn failed_conditional_write_also_fails_when_retried() {
     let mut state = State::default();
     let if_red = Some(Condition::Value(Bytes::from_static(b"red")));
     let command =
@@ -223,7 +223,7 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
 }
 
 #[test]
-fn evicting_clients_at_same_version_does_not_block_new_clients() {
+fn new_client_is_accepted_after_evictions_in_unchanged_store() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
     state.apply(SessionRequest::once(set("lock", "somebody")));
@@ -240,9 +240,9 @@ fn evicting_clients_at_same_version_does_not_block_new_clients() {
     assert!(matches!(state.apply(with_session("new;since=1", 1, take())).0, Outcome::ConditionFailed { .. }));
 }
 
-/// Some nodes may still run an older netbelt, so its log entries must have the same effect on newer nodes.
+/// Some nodes may still run an older netbelt. Old and new nodes must reach the same state from the same log entries.
 #[test]
-fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
+fn cluster_keeps_old_snapshot_format_until_upgraded() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: false }));
     for number in 0..=MAX_CLIENTS {
@@ -267,7 +267,7 @@ fn old_cluster_uses_old_format_until_keep_forgotten_is_set() {
 }
 
 #[test]
-fn id_reused_for_different_operation_is_rejected() {
+fn request_is_rejected_if_it_reuses_id_of_another() {
     let mut state = State::default();
     state.apply(with_session("c", 1, set("k", "1")));
     assert_eq!(state.apply(with_session("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
@@ -301,9 +301,9 @@ fn deletion_with(target: u32) -> Operation {
     deletion(end)
 }
 
-/// The delete must not get the stored outcome of the set, because a caller could panic on this impossible outcome.
+/// A `Delete` must not return the stored outcome of an earlier `Set`, because the caller could panic on this impossible outcome.
 #[test]
-fn id_reused_for_delete_is_rejected_despite_equal_checksum() {
+fn reused_request_id_is_detected_despite_checksum_collision() {
     let mut state = State::default();
     let first = set("k", "1");
     let deletion = deletion_with(first.checksum());
@@ -313,7 +313,7 @@ fn id_reused_for_delete_is_rejected_despite_equal_checksum() {
 }
 
 #[test]
-fn newer_snapshot_format_error_names_both_formats() {
+fn error_names_both_versions_if_snapshot_format_is_newer() {
     let mut bytes = snapshot(&mut State::default()).concat();
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
@@ -322,15 +322,15 @@ fn newer_snapshot_format_error_names_both_formats() {
 }
 
 #[test]
-fn huge_key_count_in_header_allocates_no_memory() {
+fn decoder_does_not_trust_key_count_in_snapshot_header() {
     let mut bytes = snapshot(&mut State::default()).concat();
-    let keys = bytes.len() - 13; // offset of the key count, which is followed by 5 bytes about forgotten names
+    let keys = bytes.len() - 13; // offset of the 8-byte key count, which is followed by 5 more header bytes
     bytes[keys..keys + 8].fill(0xff);
     assert_eq!(restore([Bytes::from(bytes)]), Err(SnapshotError::Incomplete { keys: 0, all: u64::MAX }));
 }
 
 #[test]
-fn chunks_have_expected_size_and_closed_view_returns_none() {
+fn snapshot_is_split_into_chunks_of_expected_size() {
     let mut state = State::default();
     for key in 0..4000 {
         state.apply(SessionRequest::once(set(&format!("key {key}"), &"x".repeat(256))));
@@ -346,7 +346,7 @@ fn chunks_have_expected_size_and_closed_view_returns_none() {
 }
 
 #[test]
-fn snapshot_restores_all_generations_of_forgotten_names() {
+fn snapshot_preserves_names_of_evicted_clients() {
     let mut forgotten = Forgotten::default();
     let names = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) + 70_000;
     (0..names).for_each(|number| forgotten.add(&number.to_be_bytes(), 0));
@@ -361,7 +361,7 @@ fn snapshot_restores_all_generations_of_forgotten_names() {
 }
 
 #[test]
-fn stored_value_does_not_keep_batch_buffer_alive() {
+fn stored_value_does_not_keep_request_buffer_alive() {
     let mut state = State::default();
     let batch = Bytes::from(
         [SessionRequest::once(set("k", "v")).encode().into_bytes(), Bytes::from(vec![0; 1 << 20])].concat(),

@@ -1,6 +1,6 @@
 //! Views: the state as of one moment, read one chunk at a time while writes continue.
 //!
-//! Opening a view copies only the sessions and the youngest generation of forgotten names. Keys are copied on write: before a key changes,
+//! Opening a view copies only the sessions and the newest batch of evicted client names. Keys are copied on write: before a key changes,
 //! its old value is saved in every view that has not yet read this key. A view therefore never holds more than the original state.
 
 use std::borrow::Cow;
@@ -15,13 +15,13 @@ use super::store::Store;
 use crate::defaults::CHUNK_BYTES;
 use crate::mutant;
 
-/// Identifies an open view within one state.
+/// Identifies an open point-in-time view of the store.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ViewId(pub u64);
 
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// Unread chunks that precede the keys. They hold the header, the clients and the forgotten names.
+    /// Unread chunks that precede the keys. They hold the header, the client sessions and the names of evicted clients.
     head: VecDeque<Bytes>,
     cursor: Cursor,
     /// Old values of the unread keys that changed after the view was opened. `None` means that the key did not exist.

@@ -1,4 +1,4 @@
-//! The contract between a protocol machine and its driver.
+//! The contract between a protocol's state machine (a "machine") and the code that runs it and does its I/O (a "driver").
 //!
 //! A machine does no I/O. It takes an [`Input`] and the [`Time`], and returns an ordered list of [`Effect`]s. There are two drivers: `net`
 //! uses real sockets and a real disk, and `sim` runs in virtual time. Both run the same machine through the same [`host`](crate::host).
@@ -9,13 +9,13 @@
 //! after the `Persist` of the vote. A leader may send its appends before its own `Persist`, so that its disk and its followers work in
 //! parallel.
 //!
-//! A driver may delay an effect past later persists, but never moves an effect before an earlier persist. From the outside, the machine
-//! therefore looks like a slow machine that writes synchronously. The machine never has to check whether a write has finished. The same
-//! rule allows group commit: the driver steps all queued inputs, writes all their records with one `fdatasync`, and then releases the
-//! effects.
+//! A driver may delay an effect until later records are durable too, but never releases it before an earlier record is durable. From the
+//! outside, the machine therefore looks like a slow machine that writes synchronously. The machine never has to check whether a write has
+//! finished. The same rule allows group commit: the driver handles all queued inputs, writes all their records with one `fdatasync`, and
+//! then releases the effects.
 //!
-//! Two effects do not wait for the disk, because they depend on no record: [`Effect::Meanwhile`] and [`Effect::EmitAtOnce`]. With them, a
-//! node with a slow disk can still send heartbeats and report timeouts.
+//! Two effects never wait for the disk: [`Effect::Meanwhile`] and [`Effect::EmitAtOnce`]. They are for outputs that stay valid even if a
+//! crash loses the pending writes. With them, a node with a slow disk can still send heartbeats and report timeouts.
 //!
 //! # Randomness comes from the driver
 //!
@@ -80,7 +80,7 @@ use std::time::Duration;
 #[cfg(test)]
 pub(crate) mod testing;
 
-/// A point in time, measured from the driver's epoch. Only drivers read a clock; machines only compare times and add durations.
+/// A point in time, measured from a start time that the caller chooses. State machines never read a clock themselves.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Time(Duration);
 
@@ -131,7 +131,7 @@ pub trait Protocol: Sized {
     /// Handles one input at time `now`, and appends the resulting effects to `out` in order.
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>);
 
-    /// Returns the approximate size of a record on disk. The driver uses the size to limit batches, so that each write stays short.
+    /// Returns the approximate size of a record on disk. The size is used to keep each disk write short.
     fn record_bytes(_record: &Self::Record) -> usize {
         0
     }
@@ -141,20 +141,20 @@ pub trait Protocol: Sized {
 #[derive(Clone, Debug)]
 pub enum NoRecord {}
 
-/// An input that the driver passes to a machine.
+/// An input to a state machine.
 pub enum Input<P: Protocol> {
     /// The first input after construction or recovery.
     Started,
     Received {
-        /// The sender, as identified by the driver and not by the content of the message.
+        /// The sender, as identified by the transport and not by the content of the message.
         from: P::Peer,
         message: P::Message,
     },
     /// A timer expired. Timers do not repeat.
     Elapsed(P::Timer),
     Requested(P::Command),
-    /// A batch of records has become durable. The driver releases waiting effects by itself, so a machine needs this input only to adapt
-    /// its timeouts to the speed of the disk.
+    /// A disk write has completed. A state machine needs this input only to adapt its timeouts to the speed of the disk. Effects that
+    /// waited for the write are released automatically.
     Synced {
         /// How long the write and its sync took.
         took: Duration,
@@ -163,21 +163,21 @@ pub enum Input<P: Protocol> {
     },
 }
 
-/// An action that a machine requests from its driver.
+/// An action that a state machine asks its caller to carry out.
 pub enum Effect<P: Protocol> {
     /// Make this record durable; every later effect waits for it.
     Persist(P::Record),
     /// Send a message. The message may be lost, delayed, duplicated or reordered.
     Send { to: P::Peer, message: P::Message },
-    /// Start a timer, replacing any running timer of the same name. The driver draws a random length from the range. A timer of length zero
-    /// expires once all queued inputs have been handled.
+    /// Start a timer with a random duration from the range, replacing any running timer of the same name. A timer of length zero expires
+    /// once all queued inputs have been handled.
     SetTimer(P::Timer, RangeInclusive<Duration>),
     /// Stop a timer if it is running.
     CancelTimer(P::Timer),
     /// Report an event to the local application.
     Emit(P::Event),
-    /// Send this message immediately if the later effects have to wait for the disk. If they need not wait, drop this message, because the
-    /// next message makes it redundant.
+    /// Send this message at once, but only if a disk write is holding back the normal messages. Otherwise drop it, because the next normal
+    /// message makes it redundant.
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),

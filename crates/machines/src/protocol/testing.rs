@@ -1,4 +1,4 @@
-//! Helpers for the unit tests of machines: step a machine as a driver would, and group its effects by kind.
+//! Helpers for unit tests: pass inputs to a state machine, and group the resulting effects by kind.
 
 use std::collections::BTreeMap;
 use std::ops::RangeInclusive;
@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Effect, Effects, Input, Protocol, Time};
 
-/// A machine under test and its clock.
+/// A state machine under test and its clock.
 pub(crate) struct Bench<P: Protocol> {
     pub(crate) machine: P,
     pub(crate) now: Time,
@@ -33,7 +33,7 @@ impl<P: Protocol> Bench<P> {
         bench
     }
 
-    /// Steps the machine, then reports an instant disk sync. [`Bench::step_with_busy_disk`] reports no sync.
+    /// Passes `input` to the state machine, and then reports that all disk writes have completed.
     pub(crate) fn step(&mut self, input: Input<P>) -> StepEffects<P> {
         let grouped = self.step_with_busy_disk(input);
         self.step_with_busy_disk(Input::Synced { took: Duration::ZERO, more: false });

@@ -31,7 +31,7 @@ impl Raft {
         }
     }
 
-    /// Persists entries. Adds the current commit index to the same batch, so that the commit index needs no write of its own.
+    /// Persists entries together with the current commit index, so that the commit index needs no disk write of its own.
     pub(super) fn persist_append(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) {
         if !self.config.note_commit.is_zero() {
             self.persist_commit_index(out);

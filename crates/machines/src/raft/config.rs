@@ -12,15 +12,15 @@ use super::record::Incomplete;
 use crate::defaults;
 use crate::node_id::NodeId;
 
-/// Maximum number of unacknowledged appends per follower. This covers the round trip of a long link. Even full-size appends fill only half
-/// of `LINK_QUEUE_BYTES`.
+/// Maximum number of unacknowledged AppendEntries messages per follower. This is enough to keep a high-latency link busy. Even at full
+/// size, these messages fill only half of the send queue (`LINK_QUEUE_BYTES`).
 const APPEND_WINDOW: usize = 16;
 /// Maximum unacknowledged bytes per follower. This is one second at 64 Mbit/s, so data lost with a connection is resent quickly.
 const APPEND_WINDOW_BYTES: usize = 8 << 20;
-/// Bytes of entries before a snapshot that stay in memory, so that a follower that lags slightly needs no snapshot.
+/// Bytes of log entries that stay in memory after a snapshot has replaced them, so that a slightly lagging follower needs no snapshot.
 const RETAINED_BYTES: usize = 4 << 20;
 /// Maximum bytes of log entries kept in memory, counting 16 bytes plus the command for each entry. Entries that a follower is about to
-/// receive are exempt. Without this limit, the log between two snapshots of a large state could use as much memory as the state.
+/// receive are exempt. Without this limit, the log could grow as large as the application's data between two snapshots.
 const LOG_MEMORY_BYTES: usize = 64 << 20;
 /// Maximum number of entries applied in one step. This takes a few milliseconds, much less than a heartbeat interval.
 const APPLY_BATCH: u64 = 4096;
@@ -29,9 +29,10 @@ const APPLY_BATCH: u64 = 4096;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Config {
     pub id: NodeId,
-    /// A random number that the driver draws at each boot. It lets the node recognise late responses to requests from an earlier boot.
+    /// A random number that is chosen at each start of the node. It lets the node recognise late responses to requests from before a
+    /// restart.
     pub boot_nonce: u64,
-    /// The founding members of the cluster. Must be the same on all founding nodes, and empty on a node that joins later.
+    /// The initial members of the cluster. Must be the same on all these members, and empty on a node that joins later.
     pub initial: Configuration,
     /// A follower starts an election if it receives nothing from a leader for a random time in this range (Raft §5.2).
     pub election_timeout: RangeInclusive<Duration>,
@@ -39,10 +40,10 @@ pub struct Config {
     pub heartbeat: Duration,
     /// Run a pre-vote before each election (thesis §9.6).
     pub pre_vote: bool,
-    /// Enables two rules: a leader steps down if no majority responds (thesis §6.2), and a node with an active leader does not vote (thesis
-    /// §4.2.3). Without the first rule, the second could leave the cluster unavailable.
+    /// Enables two rules: a leader steps down if no majority responds (thesis §6.2), and a follower does not vote while it is in contact
+    /// with a leader (thesis §4.2.3). Without the first rule, the second could leave the cluster unavailable.
     pub check_quorum: bool,
-    /// Size at which an append message or a record of entries counts as full. One entry always fits.
+    /// Size at which an AppendEntries message or a disk record counts as full. A single entry may exceed this size.
     pub max_append_bytes: usize,
     pub window: Window,
     /// Bytes of entries that stay in memory after a snapshot has replaced them, for followers that lag slightly.
@@ -54,8 +55,8 @@ pub struct Config {
     pub apply_batch: u64,
     /// Maximum time that proposals wait to form a batch while earlier entries are uncommitted. Zero disables the wait.
     pub batch_delay: Duration,
-    /// Delay after which a new commit index is persisted, unless an append has persisted it earlier. A restarted node can then apply its
-    /// committed entries without contacting a majority. With zero, the commit index is not persisted.
+    /// Maximum delay before a new commit index is written to disk. After a restart, the node can apply entries up to that index without
+    /// contacting a majority. With zero, the commit index is never written.
     pub note_commit: Duration,
     /// Disk stall timeout. A leader steps down if a write takes this long, provided that the other nodes can form a majority.
     pub disk_patience: Duration,
@@ -63,13 +64,13 @@ pub struct Config {
 
 #[derive(Debug, Error)]
 pub enum ConfigError {
-    /// This node is not one of the founding members.
+    /// This node is not one of the initial members.
     #[error("node {0} is not among the members of its own cluster")]
     NotAMember(NodeId),
-    /// The records do not form a complete log.
+    /// The data on disk does not form a complete Raft log.
     #[error("{0}")]
     Incomplete(#[from] Incomplete),
-    /// Followers would time out between two heartbeats.
+    /// The heartbeat interval is zero, or so long that followers could time out between two heartbeats.
     #[error(
         "the heartbeat ({heartbeat:?}) must be at most half of the shortest election timeout ({election:?}), and above zero: \
          raise --election-timeout or lower --heartbeat"
@@ -96,7 +97,7 @@ impl Hash for Config {
 }
 
 impl Config {
-    /// Returns the default settings for a node of a cluster with the founding `members`.
+    /// Returns the default settings for a node of a cluster that starts with these `members`.
     pub fn new(id: NodeId, boot_nonce: u64, members: impl IntoIterator<Item = NodeId>) -> Self {
         Self {
             id,

@@ -21,7 +21,7 @@ pub struct Configuration {
 pub struct Member {
     /// False for a learner. A learner receives the log but does not count towards majorities until it has caught up (thesis §4.2.1).
     pub voter: bool,
-    /// Network address, for use by the driver and opaque to Raft. Empty if unknown.
+    /// Network address of the member, or empty if unknown. Raft stores the address but does not interpret it.
     pub addr: String,
 }
 
@@ -56,7 +56,7 @@ pub enum Refusal {
     /// The change would remove the last voter.
     #[error("it is the only voter")]
     LastVoter,
-    /// The chosen successor is not a reachable follower with a vote.
+    /// The chosen successor is unreachable, or is not a voting follower.
     #[error("it is not a voter that is connected to the leader")]
     CannotLead,
     /// The chosen node did not take over within an election timeout.
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn redundant_change_or_removal_of_last_voter_is_rejected() {
+    fn invalid_membership_changes_are_rejected() {
         let one = Configuration::of_voters([n(1)]);
         assert_eq!(one.with_change(Change::Remove { node: n(1) }), Err(Refusal::LastVoter));
         assert_eq!(one.with_change(Change::Remove { node: n(2) }), Err(Refusal::NotAMember));

@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// Starts the node as a follower. A sole voter elects itself immediately.
+    /// Starts the node as a follower. If it is the only voter, it becomes the leader immediately.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let alone = BTreeSet::from([self.config.id]);
         if self.configuration().is_majority(&alone) && self.configuration().is_voter(self.config.id) {
@@ -21,10 +21,10 @@ impl Raft {
         } else {
             out.set_timer(Timer::Election, self.election_timeout());
         }
-        self.apply(out); // Apply the entries that the records mark as committed.
+        self.apply(out); // Apply the entries that were known to be committed before the restart.
     }
 
-    /// Starts an election (Raft §5.2). A node that may not campaign, or whose disk has stalled, stays a follower and restarts the timer.
+    /// Starts an election (Raft §5.2). If the node is not a voter or its disk has stalled, it stays a follower and restarts the timer.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
         match self.role {
             Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. }
@@ -153,7 +153,8 @@ impl Raft {
         }
     }
 
-    /// Cancels the pending reads, proposals, installs and transfer of the current role, and reports this to the application.
+    /// Cancels all unfinished work of the current role (reads, proposals, snapshot transfers, a leadership transfer), and reports this to
+    /// the application.
     pub(super) fn leave_role(&mut self, out: &mut Effects<Self>) {
         if mutant!("questions_counted_anew") {
             self.next_read_request_id = 0;
@@ -177,8 +178,8 @@ impl Raft {
         }
     }
 
-    /// Returns true if the leader made contact within the minimum election timeout (vote stickiness, thesis §4.2.3). A leader counts as its
-    /// own active leader, because it would have stepped down without a majority.
+    /// Returns true if a message from the leader arrived within the minimum election timeout (thesis §4.2.3). Also returns true on the
+    /// leader itself, which would have stepped down if it had lost its majority.
     pub(super) fn has_active_leader(&self, now: Time) -> bool {
         self.config.check_quorum
             && !mutant!("no_stickiness")

@@ -16,7 +16,7 @@ pub struct Log {
     entries: VecDeque<Entry>,
     /// Sum of [`Entry::size`] over all entries.
     bytes: usize,
-    /// The configuration in effect at the base, followed by all configurations in `entries`. Never empty.
+    /// The cluster membership just before the first entry, followed by each membership change in `entries`. Never empty.
     configurations: Vec<(Position, Configuration)>,
 }
 
@@ -36,7 +36,7 @@ impl Log {
         self.base.index.next()
     }
 
-    /// Returns the position of the last entry, or the base if the log is empty.
+    /// Returns the position of the last entry. If no entry is in memory, returns the position of the last compacted entry.
     pub fn last(&self) -> Position {
         self.entries.back().map_or(self.base, |entry| entry.position)
     }
@@ -57,7 +57,7 @@ impl Log {
         self.entries.get(self.offset(index)?)
     }
 
-    /// Returns the term and index of the entry at `index`. Also works for the index of the base.
+    /// Returns the term and index of the entry at `index`. Also works for the last compacted entry.
     pub fn position(&self, index: Index) -> Option<Position> {
         if index == self.base.index { Some(self.base) } else { self.get(index).map(|entry| entry.position) }
     }
@@ -79,7 +79,7 @@ impl Log {
         within.cloned().collect()
     }
 
-    /// Clones the entries after `after`, up to and including `through`. `after` must not be before the base.
+    /// Clones the entries with indices in `after + 1..=through`. These entries must not have been compacted.
     pub fn between(&self, after: Index, through: Index) -> Vec<Entry> {
         let place = |index: Index| (index.0 - self.base.index.0) as usize;
         self.entries.range(place(after)..place(through)).cloned().collect()
@@ -97,7 +97,7 @@ impl Log {
         self.entries.push_back(entry);
     }
 
-    /// Removes the entry at `index` and all later entries. `index` must be after the base.
+    /// Removes the entry at `index` and all later entries. That entry must not have been compacted.
     pub fn truncate_from(&mut self, index: Index) {
         let place = self.offset(index).expect("what is gone was applied, hence committed, and stays");
         let removed = self.entries.drain(place.min(self.entries.len())..);
@@ -123,7 +123,7 @@ impl Log {
         Index(self.base.index.0 + place + 1)
     }
 
-    /// Returns the index of the last entry of `term`. The base counts as an entry.
+    /// Returns the index of the last entry of `term`. This may be the last compacted entry.
     pub fn last_index_of(&self, term: Term) -> Option<Index> {
         let index = self.first_index_not_before(term.next()).prev();
         (self.position(index)?.term == term && index > Index(0)).then_some(index)
@@ -134,18 +134,18 @@ impl Log {
         &self.latest().1
     }
 
-    /// Returns the configuration before the latest one, or `None` if the configuration has not changed since the base.
+    /// Returns the configuration before the latest one, or `None` if no entry in memory changes the configuration.
     pub fn earlier_configuration(&self) -> Option<&Configuration> {
         let earlier = self.configurations.len().checked_sub(2)?;
         Some(&self.configurations[earlier].1)
     }
 
-    /// Returns the position of the latest configuration, which may be at or before the base.
+    /// Returns the position of the latest configuration entry, which may already have been compacted.
     pub fn configuration_position(&self) -> Position {
         self.latest().0
     }
 
-    /// Returns the configuration in effect at `index`. `index` must not be before the base.
+    /// Returns the configuration in effect at `index`. `index` must not be before the last compacted entry.
     pub fn configuration_at(&self, index: Index) -> &Configuration {
         let known = self.configurations.iter().rev().find(|(position, _)| position.index <= index);
         &known.unwrap_or(&self.configurations[0]).1
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn configuration_applies_on_append_and_reverts_on_truncation() {
+    fn truncating_log_undoes_membership_change() {
         let mut log = Log::new(Position::ORIGIN, members(1));
         log.push(entry(1, 1, Payload::Noop));
         log.push(entry(1, 2, Payload::Configuration(members(2))));

@@ -1,4 +1,4 @@
-//! The messages between Raft nodes (Raft, Figure 2), and the machine's commands, events and timers.
+//! The messages between Raft nodes (Raft, Figure 2), and the commands, events and timers of a node.
 
 use bytes::Bytes;
 
@@ -8,7 +8,7 @@ use crate::node_id::NodeId;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The sender's term. In a pre-vote request or grant, the term of the proposed election instead.
+    /// The sender's term. Pre-vote requests and granted pre-votes carry the term of the proposed election instead.
     pub term: Term,
     pub body: Body,
 }
@@ -20,7 +20,7 @@ pub enum Body {
         ballot: Ballot,
         /// The candidate's last entry.
         last: Position,
-        /// True in a leadership transfer. A node then votes even if it has an active leader (thesis §4.2.3).
+        /// True in a leadership transfer. The receiver then votes even if it is still in contact with a leader (thesis §4.2.3).
         transfer: bool,
     },
     /// The response to [`Body::RequestVote`].
@@ -37,9 +37,9 @@ pub enum Body {
         round: Round,
         outcome: AppendOutcome,
     },
-    /// A heartbeat that the leader sends while its appends wait for its disk. It carries no information about the log.
+    /// A heartbeat that the leader sends while a disk write delays its `Append` messages. It carries no information about the log.
     Heartbeat {
-        /// The leader's latest read round.
+        /// Number of the leader's latest leadership check for reads.
         round: Round,
     },
     /// Acknowledges a heartbeat without waiting for the follower's disk. It carries no information about the log.
@@ -101,11 +101,11 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
-    /// The leader's latest read round, which the follower acknowledges in its response.
+    /// Number of the leader's latest leadership check for reads. The follower repeats the number in its response.
     pub round: Round,
 }
 
-/// Sequence number of a leadership check within a term. The leader starts a new round for each batch of reads (thesis §6.4).
+/// Sequence number of a leadership check within a term. The leader starts one such check for each batch of reads (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Round(pub u64);
 
@@ -118,15 +118,15 @@ pub enum AppendOutcome {
     Conflict {
         /// The `prev` of the rejected append.
         prev: Position,
-        /// Index at which the leader may retry: the follower's first entry of `term`, or the index after its last entry if its log is too
-        /// short (Raft §5.3, the optimisation at the end).
+        /// Index at which the leader may retry (Raft §5.3, the optimisation at the end). This is the follower's first entry of `term`. If
+        /// the follower's log is too short, it is the index after the last entry.
         first: Index,
         /// Term of the follower's entry at the index of `prev`. `None` if the follower's log is too short.
         term: Option<Term>,
     },
 }
 
-/// Request id, chosen by the application. The event that reports the result carries the same ticket.
+/// Request id, chosen by the application. The event that reports the result carries the same id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Ticket(pub u64);
 
@@ -144,7 +144,7 @@ pub enum Command {
         /// The successor. With `None`, the leader chooses the successor.
         to: Option<NodeId>,
     },
-    /// Begin a snapshot of the applied state. The snapshot becomes valid only after its chunks and `EndSnapshot` have followed.
+    /// Begin a snapshot of the applied state. The application must then send each `SnapshotChunk`, and finally `EndSnapshot`.
     BeginSnapshot,
     /// Persist the next chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
@@ -152,7 +152,7 @@ pub enum Command {
     EndSnapshot,
     /// Discard the partly received snapshot from the leader, because the application cannot decode it.
     GiveUpInstall,
-    /// Provide the chunk that [`Event::ChunkWanted`] requested. Chunk 0 must come from a new view of the currently applied state.
+    /// Provide the snapshot chunk that [`Event::ChunkWanted`] requested. Chunk 0 must start a new snapshot of the currently applied state.
     OfferChunk {
         /// The follower that needs the chunk.
         to: NodeId,
@@ -164,7 +164,7 @@ pub enum Command {
 
 #[derive(Clone, Debug)]
 pub enum Event {
-    /// These entries are committed, and the application must apply them in order. Each entry is reported once per boot.
+    /// These entries are committed, and the application must apply them in order. Entries may be reported again after a restart.
     Committed(Vec<Entry>),
     /// This node, as the leader, appended the command at `position`. The command is committed if an entry with exactly this position is
     /// committed. The command is lost if an entry of another term is committed at the same index.
@@ -182,10 +182,10 @@ pub enum Event {
     /// A follower needs this snapshot chunk. The application must provide it with [`Command::OfferChunk`].
     ChunkWanted {
         to: NodeId,
-        /// Chunk number. For chunk 0, the application opens a new view.
+        /// Chunk number. For chunk 0, the application starts a new snapshot.
         number: u64,
     },
-    /// The leader has stopped sending a snapshot to this follower, so the application can close the view.
+    /// The leader has stopped sending a snapshot to this follower, so the application can release the snapshot.
     ChunksUnwanted { to: NodeId },
     /// A snapshot chunk arrived from the leader. Chunk 0 starts a new snapshot.
     Chunk { number: u64, data: Bytes },
@@ -198,7 +198,7 @@ pub enum Event {
     RoleChanged { role: RoleName, term: Term, leader: Option<NodeId> },
 }
 
-/// A role without its data.
+/// The role of a node, without the state that belongs to the role.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum RoleName {
     Follower,

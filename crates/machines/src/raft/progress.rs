@@ -14,15 +14,15 @@ pub struct Progress {
     /// The follower's log is known to match the leader's log up to this index: `0 <= match_index < next_index`.
     pub match_index: Index,
     pub flow: Flow,
-    /// The latest read round that the follower has acknowledged.
+    /// Number of the latest leadership check for reads that the follower has acknowledged.
     pub round: Round,
     /// Time of the last response of any kind from the follower.
     pub heard: Time,
     /// Time of the last response to an append or a snapshot chunk. Unlike heartbeat replies, these responses wait for the follower's disk.
     pub answered: Time,
-    /// True if both `heard` and `answered` are recent. The leader starts to send a snapshot only to a reachable follower.
+    /// True if the follower has recently responded, also to a message that needed its disk. Only such a follower is sent a snapshot.
     pub reachable: bool,
-    /// The current catch-up round, if the follower is a learner.
+    /// Progress towards promotion to a voter, if the follower is a learner.
     pub catching_up: CatchingUp,
 }
 
@@ -39,14 +39,13 @@ pub struct CatchingUp {
 pub enum Flow {
     /// The leader does not know where the logs match, so it sends one append at a time until the follower accepts one.
     Probe {
-        /// True while an append is in flight. If the append is lost, the response to the next heartbeat provides the same information.
+        /// True while an append is in flight. A lost append needs no retry, because the next heartbeat also probes the follower's log.
         awaiting: bool,
     },
-    /// The logs match, so the leader pipelines appends up to the limits of the window.
+    /// The logs match, so the leader sends several appends without waiting for responses.
     Replicate {
         /// The last index and the size in bytes of each unacknowledged append.
         in_flight: VecDeque<(Index, usize)>,
-        /// Total size of the appends in `in_flight`.
         bytes: usize,
     },
     /// The follower needs entries that the leader has compacted, so the leader sends a snapshot, one chunk at a time.
@@ -82,7 +81,7 @@ pub struct Window {
     pub bytes: usize,
 }
 
-/// A free slot for one more append to a follower.
+/// Permission to send one more append to a follower without exceeding the in-flight limits.
 #[derive(Debug)]
 pub enum Room<'a> {
     Probe { awaiting: &'a mut bool },
@@ -90,7 +89,7 @@ pub enum Room<'a> {
 }
 
 impl Room<'_> {
-    /// Fills the slot with an append of `size` bytes whose last entry has index `last`.
+    /// Records that an append of `size` bytes was sent. `last` is the index of its last entry.
     pub fn take(self, last: Index, size: usize) {
         match self {
             Self::Probe { awaiting } => *awaiting = true,
@@ -123,7 +122,7 @@ impl Progress {
         (self.heard, self.answered, self.reachable) = (now, now, true);
     }
 
-    /// Returns a slot for another append with entries, or `None` if the leader must wait for the follower.
+    /// Returns permission to send another append with entries, or `None` if the leader must wait for the follower.
     pub fn room(&mut self, window: Window) -> Option<Room<'_>> {
         match &mut self.flow {
             Flow::Probe { awaiting } => (!*awaiting).then_some(Room::Probe { awaiting }),
@@ -142,7 +141,8 @@ impl Progress {
         self.next_index = self.next_index.max(index.next());
         let can_pipeline = match &mut self.flow {
             Flow::Probe { .. } => true,
-            // The follower also acknowledges heartbeats during an install. Only a match that covers the snapshot ends the install.
+            // The follower also acknowledges heartbeats while it receives a snapshot. The transfer ends only when the acknowledged index
+            // reaches the snapshot's last entry.
             Flow::Snapshot(install) => install.last.is_some_and(|last| index >= last.index),
             Flow::Replicate { in_flight, bytes } => {
                 while let Some((_, size)) = in_flight.pop_front_if(|(last, _)| *last <= index) {
@@ -158,7 +158,8 @@ impl Progress {
         has_advanced
     }
 
-    /// Records that the follower rejected the append after `prev`, and backs off to `retry`. Returns false if the rejection is stale.
+    /// Records that the follower rejected the append whose previous index was `prev`. Replication resumes at index `retry`. Returns false
+    /// if the rejection is stale.
     pub fn refused(&mut self, prev: Index, retry: Index) -> bool {
         let current = match &self.flow {
             Flow::Probe { .. } => prev == self.next_index.prev(),
@@ -179,7 +180,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stale_rejection_does_not_change_progress() {
+    fn leader_ignores_stale_rejection_from_follower() {
         let mut progress = Progress::new(Position { term: super::super::Term(1), index: Index(10) }, Time::ZERO);
         assert!(progress.refused(Index(10), Index(4)));
         assert_eq!(progress.next_index, Index(4));

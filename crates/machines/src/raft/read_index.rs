@@ -14,7 +14,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// Queues a read for the next round. Drops the read if no leader is known.
+    /// Queues a read until the next leadership check. Drops the read if no leader is known.
     pub(super) fn read(&mut self, ticket: Ticket, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Leader(leader) => leader.reads.pending.push(Reader::Local(ticket)),
@@ -26,7 +26,7 @@ impl Raft {
         Self::flush_soon(out);
     }
 
-    /// Queues a follower's read index request for the next round.
+    /// Queues a follower's `ReadIndex` request until the next leadership check.
     pub(super) fn on_read_index(&mut self, from: NodeId, request_id: u64, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.reads.pending.push(Reader::Follower { node: from, request_id });
@@ -34,8 +34,8 @@ impl Raft {
         }
     }
 
-    /// Starts a new round for all pending reads. Returns false if no reads are pending, or if no entry of this term is committed yet. Until
-    /// such an entry is committed, a new leader's commit index may be out of date (Raft §8).
+    /// Starts one leadership check for all pending reads. Returns false if no reads are pending. Also returns false until an entry of this
+    /// term is committed, because a new leader's commit index may be out of date (Raft §8).
     pub(super) fn open_read_round(&mut self) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let reads = &mut leader.reads;
@@ -48,7 +48,7 @@ impl Raft {
         true
     }
 
-    /// Serves the reads of all rounds that a majority has acknowledged.
+    /// Serves the reads for which a majority has confirmed that this node is still the leader.
     pub(super) fn confirm_reads(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let reads = &mut leader.reads;
@@ -110,7 +110,7 @@ impl Raft {
         self.serve_reads(out);
     }
 
-    /// Serves the reads whose read index has been applied. These reads survive a role change, because a confirmed index stays valid.
+    /// Serves each read once the log is applied up to its read index. This works in any role, because a confirmed read index stays valid.
     pub(super) fn serve_reads(&mut self, out: &mut Effects<Self>) {
         for (_, tickets) in self
             .pending_reads

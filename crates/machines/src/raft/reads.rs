@@ -9,11 +9,12 @@ use crate::protocol::Time;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {
-    /// The round that was started last.
+    /// Number of the latest leadership check.
     pub(super) round: Round,
-    /// Reads that are not yet assigned to a round.
+    /// Reads that wait for the next leadership check to start.
     pub(super) pending: Vec<Reader>,
-    /// Rounds that a majority has not confirmed yet, oldest first. Each has the commit index at its start, and its readers.
+    /// Leadership checks that a majority has not confirmed yet, oldest first. Each has the commit index at its start, and the waiting
+    /// reads.
     pub(super) rounds: VecDeque<(Round, Index, Vec<Reader>)>,
 }
 
@@ -25,7 +26,8 @@ pub(super) enum Reader {
 }
 
 impl LeaderReads {
-    /// Removes all reads and returns the tickets of the local ones. Followers detect the leader change by themselves.
+    /// Removes all reads, and returns the ids of those that this node's application requested. Followers cancel their own reads when they
+    /// notice the change of leader.
     pub(super) fn take_local(&mut self) -> Vec<Ticket> {
         let waiting = self.rounds.drain(..).flat_map(|(_, _, readers)| readers).chain(self.pending.drain(..));
         waiting

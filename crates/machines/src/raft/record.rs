@@ -2,8 +2,8 @@
 //!
 //! A snapshot is stored in chunks, in the same sequence of records as everything else. Other records may lie between its chunks. At
 //! [`Record::SnapshotBegin`], recovery starts to build a second state next to the current one. At [`Record::SnapshotEnd`], the second state
-//! replaces the current one, and all records before the snapshot become obsolete. Recovery ignores a snapshot without an end record, which
-//! results from a crash or an abandoned install.
+//! replaces the current one, and all records before the snapshot become obsolete. A crash or an aborted transfer can leave a snapshot
+//! without an end record. Recovery ignores such a snapshot.
 
 use bytes::Bytes;
 use thiserror::Error;
@@ -18,11 +18,11 @@ use crate::node_id::NodeId;
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Record {
     HardState(HardState),
-    /// Appends consecutive entries. Any existing entries from the first one's index onwards are removed first.
+    /// Appends consecutive entries. They replace all existing entries at the same or higher indices.
     Append(Vec<Entry>),
     SnapshotBegin(Checkpoint),
-    /// A copy of the existing entries after the snapshot's last entry, written directly after `SnapshotBegin`. Unlike `Append`, this record
-    /// does not truncate the current log, so a crash in the middle of the copy loses no entries.
+    /// The log entries that are newer than the snapshot, written again directly after `SnapshotBegin`. Unlike `Append`, this record does
+    /// not truncate the current log, so a crash while they are written loses no entries.
     SnapshotTail(Vec<Entry>),
     /// A chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
@@ -76,7 +76,7 @@ pub struct Checkpoint {
 /// Rebuilds the persistent state of a node by replaying its records.
 #[derive(Clone, Debug)]
 pub struct Recovery {
-    /// `None` if earlier records are missing and no complete snapshot has replaced them yet.
+    /// The state replayed so far, or `None` if the log has a gap that no complete snapshot covers yet.
     state: Option<Stored>,
     /// The state that is built from the snapshot in progress. It replaces `state` when the snapshot is complete.
     snapshot_state: Option<Stored>,
@@ -94,7 +94,6 @@ pub(super) struct Stored {
 /// The effect of a replayed record on the application's state.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Recovered {
-    /// The record does not affect the application.
     Nothing,
     /// A snapshot begins, and its chunks follow.
     Begun,
@@ -110,7 +109,7 @@ pub enum Recovered {
 pub struct Incomplete;
 
 impl Recovery {
-    /// Starts a recovery. `initial` holds the founding members of the cluster.
+    /// Starts a recovery. `initial` holds the members with which the cluster was created.
     pub fn new(initial: Configuration) -> Self {
         let log = Log::new(Position::ORIGIN, initial);
         Self {
@@ -164,7 +163,7 @@ impl Recovery {
 }
 
 impl Stored {
-    /// Returns false if the entries would leave a gap in the log or overlap the snapshot.
+    /// Appends `entries` to the log. Returns false if they would leave a gap or overlap the snapshot.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|entry| entry.position.index) else { return true };
         if first < self.log.first_index() || first > self.log.last().index.next() {

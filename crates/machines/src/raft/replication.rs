@@ -78,8 +78,8 @@ impl Raft {
         for (ticket, position) in tickets {
             out.emit(Event::Proposed { ticket, position });
         }
-        self.advance_commit(out); // A sole voter commits here, so this must come after the `Proposed` events.
-        self.confirm_reads(out); // A sole voter receives no responses, so it confirms its reads here.
+        self.advance_commit(out); // With a single voter, this commits at once, so it must follow the `Proposed` events.
+        self.confirm_reads(out); // With a single voter, no response will arrive to confirm the reads.
     }
 
     /// Returns true if the queued proposals should wait until the earlier entries are committed. Proposals that arrive during the wait then
@@ -101,8 +101,8 @@ impl Raft {
         true
     }
 
-    /// Appends entries to the leader's log, sends them to the followers, and then persists them, so that all disks write in parallel
-    /// (thesis §10.2.1). All later effects wait for the leader's disk; see the order of effects in [`crate::protocol`].
+    /// Appends entries to the leader's log. Sends them to the followers before persisting them, so that all disks write in parallel (thesis
+    /// §10.2.1). All later outputs wait for the leader's disk write (see [`crate::protocol`]).
     pub(super) fn append_and_send(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) {
         for entry in &entries {
             self.log.push(entry.clone());
@@ -120,14 +120,14 @@ impl Raft {
         leader.progress.get_mut(&peer).is_some_and(|progress| progress.room(self.config.window).is_some())
     }
 
-    /// Sends the entries that the follower lacks, up to the limits of its window.
+    /// Sends the entries that the follower lacks, as far as the in-flight limits allow.
     fn send_entries(&mut self, peer: NodeId, out: &mut Effects<Self>) {
         let term = self.term();
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         while progress.next_index <= self.log.last().index && !matches!(progress.flow, Flow::Snapshot(_)) {
-            // Check for compacted entries even if the window is full. Lost appends cannot be resent after compaction, so the window would
-            // stay full for ever.
+            // Check whether the follower needs a snapshot before checking the in-flight limits. Lost appends cannot be resent after
+            // compaction, so they would count as in flight for ever.
             if mutant!("full_window_stays_full") && progress.room(self.config.window).is_none() {
                 return;
             }
@@ -151,8 +151,8 @@ impl Raft {
         // If the previous entry is compacted, use `Position::ORIGIN`. It matches every log, so the follower simply acknowledges.
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
-        // The append must wait for the disk, because its commit index may depend on entries that are not durable yet. A plain heartbeat can
-        // be sent in the meantime. A sole voter sends none, because it elects itself instantly and its term may not be durable yet.
+        // The append waits for the disk, because its commit index may cover entries that are not durable yet. Send a plain heartbeat in the
+        // meantime. Skip this if the leader is the only voter, because its term may then not be durable yet.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -171,8 +171,8 @@ impl Raft {
             progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
             responsive.extend(is_responsive.then_some(*peer));
         }
-        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks cannot be checked first, because
-        // this leader cannot send them anything to persist.
+        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks may have stalled too, but a leader
+        // with a stalled disk cannot send entries to test them.
         let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -202,7 +202,7 @@ impl Raft {
         }
     }
 
-    /// Handles a heartbeat reply. The reply shows that the follower is alive, but not that its disk makes progress.
+    /// Handles a heartbeat reply. The reply proves that the follower is alive, although its disk may have stalled.
     pub(super) fn on_heartbeat_reply(&mut self, now: Time, from: NodeId, round: Round, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         if round > leader.reads.round {
@@ -246,7 +246,7 @@ impl Raft {
                 }
             }
             AppendOutcome::Conflict { prev, first, term } => {
-                // Back off by a whole term (Raft §5.3). If this log has entries of the follower's term, retry after the last of them.
+                // Back off by a whole term (Raft §5.3). If the leader has entries of the conflicting term, retry after the last of them.
                 // Otherwise retry at the follower's first entry of that term.
                 let own_last_of_term = term.and_then(|term| self.log.last_index_of(term));
                 progress.refused(prev.index, own_last_of_term.map_or(first, Index::next));
@@ -261,8 +261,8 @@ impl Raft {
     /// Commits the entries that a majority has stored, if the last of them is from the current term. Entries of older terms are committed
     /// only indirectly, by a later entry of the current term (Raft §5.4.2, Figure 8).
     ///
-    /// The leader counts its own log without waiting for its disk. This is safe, because the resulting effects are released only after its
-    /// own [`Record::Append`](super::Record::Append) is durable.
+    /// The leader counts itself towards the majority before its own disk write completes. This is safe, because the commit is reported only
+    /// after the leader's [`Record::Append`](super::Record::Append) is durable.
     pub(super) fn advance_commit(&mut self, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let own = self.log.last().index;
@@ -332,12 +332,12 @@ impl Raft {
             );
             self.conflict_at(prev)
         };
-        // `Appended` must wait until the log is durable, but a heartbeat reply depends on no record. Even the leader's term need not be
-        // durable here, because the nodes that elected the leader have persisted it.
+        // `Appended` must wait for the disk, so answer a heartbeat at once with `HeartbeatReply`. This node need not persist the leader's
+        // term first, because the nodes that elected the leader have persisted it.
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }
-        // If the disk has stalled, skip the responses to heartbeats, because they would only pile up in the queue.
+        // If the disk has stalled, send no `Appended` for heartbeats, because these responses would pile up behind the disk write.
         if !is_heartbeat || !self.disk_stands_still(now) {
             self.send(from, Body::Appended { round, outcome }, out);
         }

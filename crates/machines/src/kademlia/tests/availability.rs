@@ -26,14 +26,14 @@ fn join(net: &mut Net, number: u8, config: Config) {
     net.start(at(number), Config { contacts: vec![at(1), at(2)], ..config });
 }
 
-/// Starts a read-only node, as dht-put does.
+/// Starts a read-only node, like the one in the `dht-put` tool.
 fn client(net: &mut Net, bootstrap_addr: Endpoint) -> Endpoint {
     net.start(at(250), Config { read_only: true, ..config(250) });
     net.command(at(250), Command::Bootstrap(vec![bootstrap_addr]));
     at(250)
 }
 
-/// Returns the running nodes, from the closest to the farthest.
+/// Returns the running nodes, sorted by distance from `item`.
 fn by_distance(net: &Net, item: &Item) -> Vec<Endpoint> {
     let mut nodes: Vec<_> = net.hosts.keys().copied().filter(|node| !net.offline.contains(node)).collect();
     nodes.sort_by_key(|node| net.node(*node).id(Family::V4).map(|id| id.distance(item.target())));
@@ -61,7 +61,7 @@ fn new_nodes_receive_items_close_to_their_id() {
 }
 
 #[test]
-fn item_moves_to_next_closest_nodes_when_holders_stop() {
+fn item_is_copied_to_other_nodes_after_node_failures() {
     let mut net = Net::with_nodes(20);
     net.put(at(1), &item(0));
     net.offline.extend(by_distance(&net, &item(0)).into_iter().take(5));
@@ -70,7 +70,7 @@ fn item_moves_to_next_closest_nodes_when_holders_stop() {
 }
 
 #[test]
-fn items_survive_rolling_restart_without_state() {
+fn items_survive_if_nodes_are_wiped_one_by_one() {
     let mut net = Net::with_nodes(3);
     net.put(at(1), &item(0));
     for number in 1..=3 {
@@ -81,7 +81,7 @@ fn items_survive_rolling_restart_without_state() {
 }
 
 #[test]
-fn handover_does_not_extend_the_lifetime() {
+fn item_keeps_its_expiry_time_when_copied_to_new_node() {
     let mut net = Net::with_nodes(2);
     net.put(at(1), &item(0));
     net.run(LIFETIME - 10 * MINUTE);
@@ -122,7 +122,7 @@ fn search_waits_for_a_slow_node_but_not_for_ever() {
 }
 
 #[test]
-fn copy_counts_only_if_it_is_read_back() {
+fn put_counts_only_copies_that_it_can_read_back() {
     let mut net = Net::with_nodes(3);
     let asker = client(&mut net, at(1));
     net.tamper = |from, reply| reply.item = reply.item.take().filter(|_| from != at(2));
@@ -131,7 +131,7 @@ fn copy_counts_only_if_it_is_read_back() {
 }
 
 #[test]
-fn nodes_at_one_public_address_each_keep_a_copy() {
+fn put_reaches_all_nodes_even_if_they_share_ip_address() {
     let mut net = Net::with_nodes(0);
     let public = |port: u8| Endpoint::new([203, 0, 113, 1].into(), port.into());
     (1..=6).for_each(|port| net.start(public(port), Config { contacts: vec![public(1)], ..config(port) }));
@@ -141,7 +141,7 @@ fn nodes_at_one_public_address_each_keep_a_copy() {
 }
 
 #[test]
-fn update_reaches_all_holders_if_value_fills_datagram() {
+fn update_reaches_all_copies_even_if_value_fills_datagram() {
     let mut net = Net::with_nodes(8);
     for seq in 1..=2 {
         let asker = client(&mut net, at(1));
@@ -150,7 +150,7 @@ fn update_reaches_all_holders_if_value_fills_datagram() {
 }
 
 #[test]
-fn full_store_rejects_new_items_and_keeps_the_others() {
+fn node_rejects_new_items_when_its_storage_is_full() {
     let mut net = Net::with_nodes(0);
     net.start(at(1), Config { limits: Limits { items: 10, ..Limits::default() }, ..config(1) });
     let writer = client(&mut net, at(1));
@@ -163,7 +163,7 @@ fn full_store_rejects_new_items_and_keeps_the_others() {
 }
 
 #[test]
-fn put_finds_the_few_nodes_that_store_items() {
+fn put_succeeds_even_if_few_nodes_accept_writes() {
     let mut net = Net::with_nodes(100);
     net.tamper = |from, reply| reply.token = reply.token.take().filter(|_| [at(17), at(51), at(88)].contains(&from));
     for number in 0..10 {
@@ -174,7 +174,7 @@ fn put_finds_the_few_nodes_that_store_items() {
 }
 
 #[test]
-fn cas_goes_only_to_nodes_that_returned_the_item() {
+fn put_omits_compare_and_swap_if_node_lacks_item() {
     let mut net = Net::with_nodes(3);
     let asker = client(&mut net, at(1));
     let mut places = net.get(asker, &version(1, b"")).places;
@@ -189,7 +189,7 @@ fn cas_goes_only_to_nodes_that_returned_the_item() {
 }
 
 #[test]
-fn only_the_first_query_wants_nodes_of_both_networks() {
+fn only_first_query_requests_both_ipv4_and_ipv6_nodes() {
     let mut net = Net::with_nodes(20);
     net.start(at(99), Config { read_only: true, networks: vec![(Family::V4, None), (Family::V6, None)], ..config(99) });
     net.command(at(99), Command::Bootstrap(vec![at(1)]));
@@ -221,7 +221,7 @@ fn restarted_node_gets_the_items_that_it_has_missed() {
 }
 
 #[test]
-fn restore_keeps_newest_version_and_ignores_address_limit() {
+fn node_restores_newest_version_of_every_saved_item() {
     let limits = Limits { items_per_source: 1, ..Limits::default() };
     let (mut node, from) = (Kademlia::new(Config { limits, ..config(1) }), Endpoint::new([203, 0, 113, 1].into(), 1));
     for item in [item(0), version(2, b"b"), version(1, b"a")] {

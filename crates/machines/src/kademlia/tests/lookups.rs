@@ -37,7 +37,7 @@ fn queried_contact(next: LookupQuery) -> Option<Contact> {
 }
 
 #[test]
-fn many_nodes_at_one_address_displace_only_one_honest_node() {
+fn attacker_with_one_ip_address_displaces_only_one_node() {
     let honest: Vec<_> = (1..=8).map(|host| node(100 + host, host, 1)).collect();
     let liars: Vec<_> = (1..=16).map(|port| node(port as u8, 99, port)).collect();
     let mut lookup = Lookup::new(TARGET, honest.clone(), &[], false);
@@ -46,7 +46,7 @@ fn many_nodes_at_one_address_displace_only_one_honest_node() {
 }
 
 #[test]
-fn node_listed_at_wrong_address_is_still_found() {
+fn lookup_finds_node_even_if_first_given_wrong_address() {
     let (honest, wrong_listing) = (node(5, 1, 1), node(5, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![wrong_listing, node(50, 3, 3)], &[], false);
     let responder = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != wrong_listing.at);
@@ -54,7 +54,7 @@ fn node_listed_at_wrong_address_is_still_found() {
 }
 
 #[test]
-fn response_with_stolen_id_does_not_displace_real_node() {
+fn lookup_finds_node_even_if_attacker_uses_its_id() {
     let (honest, liar) = (node(5, 1, 1), node(60, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![honest, liar], &[], false);
     let responder = |next: LookupQuery| Some(Contact { id: honest.id, at: next.at });

@@ -33,7 +33,7 @@ fn search_finds_eight_closest_nodes() {
 }
 
 #[test]
-fn item_is_found_while_one_holder_is_online() {
+fn search_finds_item_even_if_only_one_copy_is_left() {
     let mut net = Net::with_nodes(40);
     let item = Item::mutable(&key(), "name".into(), 1, "5:value".into());
     let stored = net.put(at(3), &item);
@@ -50,7 +50,7 @@ fn item_is_found_while_one_holder_is_online() {
 }
 
 #[test]
-fn newer_version_is_found_and_older_version_is_rejected() {
+fn item_can_be_replaced_only_by_newer_version() {
     let mut net = Net::with_nodes(20);
     let version = |seq: i64, value: &'static str| Item::mutable(&key(), "".into(), seq, value.into());
     net.put(at(1), &version(5, "1:a"));
@@ -105,7 +105,7 @@ fn item_expires_unless_renewed() {
 }
 
 #[test]
-fn offline_node_is_evicted_and_added_again_on_return() {
+fn routing_table_drops_node_only_while_it_is_offline() {
     let mut net = Net::with_nodes(10);
     net.offline.extend([at(2), at(3)]);
     net.run(Duration::from_secs(40 * 60));
@@ -128,7 +128,7 @@ fn dead_bootstrap_address_does_not_block_join() {
 }
 
 #[test]
-fn queries_of_earlier_join_do_not_affect_next_join() {
+fn node_joins_network_despite_repeated_bootstrap_requests() {
     let mut net = Net::with_nodes(12);
     net.offline.insert(at(4));
     net.start(at(99), config(99));
@@ -140,7 +140,7 @@ fn queries_of_earlier_join_do_not_affect_next_join() {
 }
 
 #[test]
-fn timed_out_node_is_listed_again_after_it_sends_query() {
+fn unresponsive_node_is_found_again_after_it_sends_query() {
     let mut net = Net::with_nodes(3);
     net.offline.insert(at(2));
     net.run(Duration::from_secs(16 * 60)); // long enough for a ping to node 2 to time out
@@ -152,7 +152,7 @@ fn timed_out_node_is_listed_again_after_it_sends_query() {
 }
 
 #[test]
-fn restart_with_new_id_replaces_old_routing_entry() {
+fn routing_entry_is_replaced_if_node_restarts_with_new_id() {
     let mut net = Net::with_nodes(4);
     for seed in 50..60 {
         net.start(at(2), Config { contacts: vec![at(1)], ..config(seed) });

@@ -1,4 +1,4 @@
-//! Tests of the protocol rules, mostly with scripted inputs to a single machine.
+//! Tests of the protocol rules. Most of them send prepared messages to a single node.
 
 use std::time::Duration;
 
@@ -43,7 +43,7 @@ fn token(node: &mut Bench<Kademlia>, from: Endpoint, target: Id) -> Bytes {
 }
 
 #[test]
-fn token_is_valid_for_one_address_and_target_for_10_minutes() {
+fn write_token_is_bound_to_address_item_and_time() {
     let mut node = node();
     let item = Item::immutable("1:a".into());
     let token = token(&mut node, at(2), item.target());
@@ -80,7 +80,7 @@ fn put_with_invalid_signature_is_rejected() {
 }
 
 #[test]
-fn response_with_wrong_address_or_transaction_is_ignored() {
+fn node_ignores_response_that_matches_no_query() {
     let mut node = node();
     let effects = node.step(Input::Requested(crate::kademlia::Command::Bootstrap(vec![at(2)])));
     let (_, request) = effects.sent.into_iter().find(|(to, _)| *to == at(2)).expect("it is asked");
@@ -97,7 +97,7 @@ fn response_with_wrong_address_or_transaction_is_ignored() {
 }
 
 #[test]
-fn query_sender_is_pinged_before_entering_routing_table() {
+fn node_pings_sender_before_adding_it_to_routing_table() {
     let mut node = node();
     let mut message = query(Method::Ping);
     let Body::Query(query) = &mut message.body else { panic!("it is one") };
@@ -124,7 +124,7 @@ fn responses_are_rate_limited_per_public_address() {
 }
 
 #[test]
-fn repeated_put_with_a_wrong_cas_is_rejected() {
+fn compare_and_swap_is_checked_even_if_item_is_unchanged() {
     let mut node = node();
     let item = Item::mutable(&ed25519_dalek::SigningKey::from_bytes(&[7; 32]), "".into(), 5, "1:a".into());
     let token = token(&mut node, at(2), item.target());
@@ -134,7 +134,7 @@ fn repeated_put_with_a_wrong_cas_is_rejected() {
 }
 
 #[test]
-fn error_is_never_longer_than_its_query() {
+fn error_response_is_never_longer_than_query() {
     let mut node = node();
     let id = "2:id20:aaaaaaaaaaaaaaaaaaaa";
     let queries = [
@@ -153,7 +153,7 @@ fn error_is_never_longer_than_its_query() {
 }
 
 #[test]
-fn only_an_item_makes_a_datagram_exceed_1024_bytes() {
+fn datagram_exceeds_1024_bytes_only_if_it_carries_item() {
     let mut net = Net::with_nodes(30);
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
     for length in (0..=995).step_by(71) {
