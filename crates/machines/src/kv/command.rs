@@ -96,13 +96,10 @@ pub struct Versioned {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    Set {
-        version: u64,
-    },
+    /// The key was set.
+    Set { version: u64 },
     /// The key was deleted, or did not exist.
-    Deleted {
-        existed: bool,
-    },
+    Deleted { existed: bool },
     /// The condition did not hold; nothing changed.
     ConditionFailed {
         /// Current value of the key, or `None` if the key does not exist.
