@@ -16,8 +16,7 @@ use std::collections::{BTreeSet, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use sha2::{Digest, Sha256};
 
-/// Number of evicted client names that are stored together as one batch (a "generation"). A full batch is sorted once, and later dropped as
-/// a whole.
+/// Number of evicted client names per batch (a "generation"). A full batch is sorted once, and later dropped as a whole.
 pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
 /// Number of full batches of evicted client names to keep. They hold about a million names, or eleven days at one name per second.
 pub(super) const FORGOTTEN_GENERATIONS: usize = 4;
