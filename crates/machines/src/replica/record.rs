@@ -22,7 +22,7 @@ pub enum Record {
     Promise(Promise),
     /// Consecutive entries that were appended. They replace all existing entries from their first offset on.
     Append(Vec<Entry>),
-    /// The commit offset. It is not written after every commit, so it can be behind the real commit offset.
+    /// The commit offset. It is not stored after every commit, so the stored value can be out of date.
     Committed(Offset),
     SnapshotBegin {
         /// The node's vote at the start of the snapshot.
@@ -30,7 +30,7 @@ pub enum Record {
         /// Summary of the entries that the snapshot replaces.
         base: Base,
     },
-    /// Existing log entries after the base of the current snapshot. They are stored again because the older records become obsolete.
+    /// Log entries that follow the snapshot in progress. They are stored again because all records before the snapshot will be deleted.
     SnapshotTail(Vec<Entry>),
     /// One chunk of the current snapshot.
     SnapshotChunk(Bytes),
@@ -38,7 +38,7 @@ pub enum Record {
     SnapshotEnd,
 }
 
-/// Vote: a term and the node that this node voted for in that term.
+/// A vote: the term, and the candidate that this node voted for in that term.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Promise {
     pub term: Term,
@@ -89,7 +89,7 @@ pub enum RecoverError {
 pub(super) struct Stored {
     pub(super) vote: Promise,
     pub(super) log: Log,
-    /// Key-value state at the base of the log.
+    /// Key-value state from the latest snapshot. The entries of `log` are not applied yet.
     pub(super) state: State,
     pub(super) committed: Offset,
 }
@@ -98,7 +98,7 @@ pub(super) struct Stored {
 #[derive(Debug)]
 pub struct Recovery {
     vote: Promise,
-    /// `None` if earlier entries are missing and no complete snapshot has replaced them yet.
+    /// The recovered log. `None` if entries are missing and no complete snapshot has replaced them yet.
     log: Option<Log>,
     state: State,
     pending_snapshot: Option<PendingSnapshot>,
@@ -109,7 +109,7 @@ pub struct Recovery {
 struct PendingSnapshot {
     log: Log,
     restorer: Restorer,
-    /// First error in a chunk. A snapshot with an error is discarded.
+    /// The first error from decoding the chunks. A snapshot with an error is discarded.
     error: Option<SnapshotError>,
 }
 

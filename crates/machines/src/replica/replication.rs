@@ -12,7 +12,7 @@ use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// A follower's description of its log: its epochs, its base offset and its last offset.
+/// Summary of a follower's log: the first offset of each epoch, the last compacted offset and the last offset.
 pub(super) type LogSummary = (Vec<(Epoch, Offset)>, Offset, Offset);
 
 impl Replica {
@@ -71,7 +71,7 @@ impl Replica {
         self.persist_commit(out);
     }
 
-    /// Sends a live follower the entries that it lacks, until its window is full.
+    /// Sends a live follower the entries that it lacks, up to the limit on bytes in flight.
     pub(super) fn send_entries(&mut self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         if !self.peers.get(&to).is_some_and(|peer| peer.is_alive) {
             return;
@@ -123,7 +123,7 @@ impl Replica {
     pub(super) fn send_probe(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let next = leader.followers.get(&to).map_or(self.log.last().offset.next(), |progress| progress.next);
-        // If the previous entry is compacted, send `Position::ORIGIN` instead. The probe then only triggers a response.
+        // If the previous entry is compacted, send `Position::ORIGIN` instead. The append then cannot check that the logs match.
         let prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
         let append = Append {
             epoch: leader.epoch,
@@ -153,8 +153,7 @@ impl Replica {
         }
     }
 
-    /// Persists the commit offset if it has advanced. Called only together with other records, because it is not worth a disk write of its
-    /// own.
+    /// Persists the commit offset if it has advanced. Call this only along with other writes, to avoid an extra disk write.
     pub(super) fn persist_commit(&mut self, out: &mut Effects<Self>) {
         if self.persisted_commit < self.commit {
             self.persisted_commit = self.commit;
@@ -184,7 +183,7 @@ impl Replica {
         progress.on_response(sent, now);
         if let Flow::Install(install) = &progress.flow {
             if matched < install.chunk.base.at.offset {
-                return; // the follower has not installed the full copy yet
+                return; // the follower has not installed the full copy of the state yet
             }
             let view = install.view;
             progress.flow = Flow::Probe { sent: false };
@@ -198,7 +197,7 @@ impl Replica {
         self.continue_transfer(out);
     }
 
-    /// Handles a rejected append. Resends from the last common entry, or starts a full copy if that entry is not available.
+    /// Handles a rejected append. Resends the entries after the last common entry, or sends the whole state if those are not available.
     pub(super) fn on_histories(
         &mut self,
         now: Time,
@@ -220,9 +219,9 @@ impl Replica {
             return;
         }
         match common.filter(|at| self.log.contains(*at)) {
-            // Ignore the rejection if the probe for this offset is already sent. Each append in flight causes its own rejection.
+            // Ignore this rejection if the entries were already resent. Every append that was in flight causes a separate rejection.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
-            // Move `matched` back at most once per resend interval. Otherwise each stale rejection would resend a whole window.
+            // Lower `matched` at most once per resend interval. Otherwise each stale rejection would cause many entries to be resent.
             Some(at)
                 if at.offset < progress.matched
                     && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}
@@ -246,7 +245,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if the response belongs to this leader's epoch. A response with a higher term ends the epoch.
+    /// Returns true if the response belongs to this node's current leadership. Steps down if the response has a higher term.
     fn is_response_for_this_epoch(&mut self, now: Time, epoch: Epoch, term: Term, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         if term > leader.epoch.term {

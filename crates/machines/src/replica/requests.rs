@@ -142,7 +142,7 @@ impl Replica {
         Answer::Value { value, version, role: self.role(), offset: self.applied, lag: self.lag(now) }
     }
 
-    /// Responds to the pending reads whose offset has been applied.
+    /// Responds to the reads that were waiting for an offset that this node has since applied.
     pub(super) fn serve_reads(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut ready = Vec::new();
         for (id, pending) in &self.requests {
@@ -258,7 +258,7 @@ impl Replica {
                     Rule::Lowest | Rule::Highest if self.may_start_election() && self.has_waited_for_peers(now) => {
                         self.become_leader(now, Reason::Promoted, out);
                     }
-                    // Decide at the election timeout. By then, the live peers have reported their positions.
+                    // Wait for the election timeout, so that the live peers can first report how far their logs reach.
                     Rule::Lowest | Rule::Highest => {}
                 }
             }

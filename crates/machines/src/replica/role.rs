@@ -26,13 +26,13 @@ pub(super) struct Follower {
     pub(super) reason: Reason,
     /// Set while a rollback waits for the application to save the affected writes in a file.
     pub(super) diverged: Option<Diverged>,
-    /// Set once this node has objected to a rollback of its writes. Never used with `Rule::Vote`.
+    /// Set once this node has warned the leader that a rollback would discard writes. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
-    /// Last entry in common with the leader. Set only if a full copy must replace the later entries, because they cannot be rolled back.
+    /// Last entry in common with the leader. Set only if a rollback is impossible, so that the node needs the leader's whole state.
     pub(super) resync_fork: Option<Position>,
-    /// True if the writes after `resync_fork` are not saved in a file yet, because a snapshot has replaced some of them.
+    /// True if some writes after `resync_fork` are compacted and therefore could not be saved in a file yet.
     pub(super) has_unsaved_writes: bool,
-    /// Full copy that this node is receiving from the leader.
+    /// The full copy of the leader's state that this node is receiving.
     pub(super) incoming: Option<Box<Incoming>>,
 }
 
@@ -52,8 +52,8 @@ pub(super) struct Diverged {
     pub(super) fork: Position,
 }
 
-/// A follower's report that a rollback would discard some of its writes. Unless the rule is `Vote`, the follower delays the rollback until
-/// the leader responds that it has also accepted writes.
+/// A follower's warning to the leader that a rollback would discard writes. The follower delays the rollback until the leader responds that
+/// it has accepted writes of its own. Never used with `Rule::Vote`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -65,7 +65,7 @@ pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
     pub(super) restorer: Restorer,
-    /// The complete copy. It is installed after the values that exist only in the old state are saved in a file.
+    /// The fully received state. It replaces the old state once the values that would be lost are saved in a file.
     pub(super) complete_state: Option<State>,
 }
 
@@ -84,15 +84,15 @@ pub(super) enum Stage {
 #[derive(Debug)]
 pub(super) struct Leader {
     pub(super) epoch: Epoch,
-    /// Offset of the first entry of this epoch.
+    /// Offset of the first entry that this leader has appended.
     pub(super) first: Offset,
     pub(super) followers: BTreeMap<NodeId, Progress>,
-    /// Writes that the next flush appends to the log.
+    /// Queued writes that are not in the log yet.
     pub(super) proposals: Vec<(RequestId, EncodedRequest)>,
     /// Writes that are in the log but not yet acknowledged.
     pub(super) writes: BTreeMap<Offset, RequestId>,
     pub(super) transfer: Option<Transfer>,
-    /// Number of writes since the last `HashDue` entry.
+    /// Number of writes since the leader last started a comparison of state hashes.
     pub(super) writes_since_hash: u64,
     pub(super) is_resend_timer_set: bool,
     pub(super) is_note_timer_set: bool,
@@ -103,12 +103,12 @@ pub(super) struct Leader {
 pub(super) struct Transfer {
     /// Requested new leader. `None` selects the first follower that catches up.
     pub(super) to: Option<NodeId>,
-    /// The node that was sent `TakeOver`. While this node is connected, the leader sends `TakeOver` to no other node, because both could
-    /// become leaders.
+    /// The follower that the leader has told to take over. While this follower is connected, the leader tells no other follower, because
+    /// both could become leaders.
     pub(super) successor: Option<NodeId>,
     /// Number of times that `TakeOver` was resent to the successor.
     pub(super) repeats: u8,
-    /// An earlier successor that did not take over. The leader prefers any other follower.
+    /// A follower that was told to take over but did not. The leader prefers any other follower.
     pub(super) failed_successor: Option<NodeId>,
     /// Time at which the leader abandons the transfer.
     pub(super) until: Time,
@@ -128,7 +128,7 @@ pub(super) struct Progress {
     /// Offset of the next entry to send. Always greater than `matched`.
     pub(super) next: Offset,
     pub(super) flow: Flow,
-    /// Time when the leader started to track this follower, usually the start of the epoch.
+    /// Time when the leader started to track this follower, usually the time of its election.
     pub(super) created_at: Time,
     /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
     /// response may have waited in a socket while the leader was paused.
@@ -137,16 +137,15 @@ pub(super) struct Progress {
     pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
     pub(super) resends: u32,
-    /// Size of the log up to `matched`. Saved when compaction removes that entry, so that the lag in bytes stays known.
+    /// Size of the log up to `matched`. Recorded before that entry is compacted, so that the follower's lag in bytes stays known.
     pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// The leader's last offset at some earlier time, paired with that time. When the follower reaches this offset, `behind_since` is set
-    /// to that time.
+    /// A past end of the leader's log, and when it was recorded. `behind_since` moves to that time once the follower gets there.
     pub(super) lag_checkpoint: (Offset, Time),
-    /// True from the start of a full copy until the follower has caught up. Meanwhile the leader keeps the entries that the follower lacks.
+    /// True while the follower catches up through a full copy of the state. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) is_recovering: bool,
-    /// Time when the follower last reported a log that ends before `matched`.
+    /// Time when the follower last reported fewer entries than it had already acknowledged.
     pub(super) last_regression: Option<Time>,
     /// Last commit offset that was sent to the follower.
     pub(super) sent_commit: Offset,
@@ -159,7 +158,7 @@ pub(super) struct Progress {
 pub(super) enum Flow {
     /// Sends one append at a time until the logs are known to match. `sent` is true while an append is in flight.
     Probe { sent: bool },
-    /// Sends appends until the window is full. `in_flight` has the last offset and the size of each unacknowledged append.
+    /// Pipelines appends up to a byte limit. `in_flight` has the last offset and the size of each unacknowledged append.
     Stream { in_flight: Vec<(Offset, usize)> },
     /// Sends a full copy of the state, one chunk at a time.
     Install(Box<Install>),
@@ -174,7 +173,7 @@ pub(super) struct Install {
 }
 
 impl Progress {
-    /// Creates the progress of a follower whose log is still unknown.
+    /// Creates the replication progress for a follower whose log is still unknown.
     pub(super) fn new(last: Offset, now: Time) -> Self {
         Self {
             matched: Offset(0),
@@ -223,7 +222,7 @@ impl Progress {
         }
     }
 
-    /// Abandons the full copy, so that the log no longer keeps entries for this follower. Returns the view that the caller must close.
+    /// Stops sending the full copy of the state and keeping entries for this follower. Returns the copy's view for the caller to close.
     pub(super) fn abandon_copy(&mut self) -> Option<ViewId> {
         self.is_recovering = false;
         let Flow::Install(install) = &self.flow else { return None };

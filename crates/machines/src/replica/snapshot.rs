@@ -12,7 +12,7 @@ use crate::protocol::Effects;
 
 /// Maximum number of entries that one step compacts. Freeing more memory at once would delay writes for too long.
 const MAX_TRIM_ENTRIES: u64 = 2000;
-/// Compaction starts when the log exceeds the backlog by more than `backlog / TRIM_SLACK_DIVISOR`.
+/// Compaction starts when the log exceeds `Config::backlog` by more than `backlog / TRIM_SLACK_DIVISOR`.
 const TRIM_SLACK_DIVISOR: u64 = 16;
 /// Memory overhead of one entry and its undo data, in bytes. Measured as the growth of a process during 60,000 small writes.
 const ENTRY_MEMORY: u64 = 350;
@@ -80,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// Abandons the snapshot and the hashes that become invalid when the state is rolled back to `offset`.
+    /// Abandons any snapshot in progress and any state hashes that a rollback to `offset` makes invalid.
     pub(super) fn invalidate_views_after(&mut self, offset: Offset) {
         if let Some(taking) = self.snapshot.in_progress.take_if(|taking| taking.base.at.offset >= offset) {
             self.state.close_view(taking.view);
@@ -90,7 +90,7 @@ impl Replica {
         }
     }
 
-    /// Saves `matched_bytes` for each follower whose last matched entry is about to be compacted, so that its lag in bytes stays known.
+    /// Records the log size at each lagging follower's offset before compaction, so that the follower's lag in bytes stays known.
     fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
@@ -100,8 +100,8 @@ impl Replica {
         }
     }
 
-    /// Compacts the oldest entries while the log is larger than the backlog. Keeps the entries that no snapshot covers, and those that a
-    /// follower needs after a full copy.
+    /// Compacts the oldest entries while the log is larger than `Config::backlog`. Keeps the entries that no snapshot covers yet. Also
+    /// keeps the entries that a follower needs after it has received a full copy of the state.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
         let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
@@ -130,7 +130,7 @@ impl Replica {
         self.log.bytes_after(offset) + self.log.last().offset.since(offset) * ENTRY_MEMORY
     }
 
-    /// Returns the memory that the log uses, including the old values in the undo data.
+    /// Returns the memory that the log uses, including the old values that are kept for rollbacks.
     pub(super) fn log_memory(&self) -> u64 {
         let entries = self.log.last().offset.since(self.log.base().at.offset);
         self.log.kept_bytes() + entries * ENTRY_MEMORY + self.undo.bytes()

@@ -34,7 +34,7 @@ impl Protocol for Replica {
             Input::Requested(Command::Introduced { peer }) => drop(self.introduce(peer)),
             Input::Requested(Command::NoPeer) => {
                 self.forget_unnamed();
-                self.finish_rejoin(out); // this node may have no other peers to wait for
+                self.finish_rejoin(out); // the removed peer may have been the last one that this node was waiting for
             }
             Input::Synced { .. } => {}
         }
@@ -78,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// Lets a node that lost its data ([`Replica::without_memory`]) vote again, once it has caught up with every peer.
+    /// Allows voting again after a data loss ([`Replica::without_memory`]), once this node has caught up with every peer.
     fn finish_rejoin(&mut self, out: &mut Effects<Self>) {
         let own = self.log.last().reach();
         let has_all = |peer: &Peer| peer.last_contact.is_some() && peer.last.reach() <= own;
@@ -88,7 +88,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if `peer` is a member of the cluster. An unknown name is accepted as long as an unnamed peer remains.
+    /// Returns true if `peer` is a member of the cluster. A new name is accepted if the name of some member is still unknown.
     pub(super) fn introduce(&mut self, peer: NodeId) -> bool {
         if self.peers.contains_key(&peer) {
             return true;
@@ -101,8 +101,8 @@ impl Replica {
         true
     }
 
-    /// Removes an unnamed peer that turned out to be a duplicate. The smaller majority is safe, because that peer was never a separate
-    /// node.
+    /// Removes a peer whose name was unknown and that has turned out to be a duplicate. The majority may safely shrink, because that peer
+    /// was never a separate node.
     fn forget_unnamed(&mut self) {
         if self.unnamed > 0 && self.config.unnamed > 0 {
             self.unnamed -= 1;
@@ -174,7 +174,7 @@ impl Replica {
         match &self.role {
             Role::Leader(_) => self.send_probe(now, to, out),
             Role::Follower(_) | Role::Candidate(_) => {
-                // A node with a wrong state reports an empty log, so that no peer waits for it to become the leader.
+                // A node whose state hash is wrong reports an empty log, so that no peer expects this node to become the leader.
                 let last = if self.has_hash_mismatch { Position::ORIGIN } else { self.election_position() };
                 let alive = Body::Alive { last, leader: self.leader() };
                 self.send(to, alive, out);

@@ -23,7 +23,7 @@ impl Replica {
         }
     }
 
-    /// Sends `TakeOver` to the successor once it has all entries.
+    /// Tells the successor to take over the leadership (`TakeOver`) once the successor has all entries.
     pub(super) fn continue_transfer(&mut self, out: &mut Effects<Self>) {
         let last = self.log.last().offset;
         if self.commit < last {
@@ -52,7 +52,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if a successor has almost caught up, so that new writes must wait.
+    /// Returns true if the successor in a leadership transfer has almost caught up. The leader then holds back new writes.
     pub(super) fn is_almost_handed_over(&self) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let Some(Transfer { to, .. }) = leader.transfer else { return false };
@@ -94,7 +94,7 @@ impl Replica {
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 
-    /// Handles the leader's `TakeOver`: requests votes without a pre-vote, or becomes the leader at once if the rule has no votes.
+    /// Takes over at the leader's request. Starts an election without a pre-vote, or leads at once if no votes are needed.
     pub(super) fn on_take_over(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let is_leader = follower.leader.is_some_and(|leadership| leadership.leader == from);

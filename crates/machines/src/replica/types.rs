@@ -36,8 +36,8 @@ impl fmt::Debug for Offset {
     }
 }
 
-/// Identifies one period of leadership by its term and a random id. Without votes, two leaders can have the same term, and the random id
-/// distinguishes their entries (like the replication id of Redis, PSYNC).
+/// Identifies one period of leadership by its term and a random id. If elections need no votes, two leaders can have the same term. The
+/// random id then distinguishes their entries (like the replication id of Redis, PSYNC).
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Epoch {
     pub term: Term,
@@ -63,7 +63,7 @@ impl Position {
     /// The position before the first entry.
     pub const ORIGIN: Self = Self { epoch: Epoch { term: Term(0), history: 0 }, offset: Offset(0) };
 
-    /// Returns the key that decides which log is more up to date: the term, then the offset (Raft §5.4.1).
+    /// Returns the sort key for deciding which log is more up to date: the term, then the offset (Raft §5.4.1).
     pub const fn reach(self) -> (Term, Offset) {
         (self.epoch.term, self.offset)
     }
@@ -83,9 +83,9 @@ pub struct Entry {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Payload {
-    /// First entry of an epoch, which a new leader appends.
+    /// The first entry that a new leader appends.
     Begin,
-    /// New in-sync set, including the leader (`sync` mode only). Later writes are acknowledged when all these nodes have them.
+    /// Changes the in-sync set: the nodes, including the leader, that must store each later write (`sync` mode only).
     InSync(BTreeSet<NodeId>),
     /// A change of the store, as an encoded [request](crate::kv::command::SessionRequest).
     Write(Bytes),
@@ -115,7 +115,7 @@ impl fmt::Debug for StateHash {
     }
 }
 
-/// Size that each entry adds to its payload, in memory and in messages.
+/// Fixed overhead of each entry in bytes, in memory and in messages.
 const ENTRY_BYTES: usize = 32;
 
 impl Entry {
@@ -155,7 +155,7 @@ impl Rule {
         }
     }
 
-    /// Returns true if `a` wins against `b` when their logs are equally up to date.
+    /// Returns true if node `a` wins the tie-break against node `b` when their logs are equally up to date.
     pub fn prefers(self, a: NodeId, b: NodeId) -> bool {
         match self {
             Self::Lowest | Self::Vote => a < b,

@@ -192,7 +192,7 @@ impl Wire for Record {
     }
 }
 
-/// Flag in the kind byte of an entry. It is set if an epoch follows, which is omitted when the previous entry has the same epoch.
+/// Flag in an entry's type byte that is set if the entry's epoch follows. The epoch is omitted if the previous entry has the same one.
 const NEW_EPOCH: u8 = 0x80;
 
 fn put_entries(out: &mut BytesMut, entries: &[Entry]) {
@@ -536,7 +536,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_are_rejected_or_round_trip(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
+        fn decoding_then_encoding_returns_same_bytes(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
             let bytes = Bytes::from([vec![tag], rest].concat());
             if let Ok(message) = Message::decode(bytes.clone()) {
                 prop_assert_eq!(encoded(&message), bytes.clone());
@@ -556,7 +556,7 @@ mod tests {
     }
 
     #[test]
-    fn huge_entry_count_is_rejected_without_allocation() {
+    fn decoder_rejects_huge_entry_count_before_allocating() {
         let mut bytes = BytesMut::new();
         bytes.put_u8(2);
         bytes.put_u32(u32::MAX);

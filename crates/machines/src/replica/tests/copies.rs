@@ -1,4 +1,4 @@
-//! Tests of full copies from the leader to a follower.
+//! Tests of sending a full copy of the leader's state to a follower.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
     sent_to(effects, 2).into_iter().filter_map(number).collect()
 }
 
-/// Makes the leader start a full copy for node 2.
+/// Makes the leader start to send a full copy of its state to node 2.
 fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
     let Some((epoch, _)) = leader.machine().log().histories().last().copied() else { panic!("it leads") };
     let (base, last) = (Offset(0), Offset(0));
@@ -20,7 +20,7 @@ fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
 }
 
 #[test]
-fn full_copy_interleaved_with_appends_survives_restart() {
+fn copied_state_survives_restart_of_follower() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("copied", "yes").remove(0), false);
@@ -36,7 +36,7 @@ fn full_copy_interleaved_with_appends_survives_restart() {
 }
 
 #[test]
-fn leader_ends_full_copy_when_follower_has_caught_up() {
+fn leader_stops_copying_state_when_follower_has_caught_up() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
@@ -48,7 +48,7 @@ fn leader_ends_full_copy_when_follower_has_caught_up() {
 }
 
 #[test]
-fn returning_follower_gets_new_full_copy() {
+fn leader_restarts_state_copy_when_follower_reconnects() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     begin_copy(&mut leader);
@@ -60,7 +60,7 @@ fn returning_follower_gets_new_full_copy() {
 }
 
 #[test]
-fn chunk_of_another_copy_is_not_accepted() {
+fn follower_does_not_mix_chunks_of_different_state_copies() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let effects = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
@@ -76,7 +76,7 @@ fn chunk_of_another_copy_is_not_accepted() {
 }
 
 #[test]
-fn stale_chunk_does_not_roll_back_state() {
+fn follower_ignores_outdated_state_copy() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     follower.rest_of_copy(at(1, 5), 5, "a", "5");
@@ -88,7 +88,7 @@ fn stale_chunk_does_not_roll_back_state() {
 }
 
 #[test]
-fn full_copy_keeps_later_entries_that_leader_also_has() {
+fn follower_keeps_entries_newer_than_copied_state() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=7, "a"), 7);
     follower.bench.machine.has_hash_mismatch = true; // simulates a failed hash comparison
@@ -102,7 +102,7 @@ fn full_copy_keeps_later_entries_that_leader_also_has() {
 }
 
 #[test]
-fn leader_skips_chunks_that_follower_already_has() {
+fn leader_skips_chunks_if_follower_already_has_them() {
     let mut leader = leader(config(1));
     for (id, key) in (1..).zip(["a", "b", "c"]) {
         leader.write(id, key, vec![b'x'; 300 << 10].into());
@@ -114,7 +114,7 @@ fn leader_skips_chunks_that_follower_already_has() {
 }
 
 #[test]
-fn follower_drops_full_copy_after_catching_up_by_appends() {
+fn follower_drops_state_copy_after_catching_up_from_log() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
@@ -124,7 +124,7 @@ fn follower_drops_full_copy_after_catching_up_by_appends() {
 }
 
 #[test]
-fn follower_restarts_full_copy_after_missing_chunk() {
+fn follower_restarts_state_copy_if_chunk_is_missing() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let effects = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);
@@ -136,7 +136,7 @@ fn follower_restarts_full_copy_after_missing_chunk() {
 }
 
 #[test]
-fn duplicate_rejections_cause_only_one_resend() {
+fn leader_resends_only_once_after_duplicate_rejections() {
     let mut leader = leader(config(1));
     for id in 1..=20 {
         leader.write(id, "a", "1".into());

@@ -20,7 +20,7 @@ fn chunks_to(effects: &StepEffects<Replica>, to: usize) -> usize {
     effects.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
 }
 
-/// Returns a leader that has compacted entries that its follower still lacks.
+/// Returns a leader whose follower lacks entries that are already compacted.
 fn leader_with_compacted_log() -> Bench<Replica> {
     let mut bench = leader(Config { backlog: 8000, ..config(2) });
     appended(&mut bench, 2, 1);
@@ -35,7 +35,7 @@ fn leader_with_compacted_log() -> Bench<Replica> {
 }
 
 #[test]
-fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
+fn leader_abandons_state_copy_if_follower_times_out() {
     let mut bench = leader_with_compacted_log();
     let epoch = epoch(&bench);
     let rejection = |whole| Body::Histories {
@@ -60,7 +60,7 @@ fn full_copy_is_abandoned_on_timeout_and_restarted_on_return() {
 }
 
 #[test]
-fn follower_lag_in_bytes_is_known_after_compaction() {
+fn leader_reports_follower_lag_even_after_log_compaction() {
     let bench = leader_with_compacted_log();
     let follower = bench.machine.followers(bench.now)[0];
     assert_eq!(follower.entries, bench.machine.log().last().offset.0 - 1);
@@ -69,7 +69,7 @@ fn follower_lag_in_bytes_is_known_after_compaction() {
 }
 
 #[test]
-fn resends_to_slow_follower_back_off() {
+fn leader_resends_less_often_if_follower_is_slow() {
     let mut bench = leader(config(2));
     appended(&mut bench, 2, 1);
     put(&mut bench, 1, "key", "value");
@@ -88,7 +88,7 @@ fn resends_to_slow_follower_back_off() {
 }
 
 #[test]
-fn candidate_retries_early_if_election_timeout_is_a_range() {
+fn candidate_retries_sooner_if_election_timeout_is_random() {
     let vote = Config { rule: Rule::Vote, ..config(3) };
     let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
     let spread = *timeout.end() - *timeout.start();
@@ -102,7 +102,7 @@ fn candidate_retries_early_if_election_timeout_is_a_range() {
 }
 
 #[test]
-fn write_is_acknowledged_after_required_copies_are_durable() {
+fn write_is_acknowledged_only_after_enough_nodes_store_it() {
     let semi_sync = Config { replication: Replication::SemiSync, ..config(3) };
     let mut bench = leader(semi_sync);
     for follower in [2, 3] {
@@ -126,7 +126,7 @@ fn leader_has_voted_for_itself() {
 }
 
 #[test]
-fn empty_leader_steps_down_when_peer_with_data_returns() {
+fn leader_without_data_steps_down_if_peer_has_data() {
     let mut empty = Bench::start(Replica::recover(config(3), []).unwrap());
     empty.advance_time(*empty.machine.config().election_timeout.end());
     empty.fire(Timer::Election);
@@ -139,7 +139,7 @@ fn empty_leader_steps_down_when_peer_with_data_returns() {
 }
 
 #[test]
-fn leader_steps_down_if_majority_agrees_on_another_hash() {
+fn leader_steps_down_if_majority_has_different_state_hash() {
     let verified = |theirs: [u8; 2]| {
         let mut bench = leader(config(3));
         put(&mut bench, 1, "key", "value");
@@ -160,7 +160,7 @@ fn leader_steps_down_if_majority_agrees_on_another_hash() {
 }
 
 #[test]
-fn node_with_wrong_state_reports_empty_log() {
+fn node_reports_empty_log_if_its_state_is_corrupt() {
     let mut bench = Bench::start(Replica::recover(config(2), []).unwrap());
     bench.machine.has_hash_mismatch = true;
     bench.advance_time(Duration::from_secs(2));
@@ -169,7 +169,7 @@ fn node_with_wrong_state_reports_empty_log() {
 }
 
 #[test]
-fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
+fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     let mut bench = leader(config(2));
     let step_down = |to| {
         Input::Requested(Command::Ask { id: RequestId(9), ask: Ask::StepDown { to }, timeout: Duration::from_secs(60) })
@@ -200,7 +200,7 @@ fn transfer_pauses_writes_once_successor_is_almost_caught_up() {
 
 /// If two followers received `TakeOver`, both could become leaders of the same term.
 #[test]
-fn transfer_sends_take_over_to_one_successor_at_a_time() {
+fn leader_asks_only_one_follower_at_a_time_to_take_over() {
     let mut bench = leader(config(3));
     put(&mut bench, 1, "key", "value");
     let last = bench.machine.log().last().offset.0;
@@ -216,7 +216,7 @@ fn transfer_sends_take_over_to_one_successor_at_a_time() {
 }
 
 #[test]
-fn backlog_limit_counts_memory_overhead_of_small_entries() {
+fn log_size_limit_includes_memory_overhead_of_entries() {
     let mut bench = leader(Config { backlog: 40_000, ..config(2) });
     for number in 0..1000 {
         put(&mut bench, number, "key", "x");
@@ -232,7 +232,7 @@ fn backlog_limit_counts_memory_overhead_of_small_entries() {
 }
 
 #[test]
-fn log_is_kept_until_follower_catches_up_after_full_copy() {
+fn leader_keeps_entries_until_follower_has_caught_up() {
     let mut bench = leader_with_compacted_log();
     let (epoch, backlog) = (epoch(&bench), bench.machine.config().backlog);
     let (histories, first) = (vec![(epoch, Offset(1))], Offset(1));
@@ -275,10 +275,10 @@ fn log_is_kept_until_follower_catches_up_after_full_copy() {
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
-/// In `sync` mode, uncommitted writes wait for this follower. If the leader abandoned the copy because of their size, they would never be
-/// committed.
+/// In `sync` mode, writes cannot be committed until the follower has the copy. If the leader abandoned the copy because too many writes are
+/// waiting, those writes would never be committed.
 #[test]
-fn full_copy_continues_while_writes_wait_for_the_follower() {
+fn uncommitted_writes_do_not_abort_state_copy() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });
     for number in 0..200 {
         put(&mut bench, number, "key", &"x".repeat(100));
@@ -296,7 +296,7 @@ fn full_copy_continues_while_writes_wait_for_the_follower() {
 }
 
 #[test]
-fn full_copy_is_abandoned_if_log_grows_too_large() {
+fn leader_abandons_state_copy_if_log_grows_too_large() {
     let mut bench = leader_with_compacted_log();
     let (epoch, first) = (epoch(&bench), Offset(1));
     let rejection = |bench: &Bench<Replica>| {

@@ -82,7 +82,7 @@ impl TestNode {
         self.fire(Timer::Flush)
     }
 
-    /// Delivers an append from the leader `from`. The append has the epoch of its last entry.
+    /// Delivers an append from the leader `from`. The leader's epoch is taken from the last entry.
     pub(super) fn append(
         &mut self,
         from: usize,
@@ -119,7 +119,7 @@ impl TestNode {
         self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
-    /// Delivers one chunk of a full copy from node 1, which leads term 1 and whose log ends at `last`.
+    /// Delivers one chunk of a full copy of the state. The sender is node 1, the leader of term 1, whose log ends at `last`.
     pub(super) fn chunk(
         &mut self,
         base: Position,
@@ -142,7 +142,7 @@ impl TestNode {
         self.receive(1, 1, Body::Chunk(chunk))
     }
 
-    /// Delivers all chunks except the first of a full copy in which `key` has `value`.
+    /// Delivers the rest of a full copy of the state, after its first chunk. In the copied state, `key` has `value`.
     pub(super) fn rest_of_copy(
         &mut self,
         base: Position,

@@ -15,7 +15,7 @@ fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
     events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
 }
 
-/// Acts as a new leader that sends conflicting entries, overrules the node's objection, and sends the entries again.
+/// Plays a new leader that sends conflicting entries. When the node warns that it would lose writes, the leader insists and resends.
 fn force_append(
     node: &mut TestNode,
     from: usize,
@@ -41,7 +41,7 @@ fn with_a_snapshot() -> TestNode {
 }
 
 #[test]
-fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
+fn follower_saves_writes_before_rolling_them_back() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
@@ -62,7 +62,7 @@ fn diverged_writes_are_rolled_back_only_after_they_are_saved() {
 }
 
 #[test]
-fn fork_inside_snapshot_makes_follower_request_full_copy() {
+fn follower_requests_state_copy_if_rollback_is_impossible() {
     let mut node = with_a_snapshot();
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert_eq!(rejected(&effects).len(), 1);
@@ -72,13 +72,13 @@ fn fork_inside_snapshot_makes_follower_request_full_copy() {
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = TestNode::restarted(config(2), node.records);
     assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
-    // A later leader has the same entries as this node, so the full copy becomes unnecessary.
+    // A later leader has the same entries as this node, so the node does not need a copy of the state any more.
     node.append_in_epoch(1, epoch(3), at(1, 6), Vec::new(), 6);
     assert!(!node.machine().differs());
 }
 
 #[test]
-fn snapshot_values_are_saved_before_full_copy_replaces_them() {
+fn follower_saves_its_values_before_installing_state_copy() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert!(rejected(&effects).is_empty(), "it does not know yet which values the leader has: {effects:?}");
@@ -103,14 +103,14 @@ fn snapshot_values_are_saved_before_full_copy_replaces_them() {
     }
 }
 
-/// The node must install the copy although it has already applied later entries. Otherwise it could never follow the new leader.
+/// The node must install the leader's older state although it has applied later entries. Otherwise it could never follow the new leader.
 #[test]
-fn older_full_copy_is_installed_if_fork_is_compacted() {
+fn follower_accepts_older_state_if_it_cannot_roll_back() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let base = Base { at: at(1, 3), bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
     let chunks = state_chunks("b", "3").into_iter().chain([Bytes::new()]);
     for (number, data) in (0..).zip(chunks) {
-        // Each chunk is sent three times, because the node first objects, then saves its writes, and only then accepts the copy.
+        // Send each chunk three times. The node first warns about the rollback, then saves its writes, and then accepts the chunk.
         for _ in 0..3 {
             let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
             let (base, data) = (base.clone(), data.clone());
@@ -126,7 +126,7 @@ fn older_full_copy_is_installed_if_fork_is_compacted() {
 }
 
 #[test]
-fn late_heartbeat_for_compacted_entry_is_acknowledged() {
+fn follower_acknowledges_late_heartbeat_after_log_compaction() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let effects = node.append(1, at(1, 4), Vec::new(), 4);
     assert_eq!(
@@ -136,7 +136,7 @@ fn late_heartbeat_for_compacted_entry_is_acknowledged() {
 }
 
 #[test]
-fn hash_from_another_epoch_is_ignored() {
+fn leader_ignores_state_hash_from_another_term() {
     let mut leader = leader(config(1));
     let due = leader.machine().log().last().offset.next();
     leader.ask(1, Ask::Verify);
@@ -162,7 +162,7 @@ fn hash_from_another_epoch_is_ignored() {
 }
 
 #[test]
-fn follower_delays_rollback_while_objection_is_unanswered() {
+fn follower_warns_leader_before_rolling_back_writes() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     let again = |node: &mut TestNode| node.append(3, at(1, 4), entries(2, 5..=5, "b"), 4);
@@ -174,7 +174,7 @@ fn follower_delays_rollback_while_objection_is_unanswered() {
 }
 
 #[test]
-fn leader_without_writes_hands_over_to_a_node_with_writes() {
+fn leader_hands_over_if_peer_has_more_writes() {
     let mut node = leader(config(1));
     let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
     assert_eq!((node.machine().role(), sent_to(&effects, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));

@@ -49,7 +49,7 @@ fn follower_rejects_leader_with_stale_term() {
 }
 
 #[test]
-fn preferred_leader_ignores_other_leader_of_same_term() {
+fn leader_with_lower_id_wins_if_terms_are_equal() {
     let mut node = leader(config(1));
     let term = node.machine().term();
     node.append_in_epoch(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
@@ -57,7 +57,7 @@ fn preferred_leader_ignores_other_leader_of_same_term() {
 }
 
 #[test]
-fn paused_leader_without_majority_rejects_write() {
+fn leader_rejects_write_after_losing_its_majority() {
     let mut node = leader(votes());
     node.bench.advance_time(node.machine().config().timeout() * 2);
     let effects = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
@@ -65,7 +65,7 @@ fn paused_leader_without_majority_rejects_write() {
 }
 
 #[test]
-fn read_that_waited_for_an_offset_reports_current_lag() {
+fn delayed_read_reports_current_replication_lag() {
     let mut node = TestNode::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
@@ -74,7 +74,7 @@ fn read_that_waited_for_an_offset_reports_current_lag() {
 }
 
 #[test]
-fn node_behind_a_live_peer_does_not_become_leader() {
+fn node_does_not_become_leader_if_peer_is_ahead() {
     let mut node = TestNode::new(config(1));
     node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
@@ -85,7 +85,7 @@ fn node_behind_a_live_peer_does_not_become_leader() {
 }
 
 #[test]
-fn stale_acks_after_pause_do_not_confirm_leadership() {
+fn delayed_acknowledgements_do_not_confirm_leadership() {
     let mut node = leader(votes());
     assert!(
         !node.machine().leads(node.bench.now),
@@ -106,7 +106,7 @@ fn stale_acks_after_pause_do_not_confirm_leadership() {
 }
 
 #[test]
-fn follower_echoes_send_time_of_leader() {
+fn follower_echoes_timestamp_of_leader_in_response() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     node.bench.advance_time(node.machine().config().heartbeat);
@@ -121,7 +121,7 @@ fn follower_echoes_send_time_of_leader() {
 }
 
 #[test]
-fn timed_out_write_is_invisible_until_it_has_enough_copies() {
+fn write_is_invisible_until_enough_nodes_store_it() {
     let mut node = leader(votes());
     node.write(1, "a", "unseen".into());
     node.bench.advance_time(std::time::Duration::from_secs(6));
@@ -140,7 +140,7 @@ fn timed_out_write_is_invisible_until_it_has_enough_copies() {
 }
 
 #[test]
-fn sync_write_waits_until_smaller_in_sync_set_is_durable() {
+fn write_waits_until_removal_of_slow_follower_is_durable() {
     let mut node = leader(Config { replication: Replication::Sync, ..config(1) });
     for other in [2, 3] {
         node.appended(other, 2);
@@ -178,7 +178,7 @@ fn delete_is_replicated_to_followers() {
 }
 
 #[test]
-fn follower_keeps_old_state_until_full_copy_is_complete() {
+fn follower_keeps_old_state_until_new_state_is_complete() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("b", "5").remove(0), false);
@@ -202,7 +202,7 @@ fn follower_persists_entries_before_acknowledging() {
 }
 
 #[test]
-fn promotion_right_after_start_waits_for_peers() {
+fn newly_started_node_waits_for_peers_before_promotion() {
     let mut node = TestNode::new(config(3));
     assert!(answers(&node.ask(1, Ask::Promote { force: false })).is_empty(), "it has heard nobody");
     node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
@@ -217,7 +217,7 @@ fn promotion_right_after_start_waits_for_peers() {
 }
 
 #[test]
-fn sync_leader_without_votes_must_reach_an_in_sync_node() {
+fn isolated_node_does_not_become_leader_in_sync_mode() {
     let sync = || Config { replication: Replication::Sync, ..config(3) };
     let in_sync = || {
         let set = Entry { position: at(1, 1), payload: Payload::InSync([n(1), n(2), n(3)].into()) };
@@ -244,9 +244,9 @@ fn follower_keeps_uncommitted_entries_when_leader_changes() {
     assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
 }
 
-/// Node 2 has lost its disk. An earlier majority may have depended on its votes and on its copies of writes.
+/// Node 2 has lost its disk, and with it the votes and writes that an earlier majority may have relied on.
 #[test]
-fn node_with_lost_disk_votes_only_after_catching_up() {
+fn node_must_catch_up_before_voting_if_it_lost_its_disk() {
     let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };
     let machine = Replica::recover(config, []).unwrap().without_memory();
     let mut node = TestNode { bench: Bench::start(machine), records: Vec::new() };
