@@ -108,7 +108,7 @@ pub struct Faults {
     pub duplication: u32,
     /// Range of message delays. Different delays reorder messages.
     pub delay: RangeInclusive<Duration>,
-    /// Probability of a partition per tick. A one-way cut of a link, a two-way cut and the isolation of a node are equally likely.
+    /// Probability of a partition per tick. It is equally likely to block one direction of a link, block both, or isolate a node.
     pub cut: u32,
     /// Duration of a partition.
     pub cut_for: RangeInclusive<Duration>,
@@ -144,7 +144,7 @@ impl Faults {
         }
     }
 
-    /// Draws random rates, so that each kind of fault is absent in some runs and rare or frequent in others.
+    /// Draws random fault rates, so that each kind of fault is absent for some seeds and rare or frequent for others.
     pub fn draw(rng: &mut ChaCha8Rng) -> Self {
         let mut up_to = |most| draw_rate(rng, most);
         Self {
@@ -234,7 +234,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn tally_counts_each_fault_kind_separately() {
+    fn each_kind_of_fault_is_counted_separately() {
         let (own, other) = (Kind::Own("members"), Kind::Own("others"));
         let kinds: Vec<_> = Kind::ALL.into_iter().chain([own, other]).collect();
         for kind in &kinds {

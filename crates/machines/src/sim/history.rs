@@ -1,4 +1,4 @@
-//! Checks whether the client history of one key is linearizable.
+//! Checks whether the client operations on one key are linearizable.
 //!
 //! The search follows Wing and Gong, "Testing and Verifying Concurrent Objects" (1993), with the cache of visited configurations from Lowe,
 //! "Testing for Linearizability" (2017). Each key is checked separately, because linearizability is a local property (Herlihy and Wing,
@@ -17,8 +17,7 @@ pub trait Operation<S> {
 #[derive(Clone, Debug)]
 pub struct Span<O> {
     pub called: u64,
-    /// Time of the return, not before `called`. `None` if the operation never returned: such an operation may take effect at any time after
-    /// the call, or not at all.
+    /// Time at which the operation returned. If `None`, the operation may take effect at any time after the call, or never.
     pub returned: Option<u64>,
     /// The operation with its result.
     pub operation: O,
@@ -34,8 +33,8 @@ pub enum Verdict {
     Undecided,
 }
 
-/// Searches for an order of the operations that explains every result, starting from the state `initial`. Visits at most
-/// `max_configurations` configurations.
+/// Searches for an order of the operations that explains every result, starting from the state `initial`. Stops after `max_configurations`
+/// search states.
 pub fn check<S, O>(history: &[Span<O>], initial: S, max_configurations: usize) -> Verdict
 where
     S: Clone + Eq + Hash,
@@ -55,7 +54,7 @@ where
         if visited.len() > max_configurations {
             return Verdict::Undecided;
         }
-        // An operation can come next only if it was called before the earliest return of all operations that are not yet ordered.
+        // An operation can be placed next only if it started before any other unplaced operation returned.
         let mut earliest_return = u64::MAX;
         let mut candidates = Vec::new();
         for (place, span) in done.iter().enumerate().skip(configuration.low) {
@@ -71,7 +70,7 @@ where
             if span.called <= earliest_return && !configuration.open_used.contains(&place) {
                 let Some(state) = span.operation.apply(&configuration.state) else { continue };
                 if state == configuration.state {
-                    continue; // an operation without a result and without an effect can be left out
+                    continue; // an unanswered operation that changes nothing can be left out
                 }
                 let mut next = configuration.clone();
                 next.state = state;
@@ -147,20 +146,20 @@ mod tests {
     }
 
     #[test]
-    fn read_overlapping_write_may_see_either_value() {
+    fn read_may_see_old_or_new_value_during_write() {
         let write = span(0, 10, Register::Write(1));
         assert_eq!(verdict(&[write.clone(), span(5, 6, Register::Read(0))]), Verdict::Linearizable);
         assert_eq!(verdict(&[write, span(5, 6, Register::Read(1))]), Verdict::Linearizable);
     }
 
     #[test]
-    fn stale_read_after_completed_write_is_violation() {
+    fn checker_detects_stale_read_after_completed_write() {
         let stale = [span(0, 10, Register::Write(1)), span(11, 12, Register::Read(0))];
         assert_eq!(verdict(&stale), Verdict::Violation);
     }
 
     #[test]
-    fn reading_old_value_after_new_value_is_violation() {
+    fn checker_detects_if_reads_go_back_in_time() {
         let back = [span(0, 10, Register::Write(1)), span(1, 2, Register::Read(1)), span(3, 4, Register::Read(0))];
         assert_eq!(verdict(&back), Verdict::Violation);
     }
@@ -177,7 +176,7 @@ mod tests {
     }
 
     #[test]
-    fn operation_cannot_take_effect_before_its_call() {
+    fn operation_cannot_take_effect_before_it_starts() {
         let early = [span(0, 1, Register::Read(1)), span(2, None, Register::Write(1))];
         assert_eq!(verdict(&early), Verdict::Violation);
     }

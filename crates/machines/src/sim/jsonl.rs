@@ -6,12 +6,12 @@ use serde_json::{Map, Value, json};
 
 use super::trace::{Flight, Moment, What};
 
-/// Writes a trace. If `steps` is true, as for a script, the time axis counts steps instead of microseconds.
+/// Writes a trace as JSON lines. If `steps` is true, time is counted in script steps instead of microseconds.
 pub fn write(out: &mut impl Write, nodes: usize, steps: bool, moments: &[Moment]) -> io::Result<()> {
     write_with(out, json!({ "nodes": nodes }), steps, moments)
 }
 
-/// Writes a trace with node names in its header. The time axis counts steps.
+/// Writes a trace as JSON lines, with the node names in the header. Time is counted in steps.
 pub fn write_named(out: &mut impl Write, names: &[String], moments: &[Moment]) -> io::Result<()> {
     write_with(out, json!({ "nodes": names.len(), "names": names }), true, moments)
 }

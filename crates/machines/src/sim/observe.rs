@@ -1,4 +1,4 @@
-//! Describes machines and messages as named values ("facts"). Traces, scripts and diagrams use only these descriptions.
+//! Describes node states and messages as named values ("facts"). Traces, scripts and diagrams use only these descriptions.
 //!
 //! [`Look`] documents the reserved names and how `netsim draw` shows the facts.
 
@@ -21,12 +21,12 @@ pub trait Observable: Protocol {
 /// Names of the built-in trace events. A [`Look`] must not use these names.
 const RESERVED_EVENTS: [&str; 13] =
     ["trace", "send", "deliver", "drop", "persist", "crash", "wipe", "start", "pause", "cut", "join", "heal", "line"];
-/// Fields that the trace adds to every look. A fact of a look must not use these names.
+/// Field names that the trace adds to every `Look`. The facts of a `Look` must not use these names.
 const RESERVED_LOOK_FIELDS: [&str; 4] = ["time_us", "step", "event", "id"];
-/// Fields that the trace adds to messages. A fact of a message must not use these names.
+/// Field names that the trace adds to every message. The facts of a `Label` must not use these names.
 const RESERVED_MESSAGE_FIELDS: [&str; 8] = ["time_us", "step", "event", "msg", "from", "to", "type", "why"];
 
-/// A named part of the visible state of a machine. When one of its facts changes, the trace records all of them as one event.
+/// A named group of values ("facts") from a node's state. When one value changes, the trace records the whole group as one event.
 ///
 /// `netsim draw` shows a look according to its name:
 /// - `role`: a band in the node's lane, coloured by the fact `state`. `leader`, `candidate` and `follower` get Raft's colours. If the role
@@ -41,7 +41,7 @@ pub struct Look {
 }
 
 impl Look {
-    /// Creates a look with the name `event`.
+    /// Creates a group of facts that appears in the trace under the name `event`.
     ///
     /// # Panics
     /// Panics if `event` is a reserved name: `trace`, `send`, `deliver`, `drop`, `persist`, `crash`, `wipe`, `start`, `pause`, `cut`,
@@ -64,7 +64,7 @@ pub struct Label {
 }
 
 impl Label {
-    /// Creates a label. `kind` is the message type as the protocol's paper names it. The response to type `x` has the type `x_reply`.
+    /// Describes a message. `kind` is the message type from the protocol's paper. The response to type `x` has the type `x_reply`.
     ///
     /// # Panics
     /// Panics if a fact has a reserved name: `time_us`, `step`, `event`, `msg`, `from`, `to`, `type` or `why`.
@@ -83,7 +83,7 @@ pub fn facts(named: impl IntoIterator<Item = (&'static str, Value)>) -> Facts {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
-/// Returns the looks in `after` that are not in `before`.
+/// Returns the parts of a node's state that have changed from `before` to `after`.
 pub(super) fn changed<'a>(before: &[Look], after: &'a [Look]) -> impl Iterator<Item = &'a Look> {
     after.iter().filter(move |look| !before.contains(look))
 }
@@ -96,19 +96,19 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "join")]
-    fn look_with_reserved_event_name_panics() {
+    fn trace_event_panics_if_its_name_is_reserved() {
         Look::new("join", facts([("bucket", json!(3))]));
     }
 
     #[test]
     #[should_panic(expected = "id")]
-    fn look_with_reserved_fact_name_panics() {
+    fn trace_event_panics_if_field_name_is_reserved() {
         Look::new("role", facts([("id", json!("f0"))]));
     }
 
     #[test]
     #[should_panic(expected = "from")]
-    fn label_with_reserved_fact_name_panics() {
+    fn message_label_panics_if_field_name_is_reserved() {
         Label::new("sync", facts([("from", json!(7))]));
     }
 }

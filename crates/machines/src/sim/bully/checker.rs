@@ -1,4 +1,4 @@
-//! Checks the safety properties of elections with a quorum over a whole run.
+//! Checks the safety properties of majority elections throughout a simulation.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ pub(super) struct Checker {
     leaders: BTreeMap<Term, Id>,
     /// The durable votes of each node, by term.
     votes: BTreeMap<Id, BTreeMap<Term, Id>>,
-    /// The latest vote of each node, recorded while all records of the node were durable.
+    /// The latest vote of each node, as seen when the node had no pending disk writes.
     settled: BTreeMap<Id, Promise>,
 }
 
@@ -35,7 +35,7 @@ impl Checker {
         }
     }
 
-    /// Records the current vote of a node whose records are all durable. The vote must survive a restart.
+    /// Records the current vote of a node that has no pending disk writes. The vote must survive a restart.
     pub(super) fn on_settled(&mut self, node: Id, promise: Option<Promise>) {
         if let Some(promise) = promise {
             self.settled.insert(node, promise);

@@ -1,8 +1,8 @@
-//! Simulates how a driver manages the command that runs while its node is the leader.
+//! Simulates how `bully-elect` manages the user's command, which runs only while its node is the leader.
 //!
-//! The driver starts the command only while the lease is valid, and stops it within the grace period after losing leadership. The driver
-//! notifies the machine when the command has exited, and resigns if the command exited early. A separate guard process knows when the lease
-//! expires. The guard then stops the command, even if the elector is paused or has crashed.
+//! The election process starts the command only while the leader's lease is valid. After losing the leadership, the process stops the
+//! command within the grace period. If the command exits early, the node resigns. A separate guard process stops the command when the lease
+//! expires, even if the election process is paused or has crashed.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -14,14 +14,14 @@ use crate::protocol::Time;
 use crate::sim::faults::{Kind, draw_within};
 use crate::sim::world::World;
 
-/// The fault in which a command exits by itself, so that its node resigns.
+/// A simulated fault: the leader's command exits by itself, and the leader resigns.
 pub(super) const RESIGN: Kind = Kind::Own("resign");
 
 /// Maximum time to start a process on a busy computer.
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(5);
-/// Interval for polling a paused elector. An elector that is not paused must step down within this time after its lease expires.
+/// Interval for polling a paused node. Also the time within which a running leader must step down after its lease expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Commands {
@@ -30,8 +30,7 @@ pub(super) struct Commands {
     /// Maximum time until a command exits by itself. `None` if commands never exit by themselves.
     max_lifetime: Option<Duration>,
     guarantee: Guarantee,
-    /// Delay before a new leader starts its command. Without a quorum, the delay is needed because no node waits for the previous command
-    /// to exit.
+    /// Delay before a new leader starts its command. In elections without a quorum, this gives the old leader's command time to exit.
     start_delay: Duration,
     slots: BTreeMap<Id, Slot>,
     last_token: Term,
@@ -39,7 +38,7 @@ pub(super) struct Commands {
     violation: Option<String>,
 }
 
-/// The property that is checked across the commands of all nodes.
+/// The guarantee that the simulation checks for the leaders' commands.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Guarantee {
     /// With leases: no two commands run at the same time, and fencing tokens increase.
@@ -49,21 +48,21 @@ pub(super) enum Guarantee {
     Nothing,
 }
 
-/// The command of one node, and the pending actions of its driver.
+/// The state of one node's command, and the actions that are scheduled for that node.
 #[derive(Default)]
 struct Slot {
-    /// The term in which the node is the leader, and the time at which its command must start.
+    /// The leader's term and the start time of a command that has not started yet.
     pending_start: Option<(Term, Time)>,
     running: Option<Running>,
-    /// The fencing token of a command that has exited, and the time at which the machine must be notified.
+    /// The fencing token of a command that has exited, and the time at which the node is notified of the exit.
     pending_exit: Option<(Term, Time)>,
-    /// Time by which an elector with an expired lease must have stepped down, unless it is paused.
+    /// Time by which the leader must step down because its lease has expired. Does not apply while the node is paused.
     step_down_deadline: Option<Time>,
 }
 
 struct Running {
     token: Term,
-    /// The lease expiry that the guard last received. The guard stops the command at this time.
+    /// The lease expiry as last reported to the guard process, which stops the command at this time.
     guard: Option<Time>,
     /// Time at which the command exits by itself.
     self_exit_at: Option<Time>,
@@ -96,7 +95,7 @@ impl Commands {
         self.slots.values().filter_map(next_of_slot).min()
     }
 
-    /// Schedules the command of a new leader. Without a quorum, the node's command from another term may still run and is stopped first.
+    /// Schedules the start of a new leader's command. First stops the node's command from an earlier term, if it is still running.
     pub(super) fn on_leader(&mut self, world: &mut World<Bully>, node: Id, term: Term) {
         let is_new = self.slot(node).pending_start.is_none() && self.slot(node).running.is_none();
         let pause = if is_new { self.start_delay } else { Duration::ZERO };
@@ -116,7 +115,7 @@ impl Commands {
         self.stop(world, node);
     }
 
-    /// Stops the command of a crashed elector, as the guard does when its pipe from the elector closes.
+    /// Stops the command of a crashed node. In reality, a guard process does this when its pipe from the node closes.
     pub(super) fn on_crash(&mut self, world: &mut World<Bully>, node: Id) {
         let slot = self.slot(node);
         (slot.pending_start, slot.pending_exit, slot.step_down_deadline) = (None, None, None);
@@ -169,8 +168,7 @@ impl Commands {
         }
     }
 
-    /// Renews the guard's deadline from the lease and stops the command if the deadline has passed. Also detects that the command has
-    /// exited.
+    /// Stops the node's command if the lease has expired, as the guard process would. Also detects that the command has exited.
     fn watch(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let until = world.machine(node).and_then(Bully::leads_until);
@@ -205,8 +203,8 @@ impl Commands {
         }
     }
 
-    /// Notifies the machine that its command has exited. If the machine is still the leader, it resigns first. A leader's command can exit
-    /// by itself, or the guard can stop the command while the elector is paused.
+    /// Notifies a node that its command has exited. A node that is still the leader resigns first. This happens if the command exited by
+    /// itself, or if the guard process stopped the command while the node was paused.
     fn report_exit(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let Some((token, _)) = self.slot(node).pending_exit.filter(|(_, at)| *at <= now) else { return };

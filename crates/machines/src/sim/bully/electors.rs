@@ -9,11 +9,11 @@
 //! | one command | no two commands overlap in time, even if electors pause or crash; fencing tokens increase |
 //! | lease | a leader that is not paused steps down when its lease expires |
 //!
-//! Without a quorum, these properties do not hold in general, and the run measures the time with two leaders. The classic algorithm assumes
-//! that nothing fails, so a run without faults must never have two leaders or two commands.
+//! Without a quorum, these properties do not hold in general, so the simulation only measures how long there are two leaders. If no faults
+//! are injected, there must still never be two leaders or two commands.
 //!
-//! Liveness holds in both modes. Within [`RECOVERY`] after the faults end, all nodes follow one leader, and its command runs. Unless
-//! leadership is sticky, this leader is the node that the rule prefers.
+//! Liveness is checked with and without a quorum. Within [`RECOVERY`] after the faults end, all nodes must follow one leader, and its
+//! command must run. Unless leadership is sticky, this leader must have the highest or lowest id, as configured.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -41,7 +41,7 @@ pub struct Figures {
     pub elections: u64,
     /// Number of times that a node became the leader.
     pub leaders: u64,
-    /// Number of commands started.
+    /// Number of times that a leader started its command.
     pub commands: u64,
     /// Total time with two or more leaders, in milliseconds.
     pub double_leader_ms: u64,
@@ -66,13 +66,13 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The bully scenario, with parameters drawn from the seed.
+/// A simulated test of bully elections. The seed determines its parameters.
 pub struct Electors {
     peers: Vec<Id>,
     draws: Draws,
     /// Configuration that all nodes share.
     config: Config,
-    /// True if the run has no faults, as the classic algorithm assumes.
+    /// True if the simulation injects no faults, as the classic bully algorithm assumes.
     is_fault_free: bool,
     max_command_lifetime: Option<Duration>,
     checker: Checker,

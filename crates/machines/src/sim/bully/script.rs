@@ -144,8 +144,8 @@ impl Scripted for BullyScript {
         (machine.expect("the usual times work"), ())
     }
 
-    /// `leads_until_ms` is the lease expiry on the node's own clock, or null if the node is not the leader or needs no lease. `durable` is
-    /// the term on the node's disk. It appears only while a held disk has pending writes.
+    /// Returns the output of the `state` command. `leads_until_ms` is the lease expiry on the node's clock, or null without a lease.
+    /// `durable` is the term on the node's disk, and appears only while the script holds back disk writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);

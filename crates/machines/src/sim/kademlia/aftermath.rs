@@ -14,7 +14,7 @@ use crate::kademlia::{Endpoint, Family, Id, StoredItem};
 use crate::protocol::Time;
 use crate::sim::world::World;
 
-/// Time to wait after a restart and after the last join, so that the nodes can hand their items over to closer nodes.
+/// Time to wait after a restart or after the last node has joined, so that the nodes can pass their items on to closer nodes.
 const SETTLE: Duration = Duration::from_secs(20);
 
 /// The saved id and items that each node loads at its next start.
@@ -25,7 +25,7 @@ pub(super) struct Aftermath {
     pub(super) newcomers: Vec<Endpoint>,
     /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
     has_state: bool,
-    /// Time between two joins, and between two restarts with saved state.
+    /// Time between two joins. If the nodes keep their state, also the time between two restarts.
     interval: Duration,
     pub(super) disks: Disks,
     steps: VecDeque<Step>,
@@ -40,7 +40,7 @@ enum Step {
 impl Aftermath {
     /// Draws a random schedule for a network of `nodes`. `address` returns the address of a new node.
     pub(super) fn draw(rng: &mut ChaCha8Rng, nodes: &[Endpoint], address: impl Fn(u8) -> Endpoint) -> Self {
-        // Joins and restarts take most of the time of a run, so only every third run has them.
+        // Joins and restarts are slow to simulate, so only one seed in three includes them.
         let count = if rng.next_u64().is_multiple_of(3) { 4 + (rng.next_u64() % 21) as u8 } else { 0 };
         let newcomers: Vec<_> = (0..count).map(address).collect();
         let joins = newcomers.iter().copied().map(Step::Join).chain([Step::Settle]);
@@ -50,7 +50,7 @@ impl Aftermath {
         Self { newcomers, has_state, interval, disks: Disks::default(), steps }
     }
 
-    /// Performs the next join or restart. Returns the time of the following step, or `None` if the schedule was already finished.
+    /// Makes the next node join or restart. Returns the time of the following step, or `None` if no step was left.
     pub(super) fn step(&mut self, world: &mut World<Witness>) -> Option<Time> {
         let pause = match self.steps.pop_front()? {
             Step::Join(node) => {

@@ -60,8 +60,8 @@ fn fraction(bits: u64) -> f64 {
     ((bits >> 11) + 1) as f64 / (1_u64 << 53) as f64
 }
 
-/// Computes the gamma function for `x` above 1, accurate to a millionth. Evaluates Stirling's series (Abramowitz and Stegun 6.1.37) at `x +
-/// 10`, where the series is accurate enough, and then divides by the ten extra factors.
+/// Computes the gamma function for `x` above 1, accurate to a millionth. Stirling's series (Abramowitz and Stegun 6.1.37) is accurate only
+/// for large arguments, so it is evaluated at `x + 10`, and the ten extra factors are divided out.
 fn gamma(x: f64) -> f64 {
     let far = x + 10.0;
     let steps: f64 = (0..10).map(|step| x + f64::from(step)).product();
@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn round_trips_match_configured_median_and_spread() {
+    fn random_round_trip_times_follow_configured_distribution() {
         let trips = RoundTrips { median: Duration::from_millis(100), spread: 0.6 };
         let mut drawn: Vec<_> = (1..10_000).map(|other| trips.between(other, 0)).collect();
         assert_eq!(drawn[6], trips.between(0, 7));
@@ -85,7 +85,7 @@ mod tests {
     }
 
     #[test]
-    fn session_lengths_match_configured_mean_for_any_shape() {
+    fn random_session_lengths_have_configured_mean() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         for shape in [0.5, 1.0, 2.0] {
             let sessions = Sessions { mean: Duration::from_secs(3600), shape };

@@ -1,8 +1,8 @@
 //! Simulates colluding attackers that surround a target id, so that its item can be neither stored nor found (Wang et al. 2008).
 //!
-//! An attacker joins and responds like an honest node, except for queries about a target. To such a query, it responds with other attackers
-//! under false ids that are very close to the target. When queried under a false id, an attacker responds in the same way, accepts every
-//! store request and never returns an item.
+//! An attacker behaves like an honest node, except for queries about a target. It answers those with the addresses of other attackers,
+//! under false ids that are very close to the target. An attacker that is queried under a false id answers in the same way. It also accepts
+//! every store request, but never returns an item.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +13,9 @@ use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
 const CONTACTS_PER_RESPONSE: usize = 8;
-/// The port that attackers use for the first target. Each further target uses the next port.
+/// The UDP port for the false contacts around the first attacked id. Each further id uses the next port.
 const FIRST_PORT: u16 = 10_000;
-/// Maximum number of targets. Each target needs its own port.
+/// Maximum number of attacked ids. Each id needs its own UDP port.
 pub const MOST_TARGETS: usize = 50_000;
 
 #[derive(Debug, Default)]

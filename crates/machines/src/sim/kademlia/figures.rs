@@ -51,13 +51,13 @@ pub struct Figures {
     pub copies: Sample,
     /// Number of searches for items that at least one reachable node still stores.
     pub gets: usize,
-    /// Number of the searches in `gets` that found their item.
+    /// Number of the searches counted in `gets` that found their item.
     pub found: usize,
     /// Number of items that no reachable node has.
     pub gone: usize,
-    /// Time until a get received its value, in milliseconds.
+    /// Time until a search received its value, in milliseconds.
     pub value_ms: Sample,
-    /// Time until a get received its value, in multiples of the median round-trip time.
+    /// Time until a search received its value, in multiples of the median round-trip time.
     pub value_trips: Sample,
     /// Number of sequential queries that a lookup needed to reach the closest live node.
     pub hops: Sample,
@@ -69,9 +69,9 @@ pub struct Figures {
     pub bytes: Sample,
     /// Time until all of the closest nodes had responded to a lookup, in milliseconds.
     pub lookup_ms: Sample,
-    /// Number of the eight closest live nodes that a lookup found.
+    /// For each lookup, how many of the eight closest live nodes it found.
     pub closest: Sample,
-    /// Number of nodes that store the item, among the eight nodes in a lookup result.
+    /// For each lookup, how many of the eight nodes in its result store the item.
     pub overlap: Sample,
 }
 
@@ -80,7 +80,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn percentiles_use_nearest_rank() {
+    fn percentiles_use_nearest_rank_method() {
         let mut sample = Sample::default();
         assert_eq!((sample.mean(), sample.percentile(50)), (None, None));
         for value in [4.0, 1.0, 3.0, 2.0] {

@@ -41,8 +41,8 @@ pub struct Setup {
     /// Fraction of the nodes that attack the items. The attack starts before the items are stored.
     pub liars: f64,
     pub trips: RoundTrips,
-    /// Distribution of session lengths, and how long nodes leave and join before the items are stored. A new node replaces each node that
-    /// leaves.
+    /// The distribution of session lengths, and the duration of the churn period before the items are stored. During this period, a new
+    /// node replaces each node that leaves.
     pub churn: Option<(Sessions, Duration)>,
     /// Duration of an idle period before the items are stored. The maintenance traffic is measured in this period.
     pub idle: Duration,
@@ -74,7 +74,7 @@ struct Outcome {
 }
 
 impl Network {
-    /// Builds the network. The nodes join one at a time through earlier nodes, and then the optional churn period runs.
+    /// Builds the network. The nodes join one at a time, and bootstrap from earlier nodes. The optional churn period follows.
     pub fn stand(setup: Setup) -> Self {
         let swarm = Swarm::new(setup.seed, setup.trips);
         let mut network = Self {
@@ -228,7 +228,7 @@ impl Network {
         all.into_iter().map(|(_, node)| node).collect()
     }
 
-    /// Stores each item on the nodes that a search finds for it, and records which nodes have a copy.
+    /// Stores each item on the closest nodes that a search finds, and records which nodes have a copy.
     fn store(&mut self, items: &mut [TestItem]) {
         let targets: Vec<_> = items.iter().map(|test_item| test_item.item.target()).collect();
         let search = |target| Search::Places { target, count: COPIES };
@@ -298,8 +298,8 @@ impl Network {
         first_lookup.unwrap_or_default()
     }
 
-    /// Starts each search on a random honest node, one per `REQUEST_INTERVAL`. Returns the results in the same order, without the searches
-    /// whose node has left.
+    /// Starts the searches on random honest nodes, one per `REQUEST_INTERVAL`. Returns the results in the same order. A search has no
+    /// result if its node has left the network.
     fn search(&mut self, searches: impl Iterator<Item = Search>) -> Vec<Outcome> {
         let mut pending = BTreeMap::new();
         let mut outcomes = BTreeMap::new();

@@ -1,4 +1,4 @@
-//! The DHT scenario: a small network with faults, read-only nodes and lying nodes, whose clients put, get and announce.
+//! A simulated test of a small DHT with faults, read-only nodes and lying nodes. Clients put items, get items and announce peers.
 //!
 //! | property | check |
 //! |---|---|
@@ -34,7 +34,7 @@ use crate::sim::world::{Occurrence, Spawn, World};
 
 /// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
-/// Time after the end of the faults by which all items must have expired. The margin covers a put that is still in flight.
+/// All items must have expired this long after the faults end. The margin covers a `put` request that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
 /// Time that a node gets to delete its expired items after it resumes from a pause.
 const WAKE_UP: Duration = Duration::from_secs(1);
@@ -84,7 +84,7 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The DHT scenario, with parameters drawn from the seed.
+/// A simulated test of a small DHT. The seed determines its parameters.
 pub struct Nodes {
     draws: Draws,
     nodes: BTreeMap<Endpoint, Manner>,
@@ -106,7 +106,7 @@ pub struct Nodes {
     phase: Phase,
     healed_at: Time,
     aftermath: Aftermath,
-    /// The version of each item that survived the faults. This version must still be found after the growth and the restarts.
+    /// The version of each item that survived the faults. Clients must still find this version after nodes have joined and restarted.
     surviving_versions: BTreeMap<Id, Option<i64>>,
     /// A violation that `act` has detected, for `check_end` to report.
     violation: Option<String>,
@@ -119,7 +119,7 @@ enum Phase {
     /// Clients search for the items that have survived the faults.
     Recovery,
     Aftermath,
-    /// After the growth and the restarts, clients search for the surviving items again.
+    /// Clients search for the surviving items again, after new nodes have joined and all nodes have restarted.
     Recheck,
     Expiry,
     Over,
@@ -135,7 +135,7 @@ enum Goal {
     Put(Item),
     Get(Id),
     Announce(Id),
-    /// The store request that follows the search of a put or an announce.
+    /// The second step of a `put` or an `announce`: storing the data on the nodes that the search has found.
     Store,
 }
 
@@ -166,7 +166,7 @@ impl Scenario for Nodes {
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let mut up_to = |most: u64| rng.next_u64() % (most + 1);
         let (is_public, is_small) = (up_to(1) == 0, up_to(3) == 0);
-        // With public addresses, nodes enforce the rules that keep one party from running many nodes.
+        // Some seeds use public addresses, because only there do nodes enforce the rules against one party running many nodes.
         let address = |node: usize| {
             let node = node as u8;
             if is_public { Ipv4Addr::new(100 + node, 1 + node, 7, 1) } else { Ipv4Addr::new(10, 0, 0, 1 + node) }
@@ -343,7 +343,7 @@ impl Nodes {
         match self.phase {
             Phase::Faults => return false,
             Phase::Recovery if has_found_all => {
-                // A node with a small item limit may be too full to accept a handover, so such runs skip the durability check.
+                // Skip the durability check if the item limit is small, because a full node cannot take over items from other nodes.
                 if self.limits.items == Limits::default().items {
                     let version = |target: &Id| Some((*target, self.expected(world, *target)?));
                     self.surviving_versions = self.item_versions.keys().filter_map(version).collect();
@@ -490,8 +490,8 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the newest version of `target` on the honest nodes among the eight closest nodes. Returns `None` if none of them has the
-    /// item, and `Some(None)` for an immutable item.
+    /// Returns the newest version of the item `target` that an honest node among the eight closest nodes stores. Returns `None` if no such
+    /// node has the item, and `Some(None)` if the item is immutable.
     fn expected(&self, world: &World<Witness>, target: Id) -> Option<Option<i64>> {
         let newcomers = self.aftermath.newcomers.iter().filter(|node| world.peers().contains(node));
         let all = self.nodes.iter().chain(newcomers.map(|node| (node, &Manner::Honest)));

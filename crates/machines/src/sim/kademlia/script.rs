@@ -36,12 +36,12 @@ pub struct DhtScript {
 }
 
 enum PendingRequest {
-    /// First phase of a put: the search for the closest nodes and for the current version.
+    /// First phase of a `put`: the search for the closest nodes and for the current version.
     Put {
         name: Bytes,
         text: Bytes,
     },
-    /// Second phase of a put: the new version is being stored.
+    /// Second phase of a `put`: the new version is being stored.
     Store {
         name: Bytes,
         version: i64,
@@ -51,7 +51,7 @@ enum PendingRequest {
     },
 }
 
-/// The follow-up commands that a node has yet to pass to its machine.
+/// The queued commands that a node will pass to its DHT state machine.
 #[derive(Default)]
 pub struct Application(Vec<Command>);
 

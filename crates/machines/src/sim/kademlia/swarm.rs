@@ -1,7 +1,7 @@
 //! A lightweight simulator for DHT networks of ten thousand nodes.
 //!
-//! Unlike the [`World`](crate::sim::world::World), this simulator has no disks, partitions or trace. It adds almost no time or memory to
-//! the cost of the machines themselves.
+//! Unlike the [`World`](crate::sim::world::World), this simulator has no disks, partitions or trace. It needs almost no time or memory
+//! beyond what the simulated nodes use.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BinaryHeap};
@@ -70,7 +70,7 @@ const fn timer_index(timer: Timer) -> usize {
     }
 }
 
-/// A scheduled event. Each message is a separate allocation, so that its memory can be reused for routing tables after a burst of messages.
+/// A scheduled event. Messages are boxed, so that the allocator can reuse their memory for routing tables after a burst of messages.
 enum SwarmEvent {
     Arrives { from: Endpoint, to: Endpoint, message: Box<Message> },
     Wakes(Node),
@@ -230,7 +230,7 @@ impl Swarm {
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => match record {},
-                // A DHT node never waits for a disk, so this effect is not needed.
+                // This effect is for sending during a disk write, which a DHT node never needs.
                 Effect::Meanwhile { .. } => {}
                 Effect::Send { to, message } => self.send(endpoint(node), to, message),
                 Effect::SetTimer(timer, length) => self.set_timer(node, timer, &length),

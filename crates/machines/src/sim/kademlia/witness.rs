@@ -12,7 +12,7 @@ use crate::kademlia::{
 };
 use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
-/// Size of the largest response in bytes, used to convert the limit on responses to a limit on bytes.
+/// Size of the largest response in bytes. Converts a limit on the number of responses into a limit on bytes.
 const MAX_RESPONSE_BYTES: u64 = 1472;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -26,7 +26,7 @@ pub enum Manner {
     Liar,
 }
 
-/// A DHT machine with a record of its traffic, which is used to check the invariants of the node.
+/// A DHT node that records its traffic in order to check its invariants.
 pub struct Witness {
     machine: Kademlia,
     manner: Manner,

@@ -1,20 +1,20 @@
-//! Checks Raft's safety properties over a whole run. Random scenarios and scripts both use this checker.
+//! Checks Raft's safety properties throughout a simulation. Random scenarios and scripts both use this checker.
 
 use std::collections::BTreeMap;
 
 use crate::node_id::NodeId;
 use crate::raft::{Entry, Index, Position, Raft, Record, RoleName, Term};
 
-/// Records the history of a run and checks each new event against that history.
+/// Records all events of a simulation, and checks each new event against the earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     pub(super) leaders: BTreeMap<Term, NodeId>,
     /// Every entry that was ever durable on any node, with the position of its predecessor.
     entries: BTreeMap<Position, (Entry, Position)>,
     disks: BTreeMap<NodeId, Disk>,
-    /// Every committed entry, with a term: the entry was committed in this term or earlier.
+    /// Every committed entry, with the latest term in which it can have been committed.
     pub(super) committed: BTreeMap<Index, (Entry, Term)>,
-    /// For each node, the index up to which its log has been compared with `committed` since its last start.
+    /// For each node, the last log index that was compared with `committed`. Reset when the node restarts.
     compared: BTreeMap<NodeId, Index>,
 }
 
@@ -34,14 +34,14 @@ struct LogPositions {
 }
 
 impl Checker {
-    /// Checks election safety and leader completeness for a new leader. `raft` may already be in a later term.
+    /// Checks that a new leader is the only leader of `term` and has all committed entries. `raft` may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, raft: Option<&Raft>) -> Result<(), String> {
         let first = *self.leaders.entry(term).or_insert(node);
         if first != node {
             return Err(format!("election safety: {first} and {node} were both elected in {term:?}"));
         }
         let Some(raft) = raft.filter(|raft| raft.hard_state().current_term == term) else { return Ok(()) };
-        // Only entries committed in earlier terms are required, because a newer leader may have committed more before this node won.
+        // The leader needs only the entries committed in earlier terms. A leader of a later term may already have committed more.
         match self.committed.values().rev().find(|(_, by)| *by < term) {
             Some((entry, _)) if !has(raft, entry.position) => Err(format!(
                 "leader completeness: {node} leads {term:?} without the committed entry {:?}",
@@ -101,7 +101,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks the entries that a node has committed since the last call. All records of the node must be durable.
+    /// Checks the entries that a node has committed since the last call. The node must have no pending disk writes.
     pub(super) fn on_commit(&mut self, node: NodeId, raft: &Raft) -> Result<(), String> {
         let (base, through) = (raft.log().base(), raft.commit_index());
         let from = self.compared.insert(node, through).unwrap_or_default();
@@ -133,8 +133,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that an entry that a leader has committed is on the disks of a majority (Raft, Figure 2: respond to RPCs after updating
-    /// stable storage). The membership may have changed once since the commit, so a majority of either configuration is enough.
+    /// Checks that a majority has stored an entry that the leader has committed (Raft, Figure 2). The membership may have changed once
+    /// since the commit, so a majority of either the old or the new members is enough.
     fn check_durable(&self, node: NodeId, raft: &Raft, entry: Position) -> Result<(), String> {
         if raft.role() != RoleName::Leader {
             return Ok(());
@@ -176,7 +176,7 @@ impl LogPositions {
         position.index < self.base.index || self.at(position.index) == Some(position)
     }
 
-    /// Truncates the log at the index of the first entry and appends `entries`. Returns false if they would leave a gap.
+    /// Appends `entries`, and overwrites any existing entries from their first index on. Returns false if they would leave a gap.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.index.0.checked_sub(self.base.index.0 + 1) else { return false };
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn second_leader_of_old_term_is_detected() {
+    fn checker_detects_two_leaders_in_one_term() {
         let mut checker = Checker::default();
         for (node, term) in [(1, 1), (2, 2), (1, 1), (1, 3)] {
             assert_eq!(checker.on_leader(n(node), Term(term), None), Ok(()));
@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn entry_with_different_payload_or_predecessor_is_detected() {
+    fn checker_detects_conflicting_log_entries() {
         let append = |entries: &[Entry]| [Record::Append(entries.to_vec())];
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &append(&[entry(1, 1, "a"), entry(2, 2, "b")])), Ok(()));
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn commit_without_durable_majority_is_detected() {
+    fn checker_detects_commit_before_majority_has_stored_entry() {
         let (raft, records) = single_node_leader();
         assert_violates(Checker::default().on_commit(n(1), &raft), "durability");
         let mut checker = Checker::default();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn snapshot_conflicting_with_committed_entry_is_detected() {
+    fn checker_detects_if_snapshot_contradicts_committed_entry() {
         let (raft, records) = single_node_leader();
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));

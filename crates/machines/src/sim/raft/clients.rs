@@ -17,7 +17,7 @@ use crate::sim::world::World;
 
 /// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time before a client with a session retries on another node. Many elections take longer than this.
+/// Maximum time that a client with a session waits before it retries on another node. The time is shorter than many elections.
 const SESSION_TIMEOUT: Duration = Duration::from_millis(400);
 const KEYS: u64 = 3;
 
@@ -35,7 +35,7 @@ pub(super) struct Clients {
 struct Client {
     next_at: Time,
     in_flight: Option<RequestId>,
-    /// A write with a session and an unknown outcome. The client retries this write on a random node.
+    /// A write whose outcome is unknown. The write has a session, so the client can retry it on a random node.
     retry: Option<PendingRequest>,
     /// All names that the client has used. The last name identifies its current session.
     names: Vec<String>,
@@ -94,7 +94,7 @@ impl Clients {
         self.history.iter().try_for_each(|(key, spans)| check(key, spans))
     }
 
-    /// Treats the outcome of all pending requests to the crashed node as unknown.
+    /// Treats the outcome of every pending request as unknown if it was sent to the crashed `node`.
     pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
         let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
         for id in lost {
@@ -202,7 +202,7 @@ impl Clients {
                 let (client, is_sure) = (request.client, request.tries == 0);
                 self.rename(world, client);
                 if is_sure {
-                    self.pending.remove(&id); // a rejected first attempt had no effect, so the history omits it
+                    self.pending.remove(&id); // a rejected first attempt had no effect, so it is not recorded
                     self.clients[client].in_flight = None;
                 } else {
                     self.finish(world, id, None);
@@ -223,7 +223,7 @@ impl Clients {
                 self.outcome_unknown(world, id); // this attempt had no effect, but an earlier attempt may have had one
                 return Ok(());
             }
-            // The request certainly had no effect, so the history omits it.
+            // The request certainly had no effect, so it is left out of the linearizability check.
             (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
                 let request = self.pending.remove(&id).expect("it was there");
                 self.clients[request.client].in_flight = None;
@@ -252,12 +252,12 @@ impl Clients {
         let returned = seen.is_some().then(|| world.now().since_epoch().as_micros() as u64);
         let operation = seen.unwrap_or(request.operation);
         if matches!(operation, KvOperation::Get(None)) {
-            return; // a read without a result does not constrain the history
+            return; // an unanswered read is irrelevant to the linearizability check
         }
         self.history.entry(request.key).or_default().push(Span { called: request.called, returned, operation });
     }
 
-    /// Stops all clients. Their pending writes enter the history with an unknown outcome.
+    /// Stops all clients, and records the outcome of their pending writes as unknown.
     pub(super) fn abandon(&mut self, world: &World<RaftKv>) {
         for id in self.pending.keys().copied().collect::<Vec<_>>() {
             self.finish(world, id, None);

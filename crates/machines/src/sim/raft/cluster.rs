@@ -38,9 +38,9 @@ use crate::sim::world::{Occurrence, Spawn, World};
 pub const RECOVERY: Duration = Duration::from_secs(3);
 
 const CLIENTS: usize = 4;
-/// Snapshot threshold. This value causes a snapshot every few dozen writes.
+/// Number of applied bytes that triggers a snapshot. This value causes a snapshot every few dozen writes.
 const SNAPSHOT_EVERY: u64 = 2000;
-/// Interval at which nodes that are not members are shut down after the faults end.
+/// After the faults end, removed nodes are shut down at this interval.
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(50);
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
@@ -74,17 +74,17 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The Raft scenario, with parameters drawn from the seed.
+/// A simulated test of a Raft cluster. The seed determines its parameters.
 pub struct Cluster {
     peers: Vec<NodeId>,
     draws: Draws,
-    /// True if pre-vote is enabled. Some runs disable pre-vote or check-quorum, because Raft must be safe without them.
+    /// True if pre-vote is enabled. Some seeds disable pre-vote or check-quorum, because Raft must be safe without them.
     pre_vote: bool,
-    /// True if a leader without a majority steps down, and nodes in contact with a leader reject vote requests.
+    /// If true, a leader steps down when it loses its majority, and a node rejects vote requests while it has a live leader.
     check_quorum: bool,
-    /// Range of election timeouts. Some runs use a narrow range, so that most elections have several candidates.
+    /// Range of election timeouts. Some seeds use a narrow range, so that most elections have several candidates.
     election_timeout: RangeInclusive<Duration>,
-    /// Rate of operator requests (membership changes, leader transfers and snapshots), in millionths per tick.
+    /// Probability per tick, in millionths, that the operator requests a membership change, a leadership transfer or a snapshot.
     operator_rate: u32,
     /// Optional limit on the client sessions that the store remembers. The limit is so low that sessions are evicted during retries.
     session_limit: Option<usize>,
@@ -94,7 +94,7 @@ pub struct Cluster {
     next_request: u64,
     /// The pending test writes, one per node, that must succeed after the faults end.
     probes: BTreeMap<RequestId, NodeId>,
-    /// Time of the next shutdown of nodes that are not members. `None` until the faults end.
+    /// Time at which removed nodes are next shut down. `None` until the faults end.
     cleanup_at: Option<Time>,
 }
 
@@ -288,7 +288,7 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Shuts down the nodes that are certainly not members. Faults may have kept the operator from learning that a node was removed.
+    /// Shuts down the nodes that have certainly been removed from the cluster. The operator may have missed a removal because of faults.
     fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
         for node in operator::non_members(world) {
             world.retire(node);
@@ -299,7 +299,7 @@ impl Cluster {
     }
 
     /// Checks that the node's committed entries match those of all other nodes. Skips a node with pending disk writes, because a leader
-    /// counts its own copy before that copy is durable.
+    /// counts itself towards the majority before its own write has finished.
     fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
         world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
     }

@@ -19,7 +19,7 @@ pub(super) enum KvOperation {
 pub(super) struct Write {
     /// The value to set. `None` deletes the key.
     pub(super) value: Option<Bytes>,
-    /// The value that the key must have, or `Some(None)` if the key must be absent. `None` for an unconditional write.
+    /// The precondition: the value that the key must have, or `Some(None)` if the key must be absent. `None` if there is no precondition.
     pub(super) expected: Option<Option<Bytes>>,
 }
 
@@ -41,7 +41,7 @@ impl Write {
 #[derive(Clone, Debug)]
 pub(super) enum WriteResult {
     Set,
-    /// The model ignores whether the key existed, because `without_unseen_writes` removes some writes from the history.
+    /// The key was deleted. Whether it existed is not checked, because `without_unseen_writes` may have removed the write that created it.
     Deleted,
     /// The condition failed. Contains the value that the key had.
     Refused(Option<Bytes>),
@@ -87,8 +87,8 @@ pub(super) fn check(key: &Bytes, spans: &[Span<KvOperation>]) -> Result<(), Stri
     }
 }
 
-/// Removes each unanswered write whose value no client ever saw, so that the search need not try the write at every position. The verdict
-/// stays the same, because no operation depends on such a value.
+/// Removes the unanswered writes whose values no client ever saw. This makes the linearizability check faster, and does not change its
+/// result because no operation depends on these values.
 fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> {
     let mut seen = BTreeSet::new();
     for span in spans {
@@ -98,15 +98,15 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
                 if let Some(WriteResult::Refused(current)) = result {
                     seen.extend(current.clone());
                 }
-                // A compare-and-set sees the value it expects.
+                // The expected value of a compare-and-set counts as seen.
                 seen.extend(write.expected.clone().flatten());
             }
         }
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // Omit a write that was rejected earlier: it changed nothing, and the value that caused the rejection may come from a removed
-        // write.
+        // Omit a write whose condition failed in an earlier attempt. It changed nothing, and the conflicting value is unknown and may come
+        // from a write that is removed here.
         KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };

@@ -60,7 +60,7 @@ pub(super) fn is_called(message: &raft::Message, name: &str) -> bool {
     }
 }
 
-/// Returns the facts of the `role` look: the state, the term, the leader, the number of voters, and a flag during a pre-vote.
+/// Returns the node's role for a trace: its state, term and leader, the number of voters, and whether a pre-vote is running.
 fn role(raft: &Raft, number: impl Fn(NodeId) -> usize) -> Facts {
     let mut role = facts([
         ("state", json!(raft.role().as_str())),

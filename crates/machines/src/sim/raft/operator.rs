@@ -16,7 +16,7 @@ use crate::sim::world::World;
 const MAX_NODES: usize = 15;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The fault kind under which operator requests are counted.
+/// The statistics count the requests of the operator as faults of this kind.
 pub(super) const MEMBERS: Kind = Kind::Own("members");
 
 /// Sends administrative requests at random intervals.
@@ -78,7 +78,7 @@ impl Operator {
         }
     }
 
-    /// Returns true if `id` is a request of the operator. Shuts a node down if the response confirms its removal.
+    /// Returns true if the operator sent the request `id`. If the response confirms the removal of a node, shuts that node down.
     pub(super) fn on_answer(
         &mut self,
         id: RequestId,

@@ -1,11 +1,11 @@
 //! Simulates clusters whose nodes lose their disks. Checks that no acknowledged write is lost while at least one node keeps its disk.
 //!
-//! The nodes found their cluster by the rules of [`founding`]. Each handshake takes one step, and sometimes one side crashes before the
-//! response. A link stays disconnected until both nodes have finished founding and have accepted each other.
+//! The nodes form a new cluster by the rules of [`founding`]. Each handshake takes one step, and sometimes one side crashes before the
+//! response. Two nodes stay disconnected until both have joined the cluster and have accepted each other.
 //!
-//! One random node, the survivor, never loses its disk. After the survivor has finished founding, any other node may lose its disk, while
-//! the survivor is up or down. A client writes and reads throughout the run. When the faults have ended, every node with an intact disk
-//! must finish founding. If these nodes are a majority, each of them must serve a write.
+//! One random node, the survivor, never loses its disk. Once the survivor has joined the cluster, any other node may lose its disk, even
+//! while the survivor is down. A client writes and reads throughout the simulation. After the faults end, every node with an intact disk
+//! must join the cluster. If these nodes are a majority, each of them must serve a write.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -39,14 +39,14 @@ pub struct Report {
     pub is_lost: bool,
 }
 
-/// The founding state of a node. All fields except `vouched` model the contents of its data directory.
+/// A node's progress in forming the cluster. All fields except `vouched` are stored in its simulated data directory.
 #[derive(Default)]
 struct Directory {
     incarnation: u64,
     has_begun: bool,
     is_wiped: bool,
     known_peers: BTreeMap<NodeId, u64>,
-    /// The peers that have confirmed that this node may finish founding, with their incarnations. A crash clears this map.
+    /// The peers that have agreed that this node may join the new cluster, each with the id of its data directory. Lost in a crash.
     vouched: BTreeMap<NodeId, u64>,
 }
 
@@ -65,7 +65,7 @@ struct Run {
     probes: BTreeMap<RequestId, NodeId>,
 }
 
-/// Runs one seed. An error describes the violated property.
+/// Runs the simulation for one seed. An error describes the violated property.
 pub fn run(seed: u64) -> Result<Report, String> {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let nodes: Vec<_> = (1..=if seed.is_multiple_of(3) { 5 } else { 3 }).map(NodeId::numbered).collect();
@@ -241,7 +241,7 @@ impl Run {
         }
     }
 
-    /// Handles the introduction that `node` receives from `from`. Returns true if `node` accepts the sender as that peer.
+    /// Handles the handshake message that `node` receives from `from`. Returns true if `node` accepts the sender's identity.
     fn on_introduction(&mut self, node: NodeId, from: NodeId, introduction: Introduction) -> bool {
         let directory = self.directories.get_mut(&node).expect("a node");
         let takes = founding::accepts_peer(

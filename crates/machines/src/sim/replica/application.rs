@@ -1,4 +1,4 @@
-//! Simulates the application of each replica, which saves rejected writes in a file and then notifies the machine.
+//! Simulates the application around each replica. Before a rollback, the application saves the affected writes in a file.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -12,7 +12,7 @@ use crate::replica::{Command, Position, Rejected, Replica};
 use crate::sim::faults::draw_within;
 use crate::sim::world::World;
 
-/// Time needed to make a file of rejected writes durable.
+/// Time needed to save rolled-back writes durably in a file.
 const SAVE_LATENCY: std::ops::RangeInclusive<Duration> = Duration::ZERO..=Duration::from_millis(40);
 
 #[derive(Debug, Default)]
@@ -42,7 +42,7 @@ impl Applications {
         }
     }
 
-    /// Cancels the pending work of a crashed node. In half of the crashes, the file is already saved but the machine was not notified.
+    /// Cancels the pending work of a crashed node. In half of the crashes, the node has already saved its rolled-back writes.
     pub(super) fn on_crash(&mut self, world: &mut World<Replica>, ledger: &mut Ledger, node: NodeId) {
         self.introductions.retain(|(of, _), _| *of != node);
         if let Some((_, rejected)) = self.saving.remove(&node)
@@ -52,7 +52,7 @@ impl Applications {
         }
     }
 
-    /// Completes the saves and the peer introductions that are due, and notifies the machines.
+    /// Completes the actions that are due: saving rolled-back writes, and telling nodes the names of their peers.
     pub(super) fn act(&mut self, world: &mut World<Replica>, ledger: &mut Ledger) {
         let now = world.now();
         let due: Vec<_> = self.saving.iter().filter(|(_, (at, _))| *at <= now).map(|(node, _)| *node).collect();
@@ -74,8 +74,7 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// Returns the positions of the entries after `fork` up to `base`, newest first. A snapshot that ends at `base` has compacted these
-/// entries.
+/// Returns the positions of the compacted entries that a rollback affects: those after `fork` up to `base`, newest first.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

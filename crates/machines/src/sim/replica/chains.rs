@@ -1,4 +1,4 @@
-//! Records every entry that was ever durable, with its predecessor. The checker uses this as the true history of every log.
+//! Records every entry that any node has stored, with its predecessor. The checker can thus reconstruct every log, even after compaction.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use crate::replica::{Entry, Epoch, Offset, Payload, Position, Term};
 /// A key and its new value. `None` is a deletion.
 pub(super) type Write = (Bytes, Option<Bytes>);
 
-/// The entries of all epochs. An epoch is one period of leadership.
+/// All known entries, grouped by epoch (period of leadership).
 #[derive(Debug, Default)]
 pub(super) struct Chains {
     chains: BTreeMap<Epoch, Chain>,
@@ -18,7 +18,7 @@ pub(super) struct Chains {
     values: BTreeMap<Bytes, Position>,
 }
 
-/// The consecutive entries of one epoch.
+/// The consecutive entries that one leader has appended.
 #[derive(Debug)]
 struct Chain {
     /// Position of the entry that precedes the first entry of the epoch.
@@ -71,7 +71,7 @@ impl Chains {
         }
     }
 
-    /// Returns true if the history that ends at `last` contains `entry`.
+    /// Returns true if the log that ends at `last` contains `entry`.
     pub(super) fn holds(&self, mut last: Position, entry: Position) -> bool {
         loop {
             if last.epoch == entry.epoch {
@@ -84,7 +84,7 @@ impl Chains {
         }
     }
 
-    /// Returns the position of the entry at `offset` in the history that ends at `last`.
+    /// Returns the position of the entry at `offset` in the log that ends at `last`.
     pub(super) fn at(&self, mut last: Position, offset: Offset) -> Option<Position> {
         while let Some(chain) = self.chains.get(&last.epoch) {
             if offset > last.offset {
@@ -98,7 +98,7 @@ impl Chains {
         (last == Position::ORIGIN && offset == Offset(0)).then_some(last)
     }
 
-    /// Returns the value of `key` after applying the history that ends at `last`.
+    /// Returns the value of `key` after applying the log that ends at `last`.
     pub(super) fn value(&self, mut last: Position, key: &Bytes) -> Option<Bytes> {
         while let Some(chain) = self.chains.get(&last.epoch) {
             let most = chain.index_of(last.offset)?;
@@ -112,7 +112,7 @@ impl Chains {
         None
     }
 
-    /// Returns all keys and values after applying the history that ends at `last`.
+    /// Returns all keys and values after applying the log that ends at `last`.
     pub(super) fn store(&self, mut last: Position) -> BTreeMap<Bytes, Bytes> {
         let mut latest: BTreeMap<Bytes, Option<Bytes>> = BTreeMap::new();
         while let Some(chain) = self.chains.get(&last.epoch) {

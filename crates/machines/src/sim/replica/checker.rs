@@ -1,4 +1,4 @@
-//! Checks the safety properties of replicas over a whole run. Random scenarios and scripts both use this checker.
+//! Checks the safety properties of replicas throughout a simulation. Random scenarios and scripts both use this checker.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -33,21 +33,21 @@ impl Guarantees {
     }
 }
 
-/// Records the history of a run and checks each new event against that history.
+/// Records all events of a simulation, and checks each new event against the earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
     guarantees: Guarantees,
     pub(super) chains: Chains,
     disks: BTreeMap<NodeId, Disk>,
-    /// The highest offset of each epoch that was ever on each node's disk, even if the log was truncated later.
+    /// For each node and epoch (period of leadership), the highest offset that the node has ever stored. Truncation does not lower it.
     reached: BTreeMap<(NodeId, Epoch), Offset>,
     leaders: BTreeMap<Term, NodeId>,
     /// Number of times that a node became the leader.
     pub(super) leaderships: usize,
     /// The candidate that each node voted for in each term.
     votes: BTreeMap<(NodeId, Term), NodeId>,
-    /// The committed entries in offset order, each with a term: the entry was committed in this term or earlier. Used only in lossless
-    /// modes.
+    /// The committed entries in order, each with the latest term in which it can have been committed. Used only if the configuration
+    /// guarantees that no write is lost.
     committed: Vec<(Position, Term)>,
     last_checks: BTreeMap<NodeId, LastCheck>,
 }
@@ -57,7 +57,7 @@ pub(super) struct Checker {
 struct LastCheck {
     commit: Offset,
     applied: Offset,
-    /// Time at which the applied offset decreased. Cleared when the node reports a truncation or a full copy that explains the decrease.
+    /// Time at which the node's applied offset decreased. Cleared when the node reports a rollback or a state copy as the cause.
     decreased_at: Option<Time>,
 }
 
@@ -97,7 +97,7 @@ impl Checker {
     pub(super) fn holders(&self, entry: Position) -> BTreeSet<NodeId> {
         let has = |disk: &Disk| self.chains.holds(disk.log.last(), entry);
         let had = |id: &NodeId| self.reached.get(&(*id, entry.epoch)).is_some_and(|last| entry.offset <= *last);
-        // Without votes, a leader may receive a late acknowledgement for an entry that a second leader has since truncated.
+        // If elections need no votes, an acknowledgement may arrive after a second leader has already overwritten the entry.
         let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.guarantees.is_lossless && had(id);
         self.disks.iter().filter(counts).map(|(id, _)| *id).collect()
     }
@@ -127,7 +127,7 @@ impl Checker {
         self.last_checks.remove(&node);
         let Some(machine) = machine else { return Ok(()) };
         let disk = self.disks.entry(node).or_default();
-        // The term may be higher than on the disk, because a single node becomes the leader as soon as it starts.
+        // The term may be higher than the stored term, because the node of a single-node cluster elects itself as soon as it starts.
         let (now, before) = (machine.promise(), disk.promise);
         if now.term < before.term || now.term == before.term && now.to != before.to {
             return Err(format!(
@@ -146,7 +146,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks election safety and leader completeness for a new leader. `machine` may already be in a later term.
+    /// Checks that a new leader is the only leader of `term` and has all committed entries, as far as the configuration guarantees this.
+    /// `machine` may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, machine: Option<&Replica>) -> Result<(), String> {
         self.leaderships += 1;
         let first = *self.leaders.entry(term).or_insert(node);
@@ -168,7 +169,7 @@ impl Checker {
         position_before_term(machine, term)
     }
 
-    /// Checks the vote, the applied offset and the commit offset of a node whose records are all durable.
+    /// Checks the vote, the applied offset and the commit offset of a node that has no pending disk writes.
     pub(super) fn on_settled(&mut self, now: Time, node: NodeId, machine: &Replica) -> Result<(), String> {
         let disk = self.disks.entry(node).or_default();
         if disk.promise != machine.promise() {
@@ -205,7 +206,8 @@ impl Checker {
         self.commit(node, position, machine.term())
     }
 
-    /// Records the entries up to `through` as committed, and checks that they agree with all earlier commits. Used only in lossless modes.
+    /// Records the entries up to `through` as committed, and checks that they agree with all earlier commits. Used only if the
+    /// configuration guarantees that no write is lost.
     fn commit(&mut self, node: NodeId, through: Position, by: Term) -> Result<(), String> {
         let known = self.committed.len() as u64;
         if let Some((position, _)) =
@@ -282,8 +284,7 @@ impl Checker {
         Ok(entry)
     }
 
-    /// Checks that a read returned the value of `key` at `offset` in the node's history. Skips the check if that offset is not on the
-    /// node's disk.
+    /// Checks that a read returned the value that `key` had at `offset`. Skips the check if the node has not stored that offset.
     pub(super) fn on_read(
         &self,
         node: NodeId,
@@ -299,7 +300,7 @@ impl Checker {
         Err(format!("reads: at {last:?}, {node} has {key:?} = {expected:?}, but answers {value:?}"))
     }
 
-    /// Allows the applied offset of a node to decrease after a truncation or a full copy. Fails if the node reports a hash mismatch.
+    /// Handles a node's event. A rollback or a state copy permits the node's applied offset to decrease. A hash mismatch is an error.
     pub(super) fn on_event(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {
@@ -320,7 +321,7 @@ impl Checker {
         }
     }
 
-    /// Checks that the store of a node equals the result of applying its history.
+    /// Checks that a node's store equals the result of applying its log from the start.
     pub(super) fn check_state(&self, node: NodeId, machine: &Replica) -> Result<(), String> {
         let Some(last) = machine.log().position(machine.applied()) else { return Ok(()) };
         let expected = self.chains.store(last);

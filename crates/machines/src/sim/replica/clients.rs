@@ -17,7 +17,7 @@ use crate::sim::faults::{draw_within, pick};
 use crate::sim::world::World;
 
 const KEYS: u64 = 4;
-/// Range of request timeouts. The short timeouts cancel some writes that still wait for their copies.
+/// Range of request timeouts. With the short timeouts, some writes time out before enough nodes have stored them.
 const REQUEST_TIMEOUT: std::ops::RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_secs(1);
 
 #[derive(Debug)]

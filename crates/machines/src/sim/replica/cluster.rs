@@ -59,9 +59,9 @@ pub struct Figures {
     pub acknowledged: u64,
     /// Number of acknowledged writes that are lost at the end of the run.
     pub lost: u64,
-    /// Number of writes that a client has read and that are lost at the end of the run.
+    /// Number of writes that were lost although a client had read them.
     pub seen_and_gone: u64,
-    /// Number of writes saved in files of rejected writes.
+    /// Number of writes that were rolled back and saved in a file.
     pub rejected: u64,
     /// Number of writes whose outcome is unknown to the client.
     pub unknown: u64,
@@ -69,7 +69,7 @@ pub struct Figures {
     pub reads: u64,
     /// Number of times that a node became the leader.
     pub leaders: usize,
-    /// Number of full copies that nodes have received.
+    /// Number of full copies of the leader's state that nodes have received.
     pub whole_copies: u64,
 }
 
@@ -99,7 +99,7 @@ impl fmt::Display for Figures {
     }
 }
 
-/// The replica scenario, with parameters drawn from the seed.
+/// A simulated test of a replica cluster. The seed determines its parameters.
 pub struct Cluster {
     peers: Vec<NodeId>,
     draws: Draws,
@@ -107,7 +107,7 @@ pub struct Cluster {
     config: Config,
     /// True if nodes start without the names of their peers and learn the names later.
     unnamed: bool,
-    /// True if the only faults are crashes and duplicated messages. Such runs also call `check_running_copies`.
+    /// True if the only faults are crashes and duplicated messages. This enables `check_running_copies`.
     only_crashes: bool,
     has_forked: bool,
     operator_rate: u32,
@@ -123,7 +123,7 @@ pub struct Cluster {
     /// Time of the next test request. `None` before the faults end and after the recovery is confirmed.
     probe_at: Option<Time>,
     probes: BTreeMap<RequestId, Probe>,
-    /// Offset of the test write after the faults, and the nodes that have served a read of that write.
+    /// Offset of the test write that checks the recovery after the faults, and the nodes on which a read has returned this write.
     served: Option<(Offset, BTreeSet<NodeId>)>,
     verified: bool,
 }
@@ -340,7 +340,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Returns true if the lag timeout bounds the lost writes. This requires votes, `async` and a majority within the lag timeout.
+    /// Returns true if the lag timeout limits how many writes can be lost. This requires `Rule::Vote`, `async` mode, and a `min_replicas`
+    /// that forms a majority together with the leader.
     fn bounds_losses(&self) -> bool {
         let Config { rule, replication, min_replicas, .. } = &self.config;
         *rule == Rule::Vote && *replication == Replication::Async && min_replicas + 1 >= majority(self.peers.len())
@@ -379,8 +380,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the rejected writes of a node whose snapshot ends at `base`. If the snapshot has compacted rejected writes, the node must
-    /// save only the last value of each key among them.
+    /// Checks the writes that a node saves before a rollback. `base` is the end of the node's snapshot. For writes that the snapshot has
+    /// compacted, the node only has to save the last value of each key.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -405,11 +406,11 @@ impl Cluster {
         Ok(())
     }
 
-    /// In `sync` runs with only crashes, checks that a new leader has every acknowledged write that another running node has. A node counts
-    /// only if it has been up long enough for the new leader to receive its messages.
+    /// Checks that a new leader has every acknowledged write that another running node has. Applies only to `sync` mode without network
+    /// faults. Ignores nodes that started too recently for the new leader to have received their messages.
     ///
-    /// If all in-sync nodes were down at the same time, a leader may lack such writes. The history has then forked, and the check is
-    /// skipped for the rest of the run.
+    /// If all in-sync nodes were down at the same time, a leader may lack such writes. The logs then diverge, and the check is skipped for
+    /// the rest of the simulation.
     fn check_running_copies(&mut self, world: &World<Replica>, node: NodeId, term: Term) -> Result<(), String> {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
@@ -456,8 +457,8 @@ impl Cluster {
         }
     }
 
-    /// Sends the next test requests after the faults: first a write to the leader, then a read on every node, then a comparison of all
-    /// states.
+    /// Sends the next request that tests the recovery after the faults. The steps are a write to the leader, a read on every node, and a
+    /// comparison of all states.
     fn probe(&mut self, world: &mut World<Replica>) {
         self.probe_at = Some(world.now() + PROBE_INTERVAL);
         let leader = world.machines().find(|machine| machine.role() == RoleName::Leader).map(|m| m.config().id);
@@ -498,7 +499,7 @@ impl Cluster {
                     served.insert(node);
                 }
             }
-            // The test write is lost and must be repeated. This can happen with two leaders in a mode without votes or required copies.
+            // The test write is lost and must be repeated. Two simultaneous leaders can cause this if the configuration allows data loss.
             (Probe::Read { .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
                 self.served = None;
             }
@@ -515,8 +516,7 @@ impl Cluster {
         Ok(())
     }
 
-    /// Returns the last log position if the cluster has converged: all nodes follow one leader, have the same log and have applied all of
-    /// it.
+    /// Returns the last log position if all nodes follow one leader, have the same log and have applied all of it.
     fn converged_position(&self, world: &World<Replica>) -> Option<Position> {
         let first = world.machine(self.peers[0])?;
         let (leader, last) = (first.leader()?, first.log().last());
@@ -549,7 +549,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
-    // With votes, the drawn `min_replicas` makes `semi-sync` wait for a majority, so no write is lost. The plan can override this value.
+    // With `Rule::Vote`, make `semi-sync` wait for a majority, so that no write is lost. The user can override `min_replicas`.
     let lower_bound = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,

@@ -90,7 +90,7 @@ impl LogPositions {
         self.in_sync.last().map(|(_, nodes)| nodes.clone()).unwrap_or_default()
     }
 
-    /// Truncates the log at the offset of the first entry and appends `entries`. Returns false if they would leave a gap.
+    /// Appends `entries`, and overwrites any existing entries from their first offset on. Returns false if they would leave a gap.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.offset.0.checked_sub(self.base.offset.0 + 1) else { return false };

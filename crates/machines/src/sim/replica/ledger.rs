@@ -1,4 +1,4 @@
-//! Tracks which writes were acknowledged, read or rejected, and finds the writes that are lost at the end of a run.
+//! Tracks which writes were acknowledged, read or rolled back, and finds the writes that are lost at the end of a simulation.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,9 +12,9 @@ pub(super) struct Ledger {
     acknowledged: BTreeMap<(Epoch, Offset), Times>,
     /// Writes whose value a client has read.
     seen: BTreeSet<(Epoch, Offset)>,
-    /// Writes that were saved in a file of rejected writes.
+    /// Writes that were rolled back and saved in a file.
     rejected: BTreeSet<(Epoch, Offset)>,
-    /// Rejected writes that a snapshot had already compacted, so that the node could not save each of them in a file.
+    /// Rolled-back writes that were already compacted, so that the node could not save them individually.
     compacted: BTreeSet<(Epoch, Offset)>,
 }
 
@@ -49,7 +49,7 @@ impl Ledger {
         self.compacted.insert((write.epoch, write.offset));
     }
 
-    /// Counts the writes that are missing from the history that ends at `last`.
+    /// Counts the writes that are missing from the log that ends at `last`.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
         let is_lost =
             |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
@@ -61,7 +61,7 @@ impl Ledger {
         }
     }
 
-    /// Checks that every acknowledged write is in the history that ends at `last`, unless the write was saved as rejected or was compacted.
+    /// Checks that the log that ends at `last` has every acknowledged write. Rolled-back writes are exempt if they were saved or compacted.
     pub(super) fn check_nothing_vanishes(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let vanished = |write: &&(Epoch, Offset)| {
             !chains.holds(last, Position { epoch: write.0, offset: write.1 })
@@ -77,13 +77,13 @@ impl Ledger {
         }
     }
 
-    /// Returns an acknowledged write that is in the history ending at `has` but not in the history ending at `has_not`.
+    /// Returns an acknowledged write that one log has and another log lacks. The logs end at `has` and `has_not`.
     pub(super) fn acknowledged_without(&self, chains: &Chains, has: Position, has_not: Position) -> Option<Position> {
         let all = self.acknowledged.keys().rev().map(|(epoch, offset)| Position { epoch: *epoch, offset: *offset });
         all.into_iter().find(|write| chains.holds(has, *write) && !chains.holds(has_not, *write))
     }
 
-    /// Checks that every acknowledged write and every write that a client has read is in the history that ends at `last`.
+    /// Checks that the log that ends at `last` has every write that was acknowledged or read.
     pub(super) fn check_nothing_is_lost(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let both = [("acknowledged", &self.acknowledged.keys().copied().collect()), ("read", &self.seen)];
         for (how, writes) in both {
@@ -98,8 +98,7 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks the lost writes of each epoch: the last of them must have been requested less than `lag_timeout` after the first of them was
-    /// acknowledged.
+    /// Checks that the lost writes of each leader span less than `lag_timeout`, from the first acknowledgement to the last request.
     pub(super) fn check_lost_within(
         &self,
         lag_timeout: Duration,

@@ -47,7 +47,7 @@ fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
-/// Returns the JSON form of an entry, as used in the `log` look and in message labels.
+/// Returns the JSON form of a log entry for traces.
 pub(super) fn entry_facts(entry: &Entry) -> Value {
     let kind = match &entry.payload {
         Payload::Write(_) => "command",

@@ -12,7 +12,7 @@ use crate::sim::world::World;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The fault kind under which operator requests are counted.
+/// The statistics count the requests of the operator as faults of this kind.
 pub(super) const OPERATOR: Kind = Kind::Own("operator");
 
 /// Sends administrative requests at random intervals.

@@ -31,18 +31,18 @@ pub struct ReplicaScript {
     next_request: u64,
     /// Acknowledged writes, in the order of their acknowledgements.
     acknowledged: Vec<Acknowledged>,
-    /// The contents of each node's files of rejected writes.
+    /// The writes that each node has rolled back and saved in a file.
     rejected: BTreeMap<usize, Vec<(Position, String)>>,
     /// The result of the latest write on each node.
     put_results: BTreeMap<usize, String>,
     get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
-    /// The guarantees that hold for all nodes. They are not checked after a wipe, because a wiped node has forgotten its votes.
+    /// The guarantees that hold for all nodes. They are not checked after a disk is wiped, because that node has forgotten its votes.
     guarantees: Option<Guarantees>,
     is_wiped: bool,
     /// Number of calls of `on_settled`. The checker uses this count as its clock.
     check_count: u64,
-    /// Each node's log as the trace last showed it: the first offset and the position of each entry.
+    /// Each node's log as last written to the trace: the first offset, and the position of each entry.
     shown_logs: BTreeMap<usize, (Offset, Vec<Position>)>,
 }
 
@@ -69,9 +69,9 @@ pub enum Setting {
     MinReplicas(usize),
     /// Maximum lag of a follower, in milliseconds.
     LagTimeout(u64),
-    /// True if the current leader stays when a preferred node returns.
+    /// If true, the current leader stays when a node that would win the tie-break by id returns.
     Sticky(bool),
-    /// True if rejected writes are saved only by the `save` command.
+    /// If true, a node saves the writes that it must roll back only when the script runs the `save` command.
     SavesByHand(bool),
 }
 
@@ -85,12 +85,12 @@ pub struct Settings {
     saves_by_hand: bool,
 }
 
-/// The application state of a node: the rejected writes that are being saved.
+/// The application state of a node: the writes that it must save before a rollback.
 #[derive(Default)]
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
-    /// The fork positions of saved rejected writes that have not been reported to the machine yet.
+    /// The rollback points whose writes are saved, but not yet reported to the node as saved.
     saved: Vec<Position>,
 }
 
@@ -108,7 +108,7 @@ pub enum Own {
     Verify(usize),
     /// Makes a node write a snapshot.
     Snapshot(usize),
-    /// Saves the pending rejected writes of a node.
+    /// Saves the writes that a node is waiting to roll back.
     Save(usize),
     /// Advances the time and delivers all messages that are sent meanwhile.
     Run(Duration),
@@ -310,7 +310,8 @@ impl Scripted for ReplicaScript {
         (machine.expect("such settings work, and the records are its own"), application)
     }
 
-    /// `lacks` lists the acknowledged writes that are missing from the node's history. `rejected` lists the node's saved rejected writes.
+    /// Returns the output of the `state` command. `lacks` lists the acknowledged writes that the node does not have. `rejected` lists the
+    /// writes that the node has rolled back and saved.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);
@@ -526,7 +527,7 @@ impl ReplicaScript {
         Ok(())
     }
 
-    /// Adds rejected writes to the node's simulated file, skipping the writes that the file already has.
+    /// Adds rolled-back writes to the node's simulated file, unless the file already has them.
     fn save_rejected(&mut self, node: usize, rejected: &Rejected) {
         let file = self.rejected.entry(node).or_default();
         for write in &rejected.writes {
@@ -542,7 +543,7 @@ impl ReplicaScript {
     }
 }
 
-/// Saves the pending rejected writes of a node and notifies its machine.
+/// Saves the writes that a node is waiting to roll back, and notifies the node.
 fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
     let waiting = std::mem::take(&mut up.application.waiting);

@@ -1,7 +1,8 @@
 //! Script support for Raft, without the key-value store.
 //!
-//! The application state of each node is the list of its applied commands. After each script command, the [`invariants`] and the history of
-//! the whole run are checked. While its disk is held, a node does not commit based on records that are not durable.
+//! The application state of each node is the list of its applied commands. After each script command, the simulator checks the
+//! [`invariants`] and all events so far. While the script holds back a node's disk writes, the node commits nothing that depends on those
+//! writes.
 //!
 //! - this module: implements the interface of [`script`](crate::sim::script) for Raft;
 //! - `node`: the options and the application state of a node;

@@ -13,12 +13,12 @@ use crate::sim::script::Node;
 pub struct RaftScript {
     pub(super) checker: Checker,
     pub(super) latest_ticket: u64,
-    /// Read results that `take_late` has not returned yet.
+    /// Read results that the script has not reported yet.
     pub(super) answers: Vec<ReadAnswer>,
     /// The result of the latest read on each node.
     pub(super) latest_reads: BTreeMap<usize, ReadAnswer>,
     pub(super) refused: BTreeMap<Ticket, raft::Refusal>,
-    /// Each node's log as the trace last showed it: the first index and the term of each entry. Used only for traces.
+    /// Each node's log as last written to the trace: the first index, and the term of each entry.
     pub(super) shown_logs: BTreeMap<usize, (u64, Vec<u64>)>,
 }
 
@@ -41,7 +41,8 @@ impl RaftScript {
 pub enum Setting {
     /// True if elections start with a pre-vote (Raft thesis §9.6).
     PreVote(bool),
-    /// True if a leader without a majority steps down, and nodes in contact with a leader reject vote requests (Raft thesis §4.2.3, §6.2).
+    /// If true, a leader steps down when it loses its majority, and a node rejects vote requests while it has a live leader (Raft thesis
+    /// §4.2.3, §6.2).
     CheckQuorum(bool),
     /// Size limit of an append in bytes. With a limit of 1, each append carries one entry.
     MaxAppend(usize),
@@ -88,7 +89,7 @@ impl Settings {
 
 #[derive(Default)]
 pub struct Application {
-    /// The externally visible commit index. Updated only when all records of the node are durable.
+    /// The commit index that the script sees. Updated only when the node has no pending disk writes.
     pub(super) commit: Index,
     pub(super) applied: Index,
     pub(super) data: Vec<String>,

@@ -10,7 +10,7 @@ use crate::raft::{self, Change, Position, RoleName, Ticket};
 use crate::sim::observe::{Facts, facts};
 use crate::sim::script::{Answer, Nodes, Refusal, Scripted};
 
-/// Proposes `text` on a leader. Returns the log position of the new entry immediately, even if the leader's disk is held.
+/// Proposes `text` on a leader. Returns the log position of the new entry without waiting for the leader's disk.
 pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) -> Result<Answer, String> {
     let Some(raft) = nodes.machine(node) else { return Ok(Answer::is_down(node)) };
     if raft.role() != RoleName::Leader {
@@ -34,7 +34,7 @@ pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer,
 
 pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up(node) else { return Ok(Answer::is_down(node)) };
-    // The application receives committed entries only when all records are durable. Until then, its state lags behind the machine.
+    // While disk writes are pending, the application may lack committed entries, so its snapshot would be incomplete.
     if !up.host.is_settled() {
         return Ok(Answer::not_now(format!("the disk of node {node} is held")));
     }
@@ -54,7 +54,7 @@ pub(super) fn transfer(nodes: &mut Nodes<RaftScript>, node: usize, to: usize) ->
     Ok(nodes.own.refused.remove(&ticket).map_or(Answer::Done, |why| Answer::not_now(why.to_string())))
 }
 
-/// Requests the leader to add `node`. If the leader accepts, starts the node with an empty member list; the leader then contacts it.
+/// Asks the leader to add `node` to the cluster. If the leader accepts, starts the new node with an empty member list.
 pub(super) fn add(nodes: &mut Nodes<RaftScript>, node: usize, settings: &[Setting]) -> Result<Answer, String> {
     let answer = change(nodes, Change::Add { node: NodeId::numbered(node), addr: String::new() })?;
     if matches!(answer, Answer::Told(_)) && !nodes.has(node) {

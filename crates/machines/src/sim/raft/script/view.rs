@@ -12,8 +12,8 @@ use crate::sim::observe::{Facts, facts};
 use crate::sim::raft::observe::EntryLabel;
 use crate::sim::script::{Answer, Field, Late, Nodes, Refusal};
 
-/// The fields that `expect` can check. Two are not in the output of `state`: `terms` lists the terms of the log entries, and `read` is the
-/// result of the latest read.
+/// The fields that the `expect` command can check. In addition to the output of the `state` command, these are `terms` (the terms of the
+/// log entries) and `read` (the result of the latest read).
 pub(super) const FIELDS: &[Field] = &[
     Field::plain("up"),
     Field::plain("state"),
@@ -34,7 +34,7 @@ pub(super) const FIELDS: &[Field] = &[
 ];
 
 /// Returns the output of the `state` command for a node. `pre_vote` appears only during a pre-vote. `durable` is the last log index on the
-/// disk, and appears only while a held disk has pending writes.
+/// disk, and appears only while the script holds back disk writes.
 pub(super) fn state(nodes: &Nodes<RaftScript>, node: usize) -> Facts {
     let stored = || recover(nodes.node(node), node, nodes.began);
     let asleep;
@@ -75,7 +75,7 @@ pub(super) fn state(nodes: &Nodes<RaftScript>, node: usize) -> Facts {
     state
 }
 
-/// Returns the value of an `expect` field that can be missing from the output of `state`.
+/// Returns the value of a field for the `expect` command. Handles only the fields that the `state` command may omit.
 pub(super) fn field(nodes: &Nodes<RaftScript>, node: usize, name: &str) -> Option<String> {
     let state = || state(nodes, node);
     match name {
