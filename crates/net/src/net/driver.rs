@@ -14,13 +14,13 @@ use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 use netbelt_machines::host::{Host, Output};
 use netbelt_machines::protocol::{Input, Protocol, Time};
 
-/// Capacity of a machine's input queue. Senders wait while the queue is full.
+/// Capacity of the input queue of a protocol state machine. Senders wait while the queue is full.
 pub(super) const DRIVER_QUEUE: usize = 4096;
-/// Maximum number of inputs processed before the driver checks the disk. Large enough that many inputs share one write, and small enough to
-/// keep the disk busy.
+/// Maximum number of inputs that the driver processes before it checks for a finished disk write. The value lets many inputs share one
+/// write, without leaving the disk idle.
 const DRIVER_BATCH: usize = 1024;
 
-/// Lets other tasks send inputs to the machine and inspect its state.
+/// Lets other tasks send inputs to the protocol state machine and inspect its state.
 pub struct Handle<P: Protocol> {
     queue: mpsc::Sender<QueueItem<P>>,
 }
@@ -40,7 +40,7 @@ type Watch<P> = Box<dyn FnMut(&P) -> bool + Send>;
 pub struct Stopped;
 
 impl<P: Protocol> Handle<P> {
-    /// Starts the machine. Before this call the machine sets no timers, so it only reacts to inputs.
+    /// Starts the state machine's timers. Until this call, the state machine only reacts to inputs.
     pub async fn start(&self) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Started)).await
     }
@@ -95,7 +95,7 @@ impl<P: Protocol> Clone for Handle<P> {
     }
 }
 
-/// Owns and runs a machine. `T` sends its messages, `J` stores its records, and `F` receives its events.
+/// Owns and runs a protocol state machine. `T` sends its messages, `J` stores its records, and `F` receives its events.
 pub struct Driver<P: Protocol, T, J, F> {
     host: Host<P>,
     queue: mpsc::Receiver<QueueItem<P>>,
@@ -127,15 +127,16 @@ where
         (driver, Handle { queue: sender })
     }
 
-    /// Returns the instant that is time zero for the machine.
+    /// Returns the instant from which the state machine's clock counts.
     pub const fn epoch(&self) -> Instant {
         self.epoch
     }
 
-    /// Runs the machine until `stop` is cancelled. Then finishes the pending writes and releases the effects that waited for them.
+    /// Runs the state machine until `stop` is cancelled. Then finishes the pending disk writes, and delivers the messages and events that
+    /// waited for those writes.
     ///
     /// # Errors
-    /// If a write fails, or the disk stalls during shutdown. Effects that waited for that write are never released.
+    /// If a disk write fails, or the disk stalls during shutdown. Messages and events that waited for that write are never delivered.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
         let mut batch = Vec::with_capacity(DRIVER_BATCH);
         let mut alarm = Alarm::default();
@@ -179,7 +180,7 @@ where
         Ok(())
     }
 
-    /// Serves only inspections, and drops all other input, until `stop` is cancelled. Use this after [`Driver::run`] has failed.
+    /// Serves only `inspect` calls until `stop` is cancelled, and drops all other input. Use this after [`Driver::run`] has failed.
     pub async fn only_inspect(&mut self, stop: CancellationToken) {
         loop {
             tokio::select! {
@@ -193,8 +194,8 @@ where
         }
     }
 
-    /// Sends the messages and events that are ready, then passes new records to the journal. Messages go first because a write on a
-    /// follower takes longer than a local write.
+    /// Sends the messages and events that are ready, then starts to write new records to the disk. Messages go first, because replicating a
+    /// record to a follower takes longer than writing it locally.
     fn apply_effects(&mut self) {
         let mut sent = false;
         while let Some(output) = self.host.next_output() {
@@ -246,8 +247,8 @@ where
     }
 }
 
-/// A timer that fires at or before its deadline. Deadlines usually move later, for example with each message from a leader. Resetting the
-/// timer each time would cost two system calls, so an occasional early wake-up is cheaper.
+/// A timer that may fire before its deadline, because it is not reset when the deadline moves later (for example with each message from a
+/// leader). An occasional early wake-up is cheaper than the two system calls of each reset.
 #[derive(Default)]
 struct Alarm {
     sleep: Option<Pin<Box<Sleep>>>,
@@ -308,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn until_waits_for_condition_and_fails_after_driver_stops() {
+    async fn handle_can_wait_for_condition_while_driver_runs() {
         let (mut driver, node) = Driver::new(Counter(1), 0, Duration::ZERO, NoJournal, NoPeers, |_| {});
         let stop = CancellationToken::new();
         let count = |least| node.until(move |counter| (counter.0 >= least).then_some(counter.0));

@@ -107,7 +107,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn messages_are_delayed_in_order_and_some_are_dropped() {
+    async fn transport_applies_configured_delay_and_loss() {
         let (seen, start) = (RecordingTransport::default(), Instant::now());
         let delay = Duration::from_millis(50);
         let mut transport = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), delay, 0.3, 7);
@@ -126,7 +126,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn all_messages_pass_at_once_without_delay_or_loss() {
+    async fn transport_delivers_immediately_if_no_fault_is_configured() {
         let seen = RecordingTransport::default();
         let mut transport = FaultyTransport::<NoopProtocol, _>::new(seen.clone(), Duration::ZERO, 0.0, 7);
         (0..1000).for_each(|number| Transport::<NoopProtocol>::put(&mut transport, 1, &number));

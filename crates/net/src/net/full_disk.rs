@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::disk::Reserve;
 use super::driver::Stopped;
 
-/// Interval at which a node recomputes the disk space that it reserves for a full disk. The log grows by less than a segment in this time.
+/// Interval at which a node recomputes how much disk space to reserve for a snapshot. The log grows by less than a segment in this time.
 const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a node with a full disk retries a snapshot that it could not take.
 const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Updates the snapshot size in `reserve` periodically. When a full disk has used up the reserve, calls `compact_log` until it returns
-/// true. Runs until the node stops.
+/// Periodically updates the snapshot size in `reserve`, until the node stops. Whenever the disk is full and the reserved space has been
+/// freed, calls `compact_log` until it returns true.
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,

@@ -3,8 +3,8 @@
 //! A link is one-way: each node dials each of its peers and sends only on the connection that it dialled. While a link is down, its
 //! messages are dropped. The protocol retransmits the messages that matter.
 //!
-//! The sender writes directly to the socket as far as possible without blocking, because waking another task for each write costs more than
-//! it saves. The link's task writes the remainder.
+//! The sending task writes as much as the socket accepts without blocking. A background task writes the rest. Waking the background task
+//! for every write would be slower.
 
 use std::io;
 use std::pin::pin;
@@ -122,8 +122,8 @@ impl Outbox {
     }
 }
 
-/// Maintains the link to `name` forever, and reconnects with exponential backoff. A repeated error is logged only once. If `connect`
-/// returns `None`, nothing is logged, because the cause is harmless or has been logged already.
+/// Keeps a connection to the peer `name` open, and reconnects with exponential backoff. A repeated error is logged only once. `connect`
+/// returns `Ok(None)` for a failure that should not be logged.
 pub async fn keep_up<F, E>(name: &str, outbox: &Outbox, connect: impl Fn() -> F)
 where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
@@ -164,8 +164,7 @@ enum Disconnect {
     Late(io::Error),
 }
 
-/// Sends until the stream fails. Normally logs "connected" immediately. After an earlier failure, logs it only once the connection is
-/// stable.
+/// Sends queued messages until the stream fails. If the previous attempt failed, "connected" is logged only once this connection is stable.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_healthy = last_warning.is_empty();

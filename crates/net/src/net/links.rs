@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn links_follow_changes_of_peers_and_addresses() {
+    async fn links_are_updated_when_peers_or_addresses_change() {
         let links = Links::<u8>::default();
         let (kept, started) = (Arc::new(AtomicUsize::new(0)), Arc::new(AtomicUsize::new(0)));
         let keep = |_, _, _| {

@@ -1,8 +1,8 @@
-//! The driver that runs a machine with real sockets, a real disk and a real clock.
+//! Runs a protocol state machine with real sockets, a real disk and a real clock.
 //!
-//! One task, [`driver::Driver`], owns the machine of any protocol. The task feeds each queued input to the machine, passes records to a
-//! [`writer::Journal`] and messages to a [`transport::Transport`], and releases the effects that waited for the disk. All tasks share a
-//! single-threaded runtime, so a request changes threads only for the disk write.
+//! One task, [`driver::Driver`], owns the state machine and feeds it each queued input. The task passes records to a [`writer::Journal`]
+//! and messages to a [`transport::Transport`]. Outputs that depend on a record are held back until the record is on the disk. All tasks
+//! share a single-threaded runtime, so a request changes threads only for the disk write.
 //!
 //! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
 //! - [`transport`]: the trait for sending messages;

@@ -10,11 +10,11 @@ use super::writer::Journal;
 use netbelt_machines::defaults::DRAIN;
 use netbelt_machines::protocol::Protocol;
 
-/// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First `on_stop` runs. Next `server`, which also watches `stop`,
-/// has [`DRAIN`] to finish its requests. The driver stops last, because it responds to those requests.
+/// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First, `on_stop` runs. Second, `server` gets up to [`DRAIN`] to
+/// finish its requests; it must watch `stop` itself. The driver stops last, because those requests need it.
 ///
-/// If the disk is full, calls `halt` and then serves only inspections until `stop`. Writes that did not reach the disk are never
-/// acknowledged.
+/// If the disk is full, calls `halt`. Until `stop`, the node's state can then be inspected, but all other input is dropped. Writes that did
+/// not reach the disk are never acknowledged.
 ///
 /// # Errors
 /// If the disk fails for another reason than lack of space, or stalls during shutdown.

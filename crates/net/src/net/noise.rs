@@ -16,7 +16,7 @@ use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 const PATTERN: &str = "Noise_XX_25519_AESGCM_SHA256";
 /// Maximum size of a handshake message in bytes.
 const MAX_MESSAGE_BYTES: usize = 4096;
-/// Nonce of the record that accepts or rejects the initiator. No connection lasts long enough for its counter to reach this value.
+/// Nonce of the message in which the responder accepts or rejects the initiator. The nonces of normal messages never get this high.
 const VERDICT_NONCE: u64 = 1 << 62;
 
 /// The role of this side in the handshake.
@@ -139,7 +139,7 @@ async fn check_protocol(
     Err(HandshakeError::Stranger { expected: expected.to_owned(), said: received.escape_ascii().to_string() })
 }
 
-/// Splits the peer's payload into its key and hello, and verifies that the handshake used this key.
+/// Splits the peer's handshake payload into its public key and application data, and verifies that the handshake used this key.
 fn verify_introduction<'a>(
     state: &HandshakeState,
     payload: &'a [u8],
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn known_peers_exchange_messages_and_detect_tampering() {
+    async fn encrypted_session_delivers_only_unmodified_messages() {
         let (a, b) = duplex(1 << 16);
         let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 2), handshake(b, End::Listens, 2, "test 1", 1));
         let (mut seals, mut opens) = (Session::noise(a.unwrap(), 1 << 20), Session::noise(b.unwrap(), 1 << 20));

@@ -180,14 +180,14 @@ mod tests {
                 let (mut listens, _) = Pairing::new(End::Listens, right, random(&mut rng));
                 let Some(PairingMessage::Commitment(_)) = promise else { unreachable!() };
                 let (seen_by_dialer, seen_by_listener) = if strategy == 0 {
-                    // The attacker finishes with the listener first, then picks a nonce without knowing the dialler's nonce.
+                    // The attacker pairs with the responder first, then picks a nonce without knowing the initiator's nonce.
                     let own = random(&mut rng);
                     listens.receive(PairingMessage::Commitment(commitment(&own))).unwrap();
                     let (_, theirs) = listens.receive(PairingMessage::Nonce(own)).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&left, &[0; 16], nonce));
                     (dials.receive(PairingMessage::Nonce(chosen)).unwrap().1, theirs)
                 } else {
-                    // The attacker finishes with the dialler first, then must commit without knowing the listener's nonce.
+                    // The attacker pairs with the initiator first, then must commit without knowing the responder's nonce.
                     let (_, theirs) = dials.receive(PairingMessage::Nonce(random(&mut rng))).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&right, nonce, &[0; 16]));
                     listens.receive(PairingMessage::Commitment(commitment(&chosen))).unwrap();

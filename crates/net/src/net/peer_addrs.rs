@@ -11,8 +11,8 @@ pub struct PeerAddrs<P> {
     /// Addresses that the operator gave at start-up, which take precedence. An entry is dropped when its peer leaves, because the peer may
     /// return at another address.
     given: BTreeMap<P, String>,
-    /// Addresses that peers reported when they connected. These are newer than the protocol's addresses, and are the only way to respond to
-    /// a peer that the protocol does not know yet.
+    /// Addresses that peers reported when they connected. They are newer than the addresses in the cluster configuration, and also cover
+    /// peers that are not in that configuration yet.
     reported: BTreeMap<P, String>,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
     partitioned: BTreeSet<P>,
@@ -28,7 +28,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
         is_addr(addr) && self.reported.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
     }
 
-    /// Removes the operator's addresses of peers that have left, and the reported addresses of peers that have moved.
+    /// Forgets the operator-given address of each peer that has left, and the self-reported address of each peer that has moved.
     pub fn forget(&mut self, has_left: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
         self.given.retain(|peer, _| !has_left(*peer));
         self.reported.retain(|peer, _| !has_moved(*peer));
@@ -72,7 +72,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn address_precedence_is_operator_then_peer_then_protocol() {
+    fn address_from_operator_overrides_other_sources() {
         let known = || BTreeMap::from([(1, "known:1".to_owned()), (2, "known:2".to_owned()), (3, String::new())]);
         let dialled = |addrs: &PeerAddrs<u8>| -> Vec<_> {
             addrs.to_dial(known()).into_iter().map(|(peer, addr)| format!("{peer} {addr}")).collect()

@@ -110,7 +110,7 @@ impl Source {
 /// Receives datagrams from a socket in batches.
 #[derive(Debug)]
 pub struct Receiver {
-    /// `batch` slots of `slot_bytes` each. Unused pages are never touched.
+    /// One slot of `slot_bytes` for each datagram of a batch. Memory pages that receive no data are never touched.
     buffer: Vec<u8>,
     slot_bytes: usize,
     batch: usize,
@@ -162,7 +162,7 @@ impl Receiver {
         mut each: impl FnMut(Datagram<'_>),
     ) -> io::Result<usize> {
         let batch = self.batch.min(at_most);
-        // The headers cannot be reused, because the kernel overwrites their lengths and nix does not reset them.
+        // The message headers cannot be reused: the kernel overwrites their length fields, and the `nix` crate does not reset them.
         let control = match self.details {
             Details::None => None,
             Details::Time => Some(cmsg_space!(timespec)),

@@ -1,4 +1,4 @@
-//! Frames the messages of a link in envelopes, and optionally encrypts them.
+//! Splits the byte stream between two peers into messages, and optionally encrypts them.
 //!
 //! A session is created with its connection, and holds the keys and counters for one direction. All outgoing data passes through `seal`,
 //! and all incoming data through `open`.
@@ -14,8 +14,8 @@ use netbelt_machines::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
 use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
-/// Maximum size of a frame from a peer. An append may exceed `MAX_APPEND_BYTES` by one entry, which may hold the largest value and the
-/// largest condition. The rest is for headers.
+/// Maximum size of a frame from a peer. An append message may exceed `MAX_APPEND_BYTES` by one log entry. A conditional write's entry may
+/// hold both a value and a condition of `MAX_VALUE_BYTES` each. The rest is for headers.
 const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
 /// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
@@ -31,12 +31,12 @@ pub enum Session {
     Noise(Noise),
 }
 
-/// One direction of a Noise connection. Envelopes are split into records of at most 64 KiB, each with a two-byte length prefix.
+/// One direction of a Noise connection. The data is split into encrypted records of at most 64 KiB, each with a two-byte length prefix.
 pub struct Noise {
     state: Arc<StatelessTransportState>,
     /// Record counter, which makes dropped, replayed or reordered records fail authentication.
     nonce: u64,
-    /// Plaintext buffer: envelopes before encryption or after decryption.
+    /// Buffer for framed messages before encryption or after decryption.
     plain: BytesMut,
     max_message_bytes: usize,
 }

@@ -13,8 +13,7 @@ use super::address::{ResolveError, resolve};
 use super::bind::{BindError, bind_first};
 use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG};
 
-/// File descriptors that are not available for client connections. They are reserved for logs, peer links, the next segment and the
-/// runtime.
+/// Number of file descriptors that client connections may not use. They are kept for log files, peer connections and the runtime.
 const RESERVED_FILES: usize = 64;
 
 #[derive(Debug, Error)]
@@ -181,7 +180,8 @@ fn is_exhaustion(error: &io::Error) -> bool {
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Returns `wanted`, reduced if necessary to the open-file limit minus `RESERVED_FILES`. Never reduces it below a quarter of that limit.
+/// Returns the maximum number of connections: `wanted`, capped by the open-file limit. The cap leaves `RESERVED_FILES` descriptors free,
+/// but is at least a quarter of the limit.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

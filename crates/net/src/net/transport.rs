@@ -2,7 +2,7 @@
 
 use netbelt_machines::protocol::Protocol;
 
-/// Sends the messages of one machine. A transport never blocks: it drops any message that it cannot send.
+/// Sends the messages of a protocol state machine. A transport never blocks: it drops any message that it cannot send.
 pub trait Transport<P: Protocol> {
     /// Queues a message for a peer, or sends it immediately.
     fn put(&mut self, to: P::Peer, message: &P::Message);

@@ -27,19 +27,19 @@ use netbelt_machines::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// Maximum size of a protocol message received over UDP. Other programs send messages that exceed an Ethernet frame.
+/// Maximum size of a protocol message received over UDP. It exceeds an Ethernet frame, because other programs send such large messages.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;
-/// Kernel receive buffer for a machine's UDP socket. It holds 20 ms of small messages at 100,000 per second. A larger buffer would only
-/// lead to late responses.
+/// Size of the UDP socket's kernel receive buffer. It holds 20 ms of small messages at 100,000 per second. A larger buffer would only lead
+/// to late responses.
 const MESSAGE_RCVBUF: usize = 1 << 20;
 
-/// The UDP socket of a machine. Clones share the socket: the driver sends on one clone, and another [receives](Udp::receive).
+/// The UDP socket of a node. Clones share the socket, so that one task can send while another [receives](Udp::receive).
 #[derive(Clone, Debug)]
 pub struct Udp {
     socket: Arc<UdpSocket>,
     /// True for an IPv6 socket, which needs IPv4 addresses in IPv4-mapped form.
     is_v6: bool,
-    /// Senders of the datagrams that the machine is processing. `None` if the socket is bound to a single address.
+    /// Senders of the datagrams being processed, so that responses get the right source address. `None` if bound to a single address.
     requesters: Option<Arc<Mutex<Requesters>>>,
     metrics: UdpMetrics,
     outbox: Outbox,
@@ -123,7 +123,7 @@ impl Udp {
                         return Ok(());
                     }
                 }
-                // Wait for the driver, so that its responses are sent before the list of requesters is cleared.
+                // Wait until the driver has processed these datagrams, because their responses take the source address from `requesters`.
                 if self.requesters.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }

@@ -48,7 +48,7 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     Ok(found)
 }
 
-/// Parses the name of a marker file. Markers of earlier versions name only a segment, and refer to its first frame.
+/// Parses the name of a marker file. Earlier netbelt versions left out the offset; the log then starts at the segment's first frame.
 fn parse_marker(dir: &Path, file: &Path) -> Option<LogOffset> {
     let name = file.file_stem()?.to_str()?;
     let (at, named) = match name.split_once('-') {

@@ -68,7 +68,7 @@ pub enum Error {
         file.display()
     )]
     NewerFile { file: PathBuf },
-    /// A `.log` or `.first` file has an invalid name. It may be a renamed part of the log, so it is not ignored.
+    /// A `.log` or `.first` file has an invalid name. Ignoring the file would be unsafe, because it may be a renamed part of the log.
     #[error(
         "{} is not named like a file of the log: give it its name back, or, if it never belonged here, move it elsewhere",
         file.display()
@@ -78,12 +78,7 @@ pub enum Error {
     #[error(
         "a batch of {bytes} bytes does not fit into a segment, which takes {max}: split it, or use larger segments"
     )]
-    BatchTooLarge {
-        /// [`Batch::bytes`](super::Batch::bytes) of the batch.
-        bytes: usize,
-        /// [`Log::max_batch_bytes`](super::Log::max_batch_bytes) of the log.
-        max: usize,
-    },
+    BatchTooLarge { bytes: usize, max: usize },
     /// [`Options::segment_bytes`] is out of range.
     #[error(
         "segments of {given} bytes are not possible: choose a multiple of 8 from {} to {}",
@@ -97,8 +92,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the error for a log file with an unexpected name. A name that extends the known pattern is attributed to a newer version,
-    /// for example `00000000000000000007-0000004096-2.first` or `00000000000000000007.log2`.
+    /// Returns the error for a log file with an unexpected name. If the name is a valid one with an addition, such as
+    /// `00000000000000000007-0000004096-2.first` or `00000000000000000007.log2`, the error reports a newer netbelt version.
     pub(super) fn unknown(file: PathBuf) -> Error {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let (stem, _) = name.rsplit_once('.').unwrap_or((&name, ""));

@@ -1,10 +1,10 @@
-//! Encodes and checks frames, without I/O. A frame is the unit of one durable write.
+//! Encodes and checks frames, without I/O. A frame is a checksummed batch of records that is written to the disk in one step.
 //!
 //! A frame header has two CRC-32Cs, `crc` and `check`. Both cover the segment's salt and number, the frame's offset and length, and the
 //! previous frame's `crc`. In addition, `crc` covers the padded body, and `check` covers `crc`.
 //!
-//! `check` lets recovery verify a header without its body. The search for a frame after a damaged one therefore checksums only a few bytes
-//! per step, and also finds a frame whose body is damaged.
+//! With `check`, recovery can verify a header without reading the body. This makes it cheap to search for the next frame after a damaged
+//! one. The search also finds frames whose body is damaged.
 
 use std::ops::{Deref, Range};
 
@@ -43,8 +43,8 @@ pub(super) fn padded(len: usize) -> usize {
     len.next_multiple_of(ALIGN)
 }
 
-/// The initial value of all checksums in a segment. It makes a frame invalid if the frame is copied to another segment, or embedded in a
-/// client's value.
+/// The initial value of all checksums in one segment file. Because this value differs between segments and is unpredictable, a frame from
+/// another segment or inside a client's value fails its checksum.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal(u32);
 
@@ -79,7 +79,7 @@ pub(super) struct Scan {
     pub(super) bodies: Vec<Range<usize>>,
     /// Offset just after the last intact frame.
     pub(super) end: usize,
-    /// The `crc` of the last intact frame. If there is none, the `chain` argument of the scan.
+    /// Checksum (`crc`) of the last intact frame. If no frame is intact, this is the `chain` value that was passed to `scan`.
     pub(super) chain: u32,
     pub(super) rest: Rest,
 }
@@ -89,13 +89,13 @@ pub(super) struct Scan {
 pub(super) enum Rest {
     /// All zeros, as in unused space.
     Zeros,
-    /// Invalid data with no later frame after it, which a single torn write can cause.
+    /// Invalid data that no frame follows. An interrupted last write can leave such data.
     Torn,
     /// Damage that a torn write cannot cause.
     Damaged(&'static str),
 }
 
-/// Reads frames from `start` while they are intact and correctly chained. `chain` is the expected `prev` of the first frame.
+/// Reads frames from `start` until one is damaged or out of sequence. `chain` is the checksum of the frame before `start`.
 pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan {
     let mut bodies = Vec::new();
     let (mut end, mut chain) = (start, chain);
@@ -119,8 +119,8 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
     Scan { bodies, end, chain, rest }
 }
 
-/// Classifies damage as a torn write unless a valid frame header starts at or after `from`. A later header proves that the damaged frame
-/// was once durable, even if the later frame's body is damaged.
+/// Returns `Damaged` if a valid frame header starts at or after `from`, and otherwise `Torn`. A frame is written only after the previous
+/// one is durable, so a later header rules out a torn write.
 fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     match (from..segment.len()).step_by(ALIGN).any(|at| Header::read(segment, at, seal).is_some()) {
         true => Rest::Damaged("a frame that later ones follow fails its checksum"),
@@ -128,7 +128,7 @@ fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     }
 }
 
-/// A frame header with a valid `check`.
+/// A frame header that has passed its own checksum (the `check` field).
 struct Header {
     len: u32,
     prev: u32,

@@ -89,7 +89,7 @@ pub struct Log {
     pub(super) first: LogOffset,
     /// Background removal of the segments before `first`.
     pub(super) removing: Removing,
-    /// The reserve for a full disk, if enabled.
+    /// The file that reserves space for a snapshot in case the disk fills up. `None` if no space is reserved.
     pub(super) reserve_file: Option<ReserveFile>,
     pub(super) failed: bool,
 }
@@ -134,7 +134,7 @@ impl Log {
     /// Discards all batches before `at`. Segments that hold only discarded batches are removed in the background.
     ///
     /// # Errors
-    /// If the marker file cannot be written. The log remains usable, and a full disk leaves it uncompacted.
+    /// If the file that marks the new start of the log cannot be written. The log then remains usable, but is not compacted.
     pub fn compact_to(&mut self, at: LogOffset) -> Result<(), Error> {
         assert!(
             at <= LogOffset { segment: self.segment.number, offset: self.offset },
@@ -146,7 +146,7 @@ impl Log {
             self.first = at;
             if let Some(keeper) = &mut self.reserve_file {
                 if keeper.is_released() {
-                    // Wait for the removal, so that the reserve gets the freed space before new segments can use it.
+                    // Wait until the old segments are removed, so that the freed space goes to the reserve file and not to new segments.
                     self.removing.finish();
                 }
                 keeper.on_compaction();
@@ -171,19 +171,19 @@ impl Log {
         self.appender.append(&self.segment, frame, self.offset)?;
         self.chain = crc;
         self.offset += size;
-        // Filling is slow, so start early: when the first segment is half full, and immediately in later segments. If the thread cannot be
-        // spawned, `rotate` fills the file itself.
+        // Start to fill the next segment's file with zeros early, because that is slow. In segment 1, wait until the segment is half full.
+        // If the thread cannot be spawned, `rotate` fills the file itself.
         if self.filling.is_none() && (self.segment.number > 1 || self.offset > self.segment.size / 2) {
             self.filling = Filling::start(&self.dir, self.options.segment_bytes).ok();
         }
-        // Resize the reserve only after old segments have been removed, because it may need their space.
+        // Resize the reserve file only after old segments have been removed, because the file may need their disk space.
         if self.removing.is_finished() {
             self.reserve_file.iter_mut().for_each(ReserveFile::resize_if_needed);
         }
         Ok(at)
     }
 
-    /// Switches to the next segment. Segments are preallocated, so an append detects a full disk only here.
+    /// Switches to the next segment. Segments are preallocated, so this is the only step of an append that can run out of disk space.
     fn rotate(&mut self) -> Result<(), Error> {
         let filled = self.next_segment_file()?;
         self.segment = Segment::create(&self.dir, filled, self.segment.number + 1, self.options, self.chain)?;
@@ -193,11 +193,12 @@ impl Log {
         Ok(())
     }
 
-    /// Returns a zero-filled file for the next segment. On a full disk, first waits for pending removals, then releases the reserve.
+    /// Returns a zero-filled file for the next segment. If the disk is full, waits until old segments are removed and retries. If that
+    /// fails too, deletes the reserve file to free space.
     fn next_segment_file(&mut self) -> Result<File, Error> {
         let fill = || segment::fill(&self.dir, self.options.segment_bytes, || ());
         let filled = match self.filling.take() {
-            // Retry a failed background fill, because its cause may have gone away.
+            // If the background thread failed to fill the file, try again, because the error may have been temporary.
             Some(filling) => filling.finish().or_else(|_| fill()),
             None => fill(),
         };

@@ -15,7 +15,7 @@ use super::log::Log;
 use super::options::Options;
 use super::segment::{self, Access, Removing, Segment};
 
-/// A torn tail of the last segment, which recovery overwrote with zeros.
+/// An incomplete write at the end of the log (a torn tail), which recovery overwrote with zeros.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Cut {
     pub file: PathBuf,
@@ -31,9 +31,9 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// The segments stay unchanged after [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and
-    /// [`Error::SegmentBytes`], also if the error occurs during iteration. An existing log can be opened on a full disk, unless its last
-    /// segment was shortened, which can cause [`Error::NoSpace`].
+    /// [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and [`Error::SegmentBytes`] leave the
+    /// segments unchanged, even if they occur during iteration. A full disk causes [`Error::NoSpace`] for an existing log only if its last
+    /// segment file is too short.
     pub fn open(dir: &Path, options: Options) -> Result<Recovery, Error> {
         if !Options::is_valid_segment_size(options.segment_bytes) {
             return Err(Error::SegmentBytes { given: options.segment_bytes });
@@ -55,7 +55,7 @@ pub struct Recovery {
     dir: PathBuf,
     options: Options,
     first: LogOffset,
-    /// Segments before `first` that remain because a crash interrupted their removal.
+    /// Numbers of obsolete segments that still exist because a crash interrupted their removal.
     unneeded: Vec<u64>,
     /// The segments that have not been read.
     numbers: vec::IntoIter<u64>,
@@ -193,7 +193,7 @@ impl Recovery {
         let (is_first, is_last) = (number == self.first.segment, self.numbers.as_slice().is_empty());
         let segment = Segment::open(&self.dir, number, self.access)?;
         let corrupt = |offset, why| Error::Corrupt { file: segment.path.clone(), offset, why };
-        // The first segment of a compacted log has no predecessor, so its chain value cannot be checked.
+        // Each segment stores the checksum of the frame before it. Skip this check if compaction has removed that frame.
         if segment.chain != self.chain && !(is_first && number > 1) {
             return Err(corrupt(
                 segment::CHAIN_AT as u64,
@@ -266,9 +266,8 @@ fn repair_tail(read: &ScannedSegment, buffer: &[u8]) -> Result<Option<Cut>, Erro
     if cut.is_some() || file_len != segment.size {
         segment.zero_from(offset)?;
     }
-    // The last frame may be only in the page cache: the previous process may have died before its fdatasync, or because the fdatasync
-    // failed. After such a failure the pages count as clean, and an fsync would skip them. Rewriting the frame makes them dirty again. All
-    // earlier frames are already durable.
+    // Write the last frame again, because it may be only in the page cache: the previous process may have died before its fdatasync
+    // succeeded. An fsync alone is not enough, because a failed fdatasync marks the pages as clean. Earlier frames are already durable.
     segment.write_durably(&buffer[*last_frame..*end], *last_frame as u64)?;
     Ok(cut)
 }

@@ -19,10 +19,10 @@ use super::background::{Background, Throttle};
 use super::segment::LOG_FILL_PAUSE;
 use super::segment::{HEADER_BYTES, write_zeros};
 
-/// Name of the reserve file. It does not look like a segment, so versions without a reserve ignore it.
+/// Name of the file that reserves disk space. Older netbelt versions ignore this file, because it is not named like a segment.
 const FILE: &str = "reserve";
 
-/// The state of the reserve, shared between the log and its owner. Clones share the state.
+/// A handle to the disk space that a log reserves for writing a snapshot when the disk is full. Clones share the state.
 #[derive(Clone, Debug, Default)]
 pub struct Reserve(Arc<Shared>);
 
@@ -44,7 +44,7 @@ impl Reserve {
         self.0.reserved_bytes.load(Ordering::Relaxed)
     }
 
-    /// Waits until the reserve has been released because the disk is full.
+    /// Waits until the disk is full and the log has freed the reserved space.
     pub async fn spent(&self) {
         self.0.spent.notified().await;
     }
@@ -57,7 +57,7 @@ pub(super) struct ReserveFile {
     segment_bytes: u64,
     reserve: Reserve,
     needs_size_check: bool,
-    /// True from the release of the reserve until the next compaction. During this time the snapshot needs the space.
+    /// True if the reserved space was freed for a snapshot, and the log has not been compacted since.
     is_released: bool,
     resizing: Option<Background<()>>,
 }
@@ -69,7 +69,7 @@ impl ReserveFile {
         Self { path, segment_bytes, reserve, needs_size_check: true, is_released: false, resizing: None }
     }
 
-    /// Schedules a size check after a new segment was added, because the snapshot may have grown.
+    /// Schedules a check of the reserve file's size. Called for each new segment, because the snapshot may have grown too.
     pub(super) const fn on_new_segment(&mut self) {
         self.needs_size_check = !self.is_released;
     }

@@ -18,8 +18,8 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 
-/// Delay after each 256 KiB of zeros that preallocate a log segment, so that a client write waits for at most 256 KiB. Preallocating a
-/// whole segment takes 150 ms. A snapshot takes much longer to use up a segment.
+/// Delay after each 256 KiB of zeros when a segment is preallocated, so that a client's write never queues behind more than 256 KiB. A
+/// whole segment takes 150 ms to preallocate, which is much less than a snapshot takes to fill it.
 pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
 /// An obsolete log segment is truncated in steps of this size.
 const LOG_REMOVE_PIECE: u64 = 1 << 20;
@@ -49,7 +49,7 @@ const NEXT: &str = "next.tmp";
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Access {
     Read,
-    /// Read, then append.
+    /// Read the existing records, then append new ones.
     Write,
 }
 
@@ -153,7 +153,7 @@ impl Filling {
         Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE))).map(Filling)
     }
 
-    /// Waits for the file, which is then passed to [`Segment::create`]. Errors such as a full disk are reported only here.
+    /// Waits until the file is filled, and returns it for [`Segment::create`]. Also returns any error of the background thread.
     pub(super) fn finish(self) -> Result<File, Error> {
         self.0.finish()
     }

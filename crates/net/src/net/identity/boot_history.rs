@@ -1,16 +1,16 @@
 //! Distinguishes a data directory from an outdated or diverged copy of it.
 //!
-//! A cloned or restored disk has the same incarnation and even the same inodes as the original, but lacks the original's later votes and
-//! writes. Each start of a node therefore generates a random *boot id*. The node adds this id durably to `starts.json` before it sends any
-//! message:
+//! A cloned or restored data directory has the same random id and even the same inodes as the original, but lacks the original's later
+//! votes and writes. Each start of a node (a *boot*) therefore generates a random *boot id*. The node adds this id durably to `starts.json`
+//! before it sends any message:
 //!
 //! ```text
 //! {"format":1,"number":3,"marks":["9f..","3c..","70.."]}     the boot ids, the latest first
 //! ```
 //!
-//! Each peer remembers the node's latest boot. If a directory's history lacks that boot, the directory was copied before the boot. On
-//! connecting, a node sends its latest 256 boot ids, and reports which boot of the peer it remembers. If that boot is older, the peer sends
-//! its id too. Old ids are deleted once every member is known to remember a later boot.
+//! Each peer remembers the node's latest boot. If a directory's history lacks that boot, the directory is a copy made before that boot. On
+//! connecting, a node sends its latest 256 boot ids. If the peer remembers an even older boot, the node also sends that boot's id. Old ids
+//! are deleted once every member has reported that it remembers a later boot.
 
 use std::fmt;
 use std::path::Path;
@@ -22,8 +22,8 @@ use thiserror::Error;
 use super::files::{DataDirError, STARTS, read_json, write_durably};
 use super::random_id::RandomId;
 
-/// Number of boot ids that a node sends in its request headers (4 KiB of the 16 KiB allowed). A peer that missed no more boots than this
-/// needs no extra request. Older versions rely on these ids, because they never request more.
+/// Number of boot ids that a node sends in its request headers (4 KiB of the 16 KiB allowed). A peer that has missed more boots must
+/// request an older id. Older netbelt versions cannot make that request.
 const MAX_BOOTS: usize = 256;
 /// The newest format of the file.
 const FORMAT: u32 = 1;
@@ -53,7 +53,8 @@ impl FromStr for Boot {
     }
 }
 
-/// The boot ids of a node. The text form, such as `3 9f..,3c..,70..`, has the latest boot number and at most `MAX_BOOTS` ids.
+/// The random ids that a node generated, one for each of its starts. The text form, such as `3 9f..,3c..,70..`, has the number of the
+/// latest start and at most `MAX_BOOTS` ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootHistory {
     number: u64,
@@ -74,8 +75,8 @@ struct HistoryFile {
 }
 
 impl BootHistory {
-    /// Durably records a new boot with the id `fresh` in `dir`. On a full disk, returns the previous history unchanged, if there is one, so
-    /// that the node can still serve reads.
+    /// Durably records a new start of the node, with the id `fresh`, in `dir`. If the disk is full, returns any existing history unchanged,
+    /// so that the node can still serve reads.
     pub fn begin(dir: &Path, fresh: RandomId) -> Result<Self, DataDirError> {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
@@ -111,7 +112,7 @@ impl BootHistory {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// Returns the latest `MAX_BOOTS` boots, which a node sends in every hello.
+    /// Returns the latest `MAX_BOOTS` boots, which a node sends whenever it connects to a peer.
     #[must_use]
     pub fn recent(&self) -> Self {
         Self { number: self.number, ids: self.ids.iter().take(MAX_BOOTS).copied().collect() }
@@ -135,8 +136,8 @@ impl BootHistory {
         self.of(start.number) == Some(start)
     }
 
-    /// Deletes the ids of the boots before `number`, if that at least halves the history. Every member must know boot `number` or a later
-    /// one. The latest `MAX_BOOTS` ids are always kept, because older versions need them.
+    /// Deletes the ids of the boots before `number`, if that at least halves the history. The caller must ensure that every member
+    /// remembers boot `number` or a later one. The latest `MAX_BOOTS` ids are always kept for peers that run an older netbelt version.
     ///
     /// # Errors
     /// If the write fails. The history is then unchanged.
@@ -182,7 +183,7 @@ mod tests {
     }
 
     #[test]
-    fn copy_shares_only_boots_from_before_it_was_copied() {
+    fn boot_histories_diverge_after_directory_is_copied() {
         let (dir, copy) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
         BootHistory::begin(dir.path(), RandomId(11)).unwrap();
         BootHistory::begin(dir.path(), RandomId(12)).unwrap();
@@ -207,7 +208,7 @@ mod tests {
     }
 
     #[test]
-    fn all_boots_are_kept_but_only_recent_ones_are_sent() {
+    fn only_recent_boot_ids_are_sent_to_peers() {
         let dir = tempfile::tempdir().unwrap();
         let times = 3 * MAX_BOOTS;
         let starts = history_with_boots(dir.path(), times);
@@ -223,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn old_boot_ids_are_deleted_only_if_members_know_later_one() {
+    fn history_deletes_only_unneeded_boot_ids() {
         let dir = tempfile::tempdir().unwrap();
         let times = 4 * MAX_BOOTS;
         let mut starts = history_with_boots(dir.path(), times);
@@ -238,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn history_text_round_trips_and_invalid_text_is_rejected() {
+    fn boot_history_round_trips_through_text() {
         for text in ["1 00000000000000aa", "7 00000000000000aa,00000000000000bb"] {
             assert_eq!(text.parse::<BootHistory>().unwrap().to_string(), text);
         }

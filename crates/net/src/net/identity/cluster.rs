@@ -5,9 +5,9 @@
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
-//! The leader that receives the first write generates the id. A node without an id or without data adopts the id of the first peer with
-//! data that it meets. Two nodes that both have data and different ids reject each other. A node of an earlier release can have an id and
-//! no data; no other node adopts such an id.
+//! The leader that receives the first write generates the id. A node that has no id or no data adopts the id of the first peer that has
+//! data. Two nodes reject each other if both have data and their ids differ. An earlier release could store an id without having data; such
+//! an id is never adopted.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_node_adopts_id_and_node_with_data_rejects_other_id() {
+    fn node_adopts_cluster_id_only_if_it_has_no_data() {
         let dir = tempfile::tempdir().unwrap();
         let cluster = Cluster::open(dir.path(), false).unwrap();
         assert!(cluster.info().is_none() && cluster.check("n1", "n2", Some(info(7, true))).is_ok());

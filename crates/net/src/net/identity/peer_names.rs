@@ -1,5 +1,5 @@
-//! Stores the names of peers that the command line gives only by address. A node that starts while such a peer is down then still knows the
-//! peer's name.
+//! Stores the name of each peer that the command line gives only by address. A node then knows the name even if that peer is down at
+//! start-up.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
@@ -55,7 +55,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn names_are_read_back_and_damaged_file_is_rejected() {
+    fn peer_names_are_read_back_from_disk() {
         let dir = tempfile::tempdir().unwrap();
         let mut names = PeerNames::open(dir.path()).unwrap();
         assert_eq!(names.of("node2:4000"), None);

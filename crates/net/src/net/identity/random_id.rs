@@ -51,7 +51,7 @@ pub struct InvalidRandomId;
 pub struct MemberAddr {
     /// `HOST:PORT`, or empty if unknown.
     pub addr: String,
-    /// If set, only the node with this incarnation is accepted as this member.
+    /// If set, this member is accepted only if its data directory has this id.
     pub incarnation: Option<RandomId>,
 }
 

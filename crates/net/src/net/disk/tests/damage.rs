@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn log_truncated_at_any_byte_keeps_earlier_batches() {
+fn log_keeps_earlier_batches_if_truncated_at_any_byte() {
     let small = SmallLog::new();
     for len in 0..384 {
         let files = small.damage(3, |file| file.truncate(len));
@@ -12,7 +12,7 @@ fn log_truncated_at_any_byte_keeps_earlier_batches() {
 }
 
 #[test]
-fn log_zeroed_from_any_byte_keeps_earlier_batches() {
+fn log_keeps_earlier_batches_if_its_tail_is_zeroed() {
     let small = SmallLog::new();
     for from in 0..384 {
         let files = small.damage(3, |file| file[from..].fill(0));
@@ -21,7 +21,7 @@ fn log_zeroed_from_any_byte_keeps_earlier_batches() {
 }
 
 #[test]
-fn truncated_or_zeroed_earlier_segment_is_rejected() {
+fn log_is_rejected_if_older_segment_lost_its_tail() {
     let small = SmallLog::new();
     for segment in [1, 2] {
         let written = small.positions[segment as usize * 3 - 1].end;
@@ -39,7 +39,7 @@ fn truncated_or_zeroed_earlier_segment_is_rejected() {
 }
 
 #[test]
-fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
+fn recovery_detects_every_flipped_bit() {
     let small = SmallLog::new();
     let last = small.last();
     let all = flat(&small.batches);
@@ -71,7 +71,7 @@ fn any_bit_flip_is_rejected_or_loses_at_most_last_batch() {
 }
 
 #[test]
-fn damage_in_both_of_last_two_batches_is_rejected() {
+fn log_is_rejected_if_last_two_batches_are_damaged() {
     let small = SmallLog::new();
     let [.., before, last] = small.positions[..] else { panic!() };
     small.damage(3, |file| {
@@ -82,7 +82,7 @@ fn damage_in_both_of_last_two_batches_is_rejected() {
 }
 
 #[test]
-fn lost_sectors_of_last_write_drop_only_last_batch() {
+fn recovery_drops_only_last_batch_if_it_lost_sectors() {
     let root = tempfile::tempdir().unwrap();
     let batches = [sample(2, 2, 100), sample(1, 6, 400)].concat();
     let places = write_log(root.path(), options(4096), &batches);
@@ -123,7 +123,7 @@ fn garbage_after_last_batch_is_truncated() {
 }
 
 #[test]
-fn torn_tail_is_reported_up_to_last_non_zero_byte() {
+fn recovery_reports_offset_and_length_of_torn_write() {
     let small = SmallLog::new();
     let last = small.last();
     small.damage(3, |file| file[last.start + 40..].fill(0));
@@ -132,7 +132,7 @@ fn torn_tail_is_reported_up_to_last_non_zero_byte() {
 }
 
 #[test]
-fn frame_copied_into_value_is_not_mistaken_for_frame() {
+fn recovery_ignores_copy_of_frame_inside_record() {
     let root = tempfile::tempdir().unwrap();
     for shift in 0..8 {
         let dir = root.path().join(shift.to_string());
@@ -150,11 +150,11 @@ fn frame_copied_into_value_is_not_mistaken_for_frame() {
 }
 
 #[test]
-fn forged_frame_in_value_is_valid_only_with_correct_salt() {
+fn forged_frame_is_ignored_if_its_salt_is_wrong() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
         let (dir, model) = (root.path().join("log"), root.path().join("model"));
-        // Build a helper log whose second frame has the same offset as the value's fifth byte will have in the real log.
+        // Forge a frame by writing a second log. The frame's offset in that log equals the offset at which the real log will embed it.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
         let image = fs::read(segment::path(&model, 1)).unwrap()[places[1].start..places[1].end].to_vec();
         let first = sample(1, 1, 24);
@@ -172,7 +172,7 @@ fn forged_frame_in_value_is_valid_only_with_correct_salt() {
 }
 
 #[test]
-fn frame_that_breaks_checksum_chain_is_rejected() {
+fn log_is_rejected_if_checksum_chain_is_broken() {
     let root = tempfile::tempdir().unwrap();
     let (ours, theirs) = (root.path().join("ours"), root.path().join("theirs"));
     let batches = sample(2, 2, 30);

@@ -200,7 +200,7 @@ fn batches_are_read_back_in_order_across_segments() {
 }
 
 #[test]
-fn empty_log_opens_and_empty_batch_writes_nothing() {
+fn appending_empty_batch_writes_nothing() {
     let root = tempfile::tempdir().unwrap();
     let dir = root.path().join("log");
     let (mut log, recovered) = open(&dir, options(1024)).unwrap();
@@ -212,7 +212,7 @@ fn empty_log_opens_and_empty_batch_writes_nothing() {
 }
 
 #[test]
-fn largest_batch_fits_and_one_more_byte_is_rejected() {
+fn batch_is_rejected_if_one_byte_too_large() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(1024)).unwrap();
     let largest = vec![7; log.max_batch_bytes() - Batch::RECORD_OVERHEAD];
@@ -229,7 +229,7 @@ fn largest_batch_fits_and_one_more_byte_is_rejected() {
 }
 
 #[test]
-fn push_with_matches_push_and_batch_is_reusable() {
+fn batch_can_be_reused_after_append() {
     let (mut pushed, mut encoded) = (Batch::new(), Batch::new());
     pushed.push(b"abc");
     encoded.push_with(|buffer| buffer.put_slice(b"abc"));
@@ -256,7 +256,7 @@ fn log_reopens_with_different_salt_and_segment_size() {
 }
 
 #[test]
-fn log_opens_after_crash_at_any_step_of_rotation() {
+fn log_survives_crash_during_segment_rotation() {
     let small = SmallLog::new();
     let header = small.files[&small.file(3)][..HEADER].to_vec();
     let blank = [header.clone(), vec![0; 384 - HEADER]].concat();
@@ -281,7 +281,7 @@ fn log_opens_after_crash_at_any_step_of_rotation() {
 }
 
 #[test]
-fn crash_while_creating_first_segment_leaves_empty_log() {
+fn log_is_empty_after_crash_during_its_creation() {
     for unfinished in [vec![], vec![0; 1024], vec![0xff; 70]] {
         let root = tempfile::tempdir().unwrap();
         fs::write(root.path().join("next.tmp"), unfinished).unwrap();
@@ -291,7 +291,7 @@ fn crash_while_creating_first_segment_leaves_empty_log() {
 }
 
 #[test]
-fn newer_format_error_names_both_versions() {
+fn log_is_rejected_if_segment_has_newer_format() {
     let small = SmallLog::new();
     for segment in [1, 3] {
         small.damage(segment, |file| file[8] = 2);
@@ -315,7 +315,7 @@ fn missing_segment_is_named_in_error() {
 }
 
 #[test]
-fn foreign_or_misnumbered_segment_is_rejected() {
+fn log_is_rejected_if_segment_was_replaced_by_another() {
     let (ours, theirs) = (SmallLog::new(), SmallLog::new());
     let mut batches = theirs.batches.clone();
     batches[5][0][0] ^= 1;
@@ -328,7 +328,7 @@ fn foreign_or_misnumbered_segment_is_rejected() {
 }
 
 #[test]
-fn misnamed_log_file_is_rejected_and_other_files_are_ignored() {
+fn log_is_rejected_if_segment_name_is_invalid() {
     for name in ["1.log", "00000000000000000001x.log", "+0000000000000000001.log", "old.log"] {
         let small = SmallLog::new();
         fs::write(small.dir.join("notes.txt"), "kept").unwrap();
@@ -341,7 +341,7 @@ fn misnamed_log_file_is_rejected_and_other_files_are_ignored() {
 }
 
 #[test]
-fn file_of_newer_version_is_reported_as_newer() {
+fn log_is_rejected_if_it_has_file_from_newer_version() {
     for name in ["00000000000000000009.log2", "00000000000000000002-0000000064-x.first", "00000000000000000002.first3"]
     {
         let small = SmallLog::new();
@@ -355,7 +355,7 @@ fn file_of_newer_version_is_reported_as_newer() {
 }
 
 #[test]
-fn read_only_access_leaves_even_torn_log_unchanged() {
+fn read_only_access_does_not_repair_torn_write() {
     let small = SmallLog::new();
     let read = |dir: &Path| Log::read(dir).unwrap().map(|record| record.unwrap().to_vec()).collect::<Vec<_>>();
     for torn in [false, true] {
@@ -372,7 +372,7 @@ fn read_only_access_leaves_even_torn_log_unchanged() {
 }
 
 #[test]
-fn reserve_follows_snapshot_size_and_is_released_once() {
+fn reserved_disk_space_follows_snapshot_size() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(4096)).unwrap();
     let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
@@ -410,7 +410,7 @@ fn reserve_follows_snapshot_size_and_is_released_once() {
 }
 
 #[test]
-fn segment_size_out_of_range_is_rejected() {
+fn invalid_segment_size_is_rejected() {
     let root = tempfile::tempdir().unwrap();
     for size in [0, 248, 1001, (1 << 30) + 8, u64::MAX] {
         let error = open(root.path(), options(size)).unwrap_err();
@@ -419,7 +419,7 @@ fn segment_size_out_of_range_is_rejected() {
 }
 
 #[test]
-fn log_rejects_appends_after_failed_write_until_reopened() {
+fn log_rejects_appends_after_failed_write() {
     let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     log.segment.file = File::open(&log.segment.path).unwrap(); // Read-only: the next write fails.
@@ -433,7 +433,7 @@ fn log_rejects_appends_after_failed_write_until_reopened() {
 }
 
 #[test]
-fn background_fill_error_is_reported_only_at_rotation() {
+fn preallocation_error_is_reported_when_segment_is_needed() {
     let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     fs::create_dir(small.dir.join("next.tmp")).unwrap(); // Cannot be opened for writing.
@@ -450,7 +450,7 @@ fn background_fill_error_is_reported_only_at_rotation() {
 
 #[cfg(target_os = "linux")]
 #[test]
-fn full_disk_and_exceeded_quota_give_no_space_error() {
+fn full_disk_is_reported_as_out_of_space() {
     let error = |code| Error::io("fill", Path::new("a"))(io::Error::from_raw_os_error(code));
     assert!(matches!(error(28), Error::NoSpace { .. }));
     assert!(matches!(error(122), Error::NoSpace { .. }));
@@ -465,7 +465,7 @@ fn full_disk_and_exceeded_quota_give_no_space_error() {
 }
 
 #[test]
-fn corruption_error_names_file_offset_and_remedy() {
+fn corruption_error_includes_path_and_offset() {
     let small = SmallLog::new();
     small.damage(1, |file| file[70] ^= 1);
     let text = open(&small.dir, small.options).unwrap_err().to_string();
@@ -474,7 +474,7 @@ fn corruption_error_names_file_offset_and_remedy() {
 }
 
 #[test]
-fn intact_frame_with_wrong_record_length_is_rejected() {
+fn log_is_rejected_if_record_length_is_wrong() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(1024)).unwrap();
     let mut batch = Batch::new();
@@ -488,7 +488,7 @@ fn intact_frame_with_wrong_record_length_is_rejected() {
 /// Direct I/O writes whole blocks, so an append rewrites the end of the previous frame.
 #[test]
 #[expect(clippy::print_stdout, reason = "a skipped test says so")]
-fn direct_write_preserves_earlier_frames_in_same_block() {
+fn direct_io_preserves_earlier_records_in_same_block() {
     let root = tempfile::tempdir().unwrap();
     let (dir, options) = (root.path().join("log"), options(16 << 10));
     let mut expected = Records::new();
@@ -508,7 +508,7 @@ fn direct_write_preserves_earlier_frames_in_same_block() {
 }
 
 #[test]
-fn torn_direct_write_loses_at_most_last_batch() {
+fn log_loses_only_last_batch_if_direct_io_is_interrupted() {
     let root = tempfile::tempdir().unwrap();
     let (dir, options) = (root.path().join("log"), options(16 << 10));
     let batches = sample(7, 3, 300);
@@ -536,7 +536,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn random_batches_survive_random_reopens(batches in any_batches(150), size in 120u64..300) {
+    fn log_keeps_all_records_when_reopened_at_random(batches in any_batches(150), size in 120u64..300) {
         let root = tempfile::tempdir().unwrap();
         let options = options(size * 8);
         let (mut log, _) = open(root.path(), options).unwrap();
@@ -557,7 +557,7 @@ proptest! {
     }
 
     #[test]
-    fn random_damage_is_rejected_or_loses_only_the_tail(
+    fn random_damage_never_yields_wrong_records(
         segment in 1u64..4, at in 0usize..384, bytes in prop::collection::vec(any::<u8>(), 1..200),
     ) {
         let small = SmallLog::new();

@@ -73,7 +73,7 @@ fn compacted_log_starts_at_given_batch() {
 }
 
 #[test]
-fn old_marker_without_offset_starts_log_at_segment() {
+fn log_accepts_compaction_marker_in_old_format() {
     let mut five = FiveSegments::new();
     append(&mut five.log, &records(&["more"]));
     fs::write(five.dir.join("00000000000000000004.first"), "").unwrap();
@@ -90,12 +90,12 @@ fn old_marker_without_offset_starts_log_at_segment() {
 }
 
 #[test]
-fn interrupted_removal_keeps_records_and_resumes_on_open() {
+fn segment_removal_resumes_after_crash() {
     let mut five = FiveSegments::new();
     let before = snapshot(&five.dir);
     five.compact_to(4, 2);
     let after = snapshot(&five.dir);
-    // Crash after the marker is durable: any subset of the old segments may remain.
+    // Simulate a crash after the compaction marker file is durable. Any subset of the old segments may remain.
     for left in 0..1u64 << 3 {
         let mut files = after.clone();
         for segment in (1..=3).filter(|segment| left & 1 << (segment - 1) != 0) {
@@ -110,10 +110,10 @@ fn interrupted_removal_keeps_records_and_resumes_on_open() {
         drop(log);
         assert_eq!(reopened(&five.dir, five.options).0, [five.from(4, 2), records(&["more"])].concat());
     }
-    // Crash before the marker is durable: no segment has been removed yet.
+    // Simulate a crash before the compaction marker file is durable. No segment has been removed yet.
     restore(&five.dir, &before);
     assert_eq!(reopened(&five.dir, five.options).0, five.from(1, 1));
-    // An older marker remains next to the newer one.
+    // Simulate a crash that leaves the previous compaction marker file next to the new one.
     let mut files = after;
     files.insert(five.mark(five.places[2]), vec![]);
     files.insert(five.file(2), before[&five.file(2)].clone());
@@ -158,7 +158,7 @@ fn lost_segment_is_not_mistaken_for_compaction() {
 }
 
 #[test]
-fn damage_in_compacted_log_is_rejected() {
+fn compacted_log_is_rejected_if_damaged() {
     let mut five = FiveSegments::new();
     five.compact_to(4, 2);
     let mut files = snapshot(&five.dir);
@@ -247,9 +247,9 @@ proptest! {
     }
 }
 
-/// The reserve must be created again first, or new segments could use up the space that compaction freed.
+/// Otherwise, new segments could use up the disk space that the compaction freed.
 #[test]
-fn released_reserve_is_restored_before_log_grows() {
+fn disk_space_is_reserved_again_right_after_compaction() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(4 << 20)).unwrap(); // large segments are removed in several steps
     let reserve = Reserve::default();

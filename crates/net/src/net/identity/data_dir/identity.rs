@@ -29,8 +29,8 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
-    /// True if the node must wait for its peers until `peers.json` records that the founding is complete (`begun`). False if the directory
-    /// was created by an older version, which did not wait.
+    /// True if the node must wait for its peers when the cluster first starts. The wait ends when `peers.json` has `"begun":true`. False in
+    /// a directory from an older netbelt version, which did not wait.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }

@@ -16,10 +16,10 @@
 //!
 //! # Versions
 //!
-//! `format` is the version of the whole directory. Increase it whenever the possible content of any file changes. A netbelt that finds an
-//! older format first writes its own format durably to netbelt.json. An older netbelt can therefore report that it is too old without
-//! reading the other files. `netbelt` is the version that last wrote the directory, and `protocol` is its peer protocol version. Format 1
-//! has neither field.
+//! `format` is the version of the whole directory. Increase it whenever the possible content of any file changes. A program that finds an
+//! older format updates `format` durably before it writes anything else. An older program can therefore detect from netbelt.json alone that
+//! it is too old. The fields `netbelt` and `protocol` hold the program version and peer protocol version that last wrote the directory.
+//! Format 1 has neither field.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -56,7 +56,7 @@ pub struct Claim<'a> {
     pub id: &'a str,
     /// A fresh random id, used only if the directory is new.
     pub incarnation: RandomId,
-    /// The founding members and their addresses. Empty for a node that joins an existing cluster.
+    /// The initial members of a new cluster and their addresses. Empty for a node that joins an existing cluster.
     pub members: &'a BTreeMap<String, String>,
     /// True if the operator confirms that the directory was moved and no other copy exists.
     pub moved: bool,
@@ -128,7 +128,7 @@ impl DataDir {
         self.identity.incarnation
     }
 
-    /// Returns the founding members and their addresses. Empty if the node joined later.
+    /// Returns the initial members of the cluster and their addresses. Empty if this node joined later.
     pub const fn first_members(&self) -> &BTreeMap<String, String> {
         &self.identity.members
     }
@@ -138,7 +138,7 @@ impl DataDir {
         self.identity.founding
     }
 
-    /// Replaces the founding members. Call this only before the node has joined the protocol, when it has no votes or entries to lose.
+    /// Replaces the initial members of the cluster. Call this only before the node has voted or stored any log entry.
     pub fn begin_with(&mut self, members: &BTreeMap<String, String>) -> Result<(), DataDirError> {
         self.identity.members.clone_from(members);
         self.identity.founding = members.len() > 1;
@@ -155,7 +155,7 @@ impl DataDir {
     }
 }
 
-/// Returns the name of the `tool` node that owns the directory. Works while that node is running.
+/// Returns the name of the node that owns this data directory of `tool`. Works even while that node is running.
 ///
 /// # Errors
 /// If `path` is not a data directory, belongs to another tool or has a newer format.
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_rejects_second_process_and_other_node() {
+    fn directory_is_locked_against_second_process() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path()).unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
@@ -192,7 +192,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_keeps_incarnation_and_founding_members() {
+    fn directory_keeps_its_id_and_members_when_reopened() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("a/b");
         let first = open(&path).unwrap();
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn founding_members_can_change_and_old_format_is_not_founding() {
+    fn initial_members_can_be_replaced() {
         let dir = tempfile::tempdir().unwrap();
         let mut first = open(dir.path()).unwrap();
         assert!(first.is_founding());
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_with_foreign_files_is_rejected_unchanged() {
+    fn directory_is_rejected_if_it_has_unrelated_files() {
         let dir = tempfile::tempdir().unwrap();
         fs::write(dir.path().join("thesis.tex"), "x").unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::Foreign(_))));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn copy_is_rejected_unless_declared_as_moved() {
+    fn copied_directory_is_rejected_unless_declared_as_moved() {
         let dir = tempfile::tempdir().unwrap();
         let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
         drop(open(&original).unwrap());

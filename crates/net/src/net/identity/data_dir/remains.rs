@@ -58,7 +58,7 @@ impl Remains {
         &self.identity.id
     }
 
-    /// Returns the founding members and their addresses. Empty if the node joined later.
+    /// Returns the initial members of the cluster and their addresses. Empty if this node joined later.
     pub const fn first_members(&self) -> &BTreeMap<String, String> {
         &self.identity.members
     }
@@ -79,8 +79,8 @@ impl Remains {
         let _ = fs::remove_dir_all(self.path.join(STAGING)); // on failure, the next `take` removes the files
     }
 
-    /// Installs the staged log, a new `incarnation` and the `protocol` version. The node then takes its cluster membership from that log,
-    /// and neither founds nor joins a cluster. Moves the old content to the subdirectory `before` and returns its path.
+    /// Installs the staged log, the new directory id `incarnation` and the `protocol` version. The node will then read the cluster's
+    /// members from that log. The old content moves to the subdirectory `before`, whose path is returned.
     ///
     /// # Errors
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn replacement_preserves_old_content() {
+    fn old_data_is_kept_when_directory_content_is_replaced() {
         let dir = directory();
         let remains = take(dir.path());
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
@@ -167,7 +167,7 @@ mod tests {
     }
 
     #[test]
-    fn interrupted_replacement_is_completed_or_discarded() {
+    fn directory_replacement_is_atomic_across_crash() {
         // Simulate a crash after each of the file moves that a replacement performs.
         for steps in 0..=5 {
             let dir = directory();
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn read_only_access_is_shared_and_changes_nothing() {
+    fn two_readers_can_open_directory_at_once() {
         let dir = directory();
         let first = Remains::look(dir.path(), "raft-node").unwrap();
         let second = Remains::look(dir.path(), "raft-node").unwrap();

@@ -1,4 +1,4 @@
-//! Decides when a new node may join the protocol, by the rules of [`founding`].
+//! Decides when a node of a new cluster may start to vote and replicate, by the rules of [`founding`].
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,27 +16,27 @@ pub(super) const MAX_KNOWN_PEERS: usize = 1000;
 /// The state of a new node that waits for its peers.
 #[derive(Debug)]
 pub(super) struct Bootstrap {
-    /// Peers that must vouch for this node, by confirming that they know its incarnation.
+    /// Peers that must vouch for this node, which means confirming that they have stored the id of its data directory.
     peers: BTreeSet<String>,
-    /// Addresses of further peers that must vouch, but whose names are not known yet.
+    /// Addresses of further peers that this node waits for, but whose names are not known yet.
     unnamed: BTreeSet<String>,
     /// True if the operator confirms that none of the peers has data.
     peers_have_no_data: bool,
     /// The latest status of each peer, and of any other node that has data.
     statuses: BTreeMap<String, PeerStatus>,
-    /// The write error that prevented the founding from completing.
+    /// The disk write error that prevented this node from starting in the new cluster.
     error: Option<String>,
 }
 
-/// The result of the latest contact with a peer during the founding.
+/// The result of the latest contact with a peer while a new node waits for its peers.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum PeerStatus {
     Unreachable,
     /// The peer runs an older version, which does not report whether it has data.
     OldVersion,
-    /// The peer is new too, and does not know this node yet. It will vouch at the next contact.
+    /// The peer is new too, and has not yet confirmed the id of this node's data directory. It will do so at the next contact.
     NotYet,
-    /// The peer vouches for this node. Holds the peer's incarnation.
+    /// The peer has confirmed the id of this node's data directory. Holds the id of the peer's own data directory.
     Vouched(RandomId),
     /// The peer has data. Holds the peer's cluster id, if known.
     HasData(Option<RandomId>),
@@ -77,28 +77,28 @@ impl Bootstrap {
         }
     }
 
-    /// Returns true if `peer` has vouched or reported data. This status stays valid if the peer becomes unreachable.
+    /// Returns true if `peer` has confirmed this node's identity or reported that it has data. Both remain valid if the peer goes down.
     pub(super) fn has_definite_status(&self, peer: &str) -> bool {
         matches!(self.statuses.get(peer), Some(PeerStatus::Vouched(_) | PeerStatus::HasData(_)))
     }
 
-    /// Returns the peers that need not vouch, because the operator confirms that they have no data.
+    /// Returns the peers that this node need not wait for, because the operator confirms that they have no data.
     pub(super) fn exempt_peers(&self) -> BTreeSet<String> {
         self.peers.iter().filter(|peer| self.is_exempt(peer)).cloned().collect()
     }
 
-    /// Records the error that prevented the founding from completing.
+    /// Records the error that prevented this node from starting in the new cluster.
     pub(super) fn fail(&mut self, why: String) {
         self.error = Some(why);
     }
 
-    /// Returns true if `peer` is unreachable or too old to vouch, and the operator confirms that it has no data.
+    /// Returns true if `peer` is unreachable or runs an old version, and the operator confirms that it has no data.
     fn is_exempt(&self, peer: &str) -> bool {
         self.peers_have_no_data
             && matches!(self.statuses.get(peer), Some(PeerStatus::Unreachable | PeerStatus::OldVersion))
     }
 
-    /// Returns true if all required peers have vouched and no node has reported data.
+    /// Returns true if all required peers have confirmed this node's identity, and no node has reported that it has data.
     pub(super) fn may_begin(&self, file: &PeersFile) -> bool {
         let vouched = |peer: &String| match self.statuses.get(peer) {
             Some(PeerStatus::Vouched(incarnation)) => Some(incarnation.0),

@@ -13,11 +13,11 @@ pub struct Hello {
     pub cluster: Option<RandomId>,
     /// Random id of the sender's data directory.
     pub incarnation: RandomId,
-    /// The sender's most recent boots.
+    /// The random ids of the sender's most recent starts.
     pub starts: BootHistory,
-    /// An older boot of the sender, included if the receiver requested it.
+    /// The id of an older start of the sender. Included if the receiver remembers that start and `starts` does not reach back to it.
     pub proof: Option<Boot>,
-    /// True if the sender has completed the founding. `None` from older versions, which start without waiting.
+    /// True if the sender has finished waiting for its peers at its first start. `None` from older versions, which do not wait.
     pub has_begun: Option<bool>,
     /// The receiver's identity as stored by the sender.
     pub knows: Option<Known>,
@@ -27,7 +27,7 @@ pub struct Hello {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
     pub incarnation: RandomId,
-    /// Number of the peer's latest known boot.
+    /// Sequence number of the peer's latest start that this node knows.
     pub start: Option<u64>,
 }
 
@@ -56,8 +56,8 @@ impl Hello {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Returns true if the sender may still prove boot `start` on request: the boot is too old to be in this hello, and the hello has no
-    /// proof yet.
+    /// Returns true if the sender should be asked for the id of its boot number `start`. This is the case if that boot is older than all
+    /// boots in `starts`, and `proof` is empty.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }
@@ -76,7 +76,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn known_identity_round_trips_and_invalid_text_is_rejected() {
+    fn stored_peer_identity_round_trips_through_text() {
         for text in ["00000000000000aa", "00000000000000aa 17"] {
             assert_eq!(text.parse::<Known>().unwrap().to_string(), text);
         }

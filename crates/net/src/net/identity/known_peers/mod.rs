@@ -4,10 +4,10 @@
 //! directory could vote twice in a term, or elect a leader that lacks acknowledged entries. Each data directory therefore has a random id,
 //! its *incarnation*. Nodes exchange incarnations when they connect, and store them in `peers.json`.
 //!
-//! The file also holds each peer's latest known [boot](super::boot_history). A different incarnation under a known name is rejected until
-//! that name has been removed from the members. A joining node sends its incarnation with its request, and gets a [`MemberAddr`] that is
-//! tied to this incarnation and replicated through the log. The cluster has a random id too, so that nodes of two clusters reject each
-//! other if their addresses are mixed up.
+//! The file also holds each peer's latest known [boot](super::boot_history). A node that uses a known name with a different incarnation is
+//! rejected until that name has been removed from the members. A joining node sends its incarnation with its request. The Raft log then
+//! stores that incarnation in the node's [`MemberAddr`]. The cluster has a random id too, so that nodes of two clusters reject each other
+//! if their addresses are mixed up.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
@@ -44,10 +44,10 @@ pub struct KnownPeers {
     incarnation: RandomId,
     starts: Mutex<BootHistory>,
     file: Mutex<PeersFile>,
-    /// Founding state, present while the node waits for its peers. Lock `file` before this mutex.
+    /// Present while this node waits for its peers at the first start of a cluster. Lock `file` before this mutex.
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
-    /// For each member, the boot of this node that the member remembers. `None` until the member has reported a boot.
+    /// For each member, the number of this node's latest start that the member remembers. `None` until the member has reported one.
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
@@ -76,7 +76,7 @@ impl KnownPeers {
         })
     }
 
-    /// Deletes all known peers in `dir`. Used when the node runs without elections, because peers may be replaced during that time.
+    /// Deletes all peer identities stored in `dir`. Used when the node runs without elections, because peers may then be replaced.
     pub fn forget(dir: &Path) -> Result<(), DataDirError> {
         let mut file = PeersFile::read(dir)?;
         if file.peers.is_empty() {
@@ -106,7 +106,7 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
-    /// Records the highest term seen. With fixed membership, the rejection message for a peer that lost its data includes this term.
+    /// Records the highest election term seen. If the members are fixed, this term is reported to a peer that is rejected for lost data.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
@@ -147,7 +147,7 @@ impl KnownPeers {
         }
     }
 
-    /// Builds the hello for `peer`. `boot_to_prove` is the number of an old boot whose id the peer needs as proof.
+    /// Builds the identity message for `peer`. It includes the id of this node's earlier start number `boot_to_prove`, if given.
     pub fn hello(&self, peer: &str, boot_to_prove: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
@@ -163,8 +163,8 @@ impl KnownPeers {
         }
     }
 
-    /// Returns the number of this node's boot that the sender of `hello` remembers, if that boot needs a separate proof. This is the case
-    /// if the boot is in the history, but too old to be in a normal hello.
+    /// Returns the number of the start of this node that the peer remembers, according to its `hello`. Returns `None` unless that start is
+    /// too old for a normal hello and its id is still stored.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
@@ -174,8 +174,8 @@ impl KnownPeers {
 
     /// Accepts or rejects `peer` based on its `hello`. `member` is the peer's entry in the configuration, if any.
     ///
-    /// New facts about a member are durable before this returns, and thus before any of its messages is accepted. This costs one fsync per
-    /// boot of the peer. On a full disk, a new boot of a known peer is kept only in memory.
+    /// A member's identity is stored durably before this returns, and thus before any of its messages is accepted. This costs one fsync per
+    /// restart of the peer. If the disk is full, the restart of a known peer is recorded only in memory.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         self.check_and_store(peer, hello, member)?;
         lock(&self.rejections).accept(peer);
@@ -209,8 +209,8 @@ impl KnownPeers {
             (None, Some(known)) if known.removed && known.incarnation == hello.incarnation => {
                 Err(PeerRejected::Removed { me, peer: name })
             }
-            // A member of this cluster may connect before this node learns of its membership. Store its incarnation anyway, so that no
-            // other node can use its name once the membership is known.
+            // The peer has this cluster's id, but this node does not know it as a member yet. Store the id of the peer's data directory
+            // anyway, so that no other node can use the peer's name later.
             (None, known) if hello.cluster.is_some() && hello.cluster == file.cluster => {
                 if is_known || known.is_some_and(|known| known.removed) {
                     return Ok(());
@@ -238,7 +238,7 @@ impl KnownPeers {
         }
     }
 
-    /// Records which boot of this node `peer` remembers, and deletes boot ids that no member needs any more.
+    /// Records which start of this node `peer` remembers. Then deletes the ids of old starts that no member needs any more.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
         let Some(known_boot) = remembered.get_mut(peer) else { return };
@@ -270,19 +270,20 @@ impl KnownPeers {
         }
     }
 
-    /// Returns true if a node with `incarnation` may use the name `peer`: the name is unknown, removed or stored with this incarnation.
+    /// Returns true if a node whose data directory has the id `incarnation` may use the name `peer`. The name must be unused, or belong to
+    /// a removed member or to the same directory.
     pub fn may_take_name(&self, peer: &str, incarnation: RandomId) -> bool {
         self.file().peers.get(peer).is_none_or(|known| known.removed || known.incarnation == incarnation)
     }
 
-    /// Returns the error for a node that uses the name `peer` with the wrong incarnation.
+    /// Returns the error for a node that uses the name `peer` with another data directory than the known one.
     pub fn other_incarnation(&self, peer: &str) -> PeerRejected {
         PeerRejected::OtherIncarnation { me: self.me.clone(), peer: peer.to_owned() }
     }
 
-    /// Updates the members (name -> is voter), and marks former members as removed. A removed name that returns as a learner was added
-    /// again, so a new node may use it. A removed name that returns as a voter keeps its incarnation, because its removal was never
-    /// committed.
+    /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner.
+    /// If a removed name returns as a learner, it was added again, so a new data directory may use it. If it returns as a voter, the
+    /// removal was rolled back, so the name stays tied to its old directory.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -306,8 +307,8 @@ impl KnownPeers {
         })
     }
 
-    /// Clears the stored boot of `peer`, so that the next node with its incarnation is accepted, even a copy. Returns false if the peer is
-    /// unknown or removed.
+    /// Forgets the last known start of `peer`, so that even a copy of its data directory is accepted next time. Returns false if the peer
+    /// is unknown or removed.
     pub fn vouch(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if file.peers.get(peer).is_none_or(|known| known.removed) {
@@ -321,7 +322,7 @@ impl KnownPeers {
         Ok(true)
     }
 
-    /// Accepts `peer` with an empty data directory, because its old one is lost. Returns false if the peer is unknown.
+    /// Allows `peer` to return with an empty data directory after it has lost its data. Returns false if the peer is unknown.
     pub fn replace(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if !file.peers.contains_key(peer) && !file.awaited.contains(peer) {
@@ -334,13 +335,12 @@ impl KnownPeers {
         Ok(true)
     }
 
-    /// Returns true if the node has completed the founding, in which it waited for its peers.
+    /// Returns true if this node has finished waiting for its peers at the first start of the cluster.
     pub fn has_waited(&self) -> bool {
         self.file().begun
     }
 
-    /// Makes a new node wait until `peers` confirm that they are new too. If `peers_have_no_data` is true, the operator confirms this for
-    /// unreachable peers.
+    /// Makes a new node wait until `peers` confirm that they are new too. If `peers_have_no_data` is true, unreachable peers count as new.
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
@@ -367,23 +367,23 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(are_named(self: &Self, peers: BTreeSet<String>) => Self::set_peer_names);
 
-    /// Returns true while the node waits for the founding. Until then it must not send or accept protocol messages.
+    /// Returns true while this new node waits for its peers. During that time it must not send or accept protocol messages.
     pub fn is_new(&self) -> bool {
         !*self.has_begun.borrow()
     }
 
-    /// Waits until the founding is complete.
+    /// Waits until this node has finished waiting for its peers and may take part in the protocol.
     pub async fn begins(&self) {
         let _ = self.has_begun.subscribe().wait_for(|has_begun| *has_begun).await; // cannot fail, because `self` owns the sender
     }
 
-    /// Records the hello of `peer` for the founding. Call this after the peer was accepted or rejected.
+    /// Records the status that `peer` reports in `hello`, if this new node still waits for its peers. Call this after `meet`.
     pub fn record_hello(&self, peer: &str, hello: &Hello) {
         self.record_status(peer, PeerStatus::from(hello, self.incarnation));
     }
     netbelt_machines::renamed!(heard(self: &Self, peer: &str, hello: &Hello) => Self::record_hello);
 
-    /// Records that `peer` is unreachable, unless it has already given a definite response.
+    /// Records that `peer` is unreachable, unless it has already confirmed this node's identity or reported that it has data.
     pub fn record_unreachable(&self, peer: &str) {
         if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_definite_status(peer)) {
             self.record_status(peer, PeerStatus::Unreachable);
@@ -401,7 +401,7 @@ impl KnownPeers {
         self.try_finish_founding();
     }
 
-    /// Completes the founding if all its conditions are met.
+    /// Lets this new node take part in the protocol, if all required peers have confirmed its identity and none has data.
     fn try_finish_founding(&self) {
         let mut file = self.file();
         let mut slot = lock(&self.bootstrap);
@@ -433,7 +433,7 @@ impl KnownPeers {
         self.has_begun.send_replace(true);
     }
 
-    /// Returns a message that explains what the founding waits for, or `None` if the node is not waiting.
+    /// Returns a message that explains which peers this new node waits for, or `None` if the node is not waiting.
     pub fn waits_for(&self) -> Option<String> {
         let slot = lock(&self.bootstrap);
         slot.as_ref().map(|bootstrap| bootstrap.waits_for(&self.me, &lock(&self.rejections)))
@@ -444,8 +444,8 @@ impl KnownPeers {
         lock(&self.rejections).set_rejected_by(peer, why);
     }
 
-    /// Returns a known reason why this node cannot serve clients: it waits for the founding, a peer rejects it, or it rejects a member that
-    /// lost its data.
+    /// Returns a reason why this node cannot serve clients, if one is known. The node may be waiting for its peers at its first start, be
+    /// rejected by a peer, or have rejected a member that lost its data.
     pub fn refusal(&self) -> Option<String> {
         self.waits_for().or_else(|| lock(&self.rejections).first())
     }

@@ -12,7 +12,7 @@ pub enum PeerRejected {
          docs/nodes.md, 'Two clusters'"
     )]
     OtherCluster { me: String, peer: String, ours: RandomId, theirs: RandomId },
-    /// The peer's incarnation differs from the one that this node has stored for it.
+    /// The id of the peer's data directory differs from the id that this node has stored for the peer.
     #[error(
         "{me} knows {peer} by another data directory, and a node that lost its data must not vote. Start {peer} with its old \
          directory; if that is lost, see docs/nodes.md, 'A lost data directory'"
@@ -30,7 +30,7 @@ pub enum PeerRejected {
         /// This node's cluster id, if known.
         cluster: Option<RandomId>,
     },
-    /// The peer's boot history lacks a boot that this node remembers, so its directory was copied or restored.
+    /// The peer has no record of one of its own starts that this node remembers. Its data directory was therefore copied or restored.
     #[error(
         "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
          copy and start the other one; if that is lost, see docs/nodes.md, 'A copy of a data directory'"
@@ -38,7 +38,7 @@ pub enum PeerRejected {
     OtherPast {
         me: String,
         peer: String,
-        /// Number of the boot that the peer's history lacks.
+        /// Sequence number of the start that the peer has no record of.
         start: u64,
     },
     #[error(

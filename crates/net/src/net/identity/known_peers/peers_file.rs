@@ -5,8 +5,8 @@
 //!                                       "n3":{"incarnation":"70..","start":{"number":1,"mark":"b2.."},"removed":true}}}
 //! ```
 //!
-//! A new node also stores the peers that it meets, and sets `"begun":true` once it may join the protocol ([`founding`]). `awaited` lists
-//! absent peers that have no data according to the operator. Format 1 has no `start` fields.
+//! A new node also stores the peers that it meets. It sets `"begun":true` once it has finished waiting for them ([`founding`]). `awaited`
+//! lists the peers that may still connect with an empty data directory. Format 1 has no `start` fields.
 //!
 //! [`founding`]: netbelt_machines::founding
 
@@ -26,7 +26,7 @@ const FORMAT: u32 = 2;
 pub(super) struct PeersFile {
     pub(super) format: u32,
     pub(super) cluster: Option<RandomId>,
-    /// True once the node has completed the founding, in which it waited for its peers.
+    /// True once this node has finished waiting for its peers at the first start of the cluster.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) begun: bool,
     pub(super) peers: BTreeMap<String, Peer>,
@@ -38,12 +38,12 @@ pub(super) struct PeersFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Peer {
     pub(super) incarnation: RandomId,
-    /// The peer's latest known boot. `None` if an older version wrote the entry, or the operator vouched for the peer.
+    /// The peer's latest known start. `None` if an older version wrote the entry, or the operator allowed a copy of the peer's directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) start: Option<Boot>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) removed: bool,
-    /// True if the peer connected before this node learned of its membership.
+    /// True if the peer has connected, but this node does not know it as a member yet.
     #[serde(rename = "unseated", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) met_early: bool,
 }

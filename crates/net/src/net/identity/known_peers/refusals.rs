@@ -43,8 +43,8 @@ impl Rejections {
         &self.sent
     }
 
-    /// Returns the first rejection that this node received. If there is none, returns the first that it sent to a member that lost its
-    /// data.
+    /// Returns the message of one peer that rejects this node. If there is none, returns a message that this node sent to reject a member
+    /// with an empty data directory.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.received.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))
@@ -92,7 +92,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn repeats_are_not_logged_and_number_of_names_is_limited() {
+    fn rejected_peers_cannot_flood_log_output() {
         let mut logged = BTreeMap::new();
         assert!(
             record_if_new(&mut logged, "n2", "no")

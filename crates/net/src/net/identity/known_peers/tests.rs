@@ -34,7 +34,7 @@ fn open(dir: &Path) -> KnownPeers {
 const ANY: Option<&MemberAddr> = Some(&MemberAddr { addr: String::new(), incarnation: None });
 
 #[test]
-fn peer_must_keep_incarnation_of_first_contact() {
+fn peer_is_rejected_if_its_data_directory_changes() {
     let dir = tempfile::tempdir().unwrap();
     open(dir.path()).meet("n2", &hello(None, 7), ANY).unwrap();
     let again = open(dir.path());
@@ -50,7 +50,7 @@ fn peer_must_keep_incarnation_of_first_contact() {
 }
 
 #[test]
-fn outdated_or_diverged_copy_of_known_peer_is_rejected() {
+fn peer_is_rejected_if_it_runs_on_copied_directory() {
     let dir = tempfile::tempdir().unwrap();
     let of = |number, marks: &[u64]| Hello { starts: starts(number, marks), ..hello(Some(99), 7) };
     let known = open(dir.path());
@@ -76,7 +76,7 @@ fn outdated_or_diverged_copy_of_known_peer_is_rejected() {
 }
 
 #[test]
-fn format_1_file_is_upgraded_with_first_reported_boot() {
+fn old_peers_file_is_upgraded_when_peer_connects() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("peers.json");
     fs::write(&file, r#"{"format":1,"cluster":null,"peers":{"n2":{"incarnation":"0000000000000007"}}}"#).unwrap();
@@ -88,7 +88,7 @@ fn format_1_file_is_upgraded_with_first_reported_boot() {
 }
 
 #[test]
-fn removed_node_is_rejected_and_its_name_can_be_reused() {
+fn new_node_can_reuse_name_of_removed_node() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.set_cluster(RandomId(99)).unwrap();
@@ -101,9 +101,9 @@ fn removed_node_is_rejected_and_its_name_can_be_reused() {
     assert!(matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
 }
 
-/// If a node that has just joined forgot such a peer, it could later accept the wiped peer as a member and lose an acknowledged write.
+/// Otherwise the peer could lose its data and still be accepted as a member later, which could lose an acknowledged write.
 #[test]
-fn peer_met_before_its_membership_is_known_is_remembered() {
+fn node_remembers_peer_before_knowing_it_as_member() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.set_cluster(RandomId(99)).unwrap();
@@ -119,7 +119,7 @@ fn peer_met_before_its_membership_is_known_is_remembered() {
 }
 
 #[test]
-fn uncommitted_removal_does_not_free_name() {
+fn member_keeps_its_name_if_removal_is_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.meet("n2", &hello(None, 7), ANY).unwrap();
@@ -129,9 +129,9 @@ fn uncommitted_removal_does_not_free_name() {
     known.meet("n2", &hello(None, 7), ANY).unwrap();
 }
 
-/// A node that was down while a member was removed and added again sees only the final configuration.
+/// If a member is removed and added again while this node is down, this node sees only the final configuration.
 #[test]
-fn incarnation_in_configuration_overrides_stored_one() {
+fn cluster_configuration_overrides_stored_peer_identity() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.meet("n2", &hello(None, 7), ANY).unwrap();
@@ -160,7 +160,7 @@ fn unknown_node_is_accepted_only_with_matching_cluster_id() {
 }
 
 #[test]
-fn peer_is_rejected_and_forgotten_if_write_fails() {
+fn peer_is_rejected_if_its_identity_cannot_be_stored() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     fs::create_dir(dir.path().join("peers.json.tmp")).unwrap(); // makes the write fail
@@ -182,7 +182,7 @@ fn newer_or_damaged_peers_file_is_rejected() {
 }
 
 #[test]
-fn latest_rejection_is_reported_until_peer_accepts() {
+fn node_reports_rejection_until_peer_accepts_it() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     assert_eq!(known.refusal(), None);
@@ -193,7 +193,7 @@ fn latest_rejection_is_reported_until_peer_accepts() {
     assert_eq!(known.refusal(), None);
 }
 
-/// Returns the hello of a node without data. `knows` is the incarnation that this node has stored for n1.
+/// Returns the hello of a peer without data. `knows` is the data directory id that this peer has stored for n1.
 fn new_node_hello(incarnation: u64, knows: Option<u64>) -> Hello {
     let knows = knows.map(|incarnation| Known { incarnation: RandomId(incarnation), start: Some(1) });
     Hello { has_begun: Some(false), knows, ..hello(None, incarnation) }
@@ -212,14 +212,14 @@ fn receive_hello(known: &KnownPeers, peer: &str, hello: &Hello) -> Result<(), Pe
 }
 
 #[test]
-fn founding_completes_durably_once_all_peers_vouch() {
+fn new_node_starts_after_all_peers_confirm_its_identity() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
     receive_hello(&known, "n2", &new_node_hello(7, None)).unwrap();
     receive_hello(&known, "n3", &new_node_hello(8, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new() && known.hello("n2", None).knows.is_some_and(|knows| knows.incarnation == RandomId(7)));
     assert!(known.refusal().is_some_and(|why| why.contains("waits for n2") && why.contains("docs/nodes.md")));
-    // After a restart the peers must vouch again, but their stored incarnations remain.
+    // After a restart, the node needs new confirmations from all peers, but still knows the ids of their data directories.
     let known = waiting(dir.path(), false);
     receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new());
@@ -241,7 +241,7 @@ fn founding_completes_durably_once_all_peers_vouch() {
 }
 
 #[test]
-fn founding_is_blocked_by_any_node_with_data() {
+fn new_cluster_does_not_start_if_any_node_has_data() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
@@ -252,7 +252,7 @@ fn founding_is_blocked_by_any_node_with_data() {
         assert!(why.contains(text), "{why}");
     }
     assert!(known.is_new());
-    // A member that joined later, and is not in the list of peers, also blocks the founding.
+    // A node with data also prevents the start if it is not in the list of peers, for example because it joined later.
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     drop(known.meet("n4", &hello(Some(99), 9), None).unwrap_err());
@@ -264,7 +264,7 @@ fn founding_is_blocked_by_any_node_with_data() {
 }
 
 #[test]
-fn peer_absent_at_founding_may_join_empty_only_once() {
+fn late_peer_may_join_with_empty_directory_only_once() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
@@ -282,7 +282,7 @@ fn peer_absent_at_founding_may_join_empty_only_once() {
 }
 
 #[test]
-fn old_version_cannot_vouch_and_its_cluster_id_implies_data() {
+fn new_node_keeps_waiting_if_peer_runs_old_version() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), false);
     let older = Hello { has_begun: None, ..hello(None, 7) };
@@ -292,9 +292,9 @@ fn old_version_cannot_vouch_and_its_cluster_id_implies_data() {
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
-/// A node must not be mistaken for a copy because a peer missed more than 256 of its boots.
+/// A node must not be mistaken for a copy only because it restarted more than 256 times since it last met the peer.
 #[test]
-fn boot_of_any_age_is_proved_on_request() {
+fn peer_is_accepted_after_hundreds_of_unseen_restarts() {
     let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let known = open(dir.path());
     let first = starts(1, &[1]);
@@ -315,7 +315,7 @@ fn boot_of_any_age_is_proved_on_request() {
 }
 
 #[test]
-fn copy_is_accepted_after_operator_vouches() {
+fn copied_directory_is_accepted_if_operator_allows_it() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     let of = |number, marks: &[u64]| Hello { starts: starts(number, marks), ..hello(None, 7) };
@@ -329,7 +329,7 @@ fn copy_is_accepted_after_operator_vouches() {
 }
 
 #[test]
-fn boot_ids_are_kept_until_all_members_know_later_boot() {
+fn old_boot_ids_are_kept_while_any_member_needs_them() {
     let dir = tempfile::tempdir().unwrap();
     let many: Vec<_> = (1..=1000).rev().collect();
     let mine = {
