@@ -10,10 +10,10 @@ use netbelt::programs;
 fn main() -> ExitCode {
     let called = env::args_os().next().unwrap_or_default();
     let name = Path::new(&called).file_name().and_then(|name| name.to_str()).unwrap_or_default();
-    // `worker-pool --bring` appends a version to the name.
+    // Compare only the prefix, because `worker-pool --bring` appends a version to the program name.
     match programs::ALL.iter().find(|(tool, _)| name.starts_with(tool)) {
         Some((_, run)) => run(),
-        // The container's default command selects the node type from the environment. Only replica-node uses PEERS.
+        // The name matches no tool, as with the container's default command. Choose by `PEERS`, which only `replica-node` uses.
         None if env::var_os("PEERS").is_some() => programs::replica_node(),
         None => programs::raft_node(),
     }

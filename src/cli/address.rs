@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_address_error_suggests_correction() {
+    fn error_suggests_correction_for_invalid_address() {
         for (bad, what, write) in [
             ("localhost", "no port", "localhost:7001, in one word"),
             ("9000", "no host", "127.0.0.1:9000"),

@@ -61,7 +61,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn durations_and_ranges_are_parsed_with_units() {
+    fn durations_are_parsed_with_units() {
         let ms = Duration::from_millis;
         assert_eq!(duration_range("150ms..300ms"), Ok(ms(150)..=ms(300)));
         assert_eq!(duration_range("1s..2s"), Ok(ms(1000)..=ms(2000)));

@@ -8,7 +8,7 @@ fn is_hidden(character: char) -> bool {
     character.is_control() || matches!(character, '\u{2028}'..='\u{202e}' | '\u{2066}'..='\u{2069}')
 }
 
-/// Appends `text` with all control characters escaped. Backslashes are escaped too, so that the output is unambiguous.
+/// Appends `text` to `out` with all control characters escaped. Backslashes are escaped too, so that the output is unambiguous.
 pub fn push_escaped(text: &str, out: &mut String) {
     for character in text.chars() {
         match character {

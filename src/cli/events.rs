@@ -1,5 +1,5 @@
-//! Writes the events of a server to stdout on a dedicated thread, so that a stalled reader does not stall the server. If the queue is full,
-//! events are dropped and counted.
+//! Writes a server's output lines to stdout on a dedicated thread, so that a stalled reader does not stall the server. If the queue is
+//! full, lines are dropped and counted.
 
 use std::io::{self, Write};
 use std::sync::Arc;
@@ -31,7 +31,7 @@ pub struct Events {
 #[derive(Debug)]
 enum Item {
     Line(String),
-    /// The writer thread triggers this notification after it has written all earlier items.
+    /// A flush request. The writer thread signals it after writing all earlier lines.
     Flush(Arc<Notify>),
 }
 
@@ -55,7 +55,7 @@ impl Events {
                 })
             };
             while let Ok(first) = next() {
-                // Lines that are already queued share one write.
+                // Write the lines that are already queued in a single system call.
                 let mut flush_waiters = Vec::new();
                 for item in [first].into_iter().chain(items.try_iter().take(BATCH_SIZE)) {
                     match item {

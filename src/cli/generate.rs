@@ -47,8 +47,8 @@ fn completion(shell: Shell, command: Command) -> Vec<u8> {
 /// Works around two bugs in the script that clap_complete generates for bash.
 fn fix_bash_script(name: &str, script: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(script)
-        // The script sets `cmd` to `tcp__echo__subcmd__serve` but compares it with `tcp__subcmd__echo__subcmd__serve`, so nothing is
-        // completed after a subcommand: https://github.com/clap-rs/clap/issues/6421
+        // The generated script spells a subcommand both as `tcp__echo__subcmd__serve` and as `tcp__subcmd__echo__subcmd__serve`, which
+        // breaks completion after subcommands: https://github.com/clap-rs/clap/issues/6421
         .replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
         // Bash splits `--option=value` into three words, so the word before the value is not the option.
         .replace(PREVIOUS, &format!("{PREVIOUS}    [[ $prev != = ]] || prev=${{COMP_WORDS[COMP_CWORD - 2]}}\n"))
@@ -90,7 +90,7 @@ fn with_hint(arg: Arg) -> Arg {
     })
 }
 
-/// Replaces the hints that clap_complete ignores for bash with `compgen` calls, which bash expands during completion.
+/// Makes bash complete host names and commands by calling `compgen`, because clap_complete ignores these two hints for bash.
 fn with_bash_words(arg: Arg) -> Arg {
     match arg.get_value_hint() {
         // `ValueHint::Other` appends no space, so the user can type the port directly after the host.

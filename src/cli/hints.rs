@@ -48,7 +48,7 @@ fn tip(command: &Command, words: &[String], invalid_arg: &str) -> Option<String>
     (option? == "--listen ").then(|| format!("to listen there, write --listen {written}"))
 }
 
-/// Returns the option that takes the command's address, followed by a space. Returns an empty string if the address is positional.
+/// Returns the text that must precede an address: `"--listen "`, `"--nodes "`, or `""` for a positional address.
 fn address_option(command: &Command) -> Option<&'static str> {
     let has = |long| command.get_arguments().any(|argument| argument.get_long() == Some(long));
     if command.get_positionals().any(takes_address) {

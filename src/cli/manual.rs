@@ -15,7 +15,7 @@ const COMMON_VARIABLES: [(&str, &str); 2] = [
 
 /// Writes a page for a tool and one for each of its subcommands.
 pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
-    // `man tool-sub` shows what `tool help sub` prints, so `help` needs no page.
+    // The `help` subcommand gets no man page, because it only prints what the other pages show.
     let mut command = command.disable_help_subcommand(true);
     command.build();
     write_pages(&command, dir)
@@ -25,7 +25,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         write_pages(subcommand, dir)?;
     }
-    // Work around clap_mangen, which joins the lines of `after_help` and omits the description of options with `hide_short_help`.
+    // Work around two faults of clap_mangen: it joins the lines of `after_help`, and it omits descriptions with `hide_short_help`.
     let described = command.clone().mut_args(|arg| arg.hide_short_help(false)).after_help(None).after_long_help(None);
     let page = Man::new(described).source(concat!("netbelt ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
@@ -41,7 +41,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     fs::write(dir.join(page.get_filename()), text)
 }
 
-/// Returns the man page section for a paragraph of the help, and the paragraph without its prefix, such as "Examples:".
+/// Returns the man page section in which a paragraph of `--help` belongs, and the paragraph without a prefix such as "Examples:".
 fn section(paragraph: &str) -> (&'static str, &str) {
     if let Some(examples) = paragraph.strip_prefix("Examples:\n") {
         ("EXAMPLES", examples)
@@ -52,7 +52,7 @@ fn section(paragraph: &str) -> (&'static str, &str) {
     }
 }
 
-/// Adds the section `heading` with the paragraphs of `notes` that belong to it. Indented lines keep their line breaks and spaces.
+/// Adds the section `heading` to the man page, with the matching paragraphs of `notes`. Indented lines keep their formatting.
 fn add_section(page: &mut Roff, heading: &str, notes: &str) {
     let paragraphs = notes.split("\n\n").filter(|paragraph| !paragraph.is_empty()).map(section);
     let paragraphs: Vec<_> = paragraphs.filter(|(of, _)| *of == heading).collect();
@@ -89,7 +89,7 @@ fn add_environment(page: &mut Roff, command: &Command) {
     }
 }
 
-/// Returns the description of an argument's environment variable. For a visible option, the description only refers to the option.
+/// Returns the man page text for an option's environment variable. Unless the option is hidden, the text just refers to the option.
 fn meaning(arg: &Arg) -> String {
     match arg.get_help() {
         Some(help) if arg.is_hide_set() => format!("{help}."),

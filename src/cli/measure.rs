@@ -48,8 +48,8 @@ pub struct Measured {
 impl Period {
     /// Waits for the warm-up, calls `start`, and waits for the duration of the measurement.
     ///
-    /// `done` returns the number of completed operations, and `unit` is their name. On a terminal, a status line shows the current rate
-    /// every second. SIGUSR1 prints the count and the rate as an `interval` result.
+    /// `done` returns the number of completed operations, and `unit` names them in the output. On a terminal, a status line shows the
+    /// current rate every second. On SIGUSR1, the count and the rate so far are printed.
     pub async fn measure(
         &self,
         unit: &str,
@@ -60,8 +60,8 @@ impl Period {
         self.measure_in_rows(unit, output, start, done, None, |_| Ok(())).await
     }
 
-    /// Like `measure`, but also calls `row` at the interval `every`, with the seconds since the start. The caller must report the last
-    /// interval itself.
+    /// Like `measure`, but also calls `row` periodically with the elapsed seconds. `every` is the period. `row` is not called for the last
+    /// period, so the caller must report that one.
     pub async fn measure_in_rows(
         &self,
         unit: &str,
@@ -180,10 +180,9 @@ pub fn time(nanoseconds: u64) -> String {
 /// Width of the longest histogram bar, in columns.
 const WIDTH: usize = 50;
 
-/// Draws latencies (in nanoseconds) as a bar chart with one bar per range. The range limits grow roughly exponentially. Empty ranges at
-/// both ends are omitted.
+/// Draws latencies (in nanoseconds) as a histogram whose buckets grow roughly exponentially. Empty buckets at both ends are omitted.
 pub fn draw(latency: &Histogram<u64>) -> Vec<String> {
-    const EDGES: [u64; 4] = [10, 15, 20, 30]; // with `LAST`, the range limits within each power of ten
+    const EDGES: [u64; 4] = [10, 15, 20, 30]; // `EDGES` and `LAST` are the bucket boundaries within each power of ten
     const LAST: [u64; 2] = [50, 70];
     let edges: Vec<u64> =
         (0..9).flat_map(|power| EDGES.iter().chain(&LAST).map(move |edge| edge * 10u64.pow(power + 2))).collect();
@@ -219,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn times_have_three_digits_and_a_unit() {
+    fn durations_are_formatted_with_three_digits() {
         for (nanoseconds, text) in [
             (1_234, "1.23 us"),
             (12_345, "12.3 us"),

@@ -1,11 +1,11 @@
-//! Command-line code that all tools share: exit codes, output, logs, the ready line and signals.
+//! Command-line code that all tools share: exit codes, output, logging, readiness reports and signals.
 //!
 //! - [`failure`]: failures and their exit codes;
 //! - [`output`]: results on stdout, as text or JSON lines;
 //! - [`stdio`]: the standard streams;
 //! - [`closed`]: detection of a closed stdout pipe;
 //! - [`events`]: output of a server, which must not block on a slow reader;
-//! - [`ready`]: the ready line of a server;
+//! - [`ready`]: the line that a server prints when it is ready;
 //! - [`signals`]: graceful shutdown at the first signal, immediate exit at the second;
 //! - [`escape`]: escaping of untrusted text for terminals;
 //! - [`measure`]: timing of benchmarks, and formatting of latencies;
@@ -68,7 +68,7 @@ pub struct Common {
     pub generate: Option<String>,
 }
 
-/// Rejects `--generate` in combination with other arguments. If it is the only option, `main` handles it before parsing.
+/// Rejects `--generate` if it is combined with other arguments. On its own, `--generate` is handled by `main` before parsing.
 fn reject_combined_generate(_: &str) -> Result<String, String> {
     Err("it cannot be combined with other arguments".to_owned())
 }
@@ -137,8 +137,8 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
             let output = output.clone();
-            // The tool runs as a spawned task. Directly in `block_on`, it would be slower: tokio would poll the OS for events before each
-            // poll of the tool.
+            // Spawn the tool as a task for speed. If it ran directly in `block_on`, tokio would poll the OS for events before each poll of
+            // the tool.
             let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
             runtime.shutdown_background(); // does not wait for a pending DNS lookup
             result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
@@ -196,8 +196,8 @@ fn usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
-/// Prints a clap error through clap, which chooses the colours. Bypasses clap for a non-blocking pipe, because clap would not wait if the
-/// pipe is full.
+/// Prints a usage error. Normally clap prints it and chooses the colours. A non-blocking pipe is written directly, because clap would not
+/// wait if the pipe is full.
 fn print_usage(error: &clap::Error) -> std::io::Result<()> {
     fn print<T: AsFd + Write>(error: &clap::Error, mut to: stdio::Blocking<T>) -> std::io::Result<()> {
         if to.0.as_fd().is_terminal() || !fcntl_getfl(&to.0)?.contains(OFlags::NONBLOCK) {

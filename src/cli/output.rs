@@ -32,8 +32,8 @@ impl Output {
         Self { json, stream: Stream::Stdout }
     }
 
-    /// Returns an output for a tool whose child process uses stdout. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
-    /// still go to stdout.
+    /// Returns an `Output` that leaves stdout to a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines still
+    /// go to stdout.
     #[must_use]
     pub const fn beside(&self, quiet: bool) -> Self {
         let stream = match (self.json, quiet) {

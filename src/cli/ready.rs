@@ -1,4 +1,4 @@
-//! Reports that a server is ready: prints the ready line in a single write, writes the ready file, and notifies systemd.
+//! Reports that a server is ready: prints the `ready on` line in a single write, writes the `--ready-file`, and notifies systemd.
 
 use std::cell::Cell;
 use std::fmt::Display;
@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{Failure, Output};
 
-/// The number of the tool's parts (see `expect`) that are still starting, and whether at least one part is ready.
+/// The number of threads that are still starting (see `expect`), and whether at least one thread has reported that it is ready.
 static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
 
 thread_local! {
@@ -30,7 +30,7 @@ struct Ready<'a, I, A> {
     pid: u32,
 }
 
-/// Removes the ready file of an earlier run. Errors are ignored, because writing the new file reports them.
+/// Removes a `--ready-file` left by an earlier process. Errors are ignored, because writing the new file would report them too.
 pub fn forget(ready_file: Option<&Path>) {
     let _ = ready_file.map(fs::remove_file);
 }
@@ -59,13 +59,12 @@ pub fn announce(
     Ok(())
 }
 
-/// Sets the number of parts of the tool. Each part starts on its own thread. systemd is notified once no part is still starting and at
-/// least one part is ready.
+/// Sets how many threads will each call `announce` or `fail`. systemd is notified after the last call, if at least one was `announce`.
 pub fn expect(parts: usize) {
     lock_parts().0 = parts;
 }
 
-/// Marks the current thread's part of the tool as failed, so that the notification of systemd does not wait for this part.
+/// Records that the current thread failed to start, so that the readiness notification to systemd does not wait for it.
 pub fn fail() {
     end_wait(false);
 }

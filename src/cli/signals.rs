@@ -25,12 +25,12 @@ const QUEUE: usize = 16;
 pub struct Signals(mpsc::Receiver<Signal>);
 
 impl Signals {
-    /// Installs the signal handlers. The second stop signal ends the process.
+    /// Installs the signal handlers. The second SIGINT or SIGTERM ends the process.
     pub fn new() -> Result<Self, Failure> {
         Self::with_exit_after(2)
     }
 
-    /// Like `new`, but only the third stop signal ends the process. For tools that handle the second signal themselves.
+    /// Like `new`, but only the third SIGINT or SIGTERM ends the process. For tools that handle the second signal themselves.
     pub fn patient() -> Result<Self, Failure> {
         Self::with_exit_after(3)
     }
@@ -39,9 +39,8 @@ impl Signals {
         let failed = |error| Failure::local(format!("cannot start the thread that receives signals: {error}"));
         let (queue, signals) = mpsc::channel(QUEUE);
         let (registered, result) = std::sync::mpsc::channel();
-        // A dedicated thread receives signals even if the other threads are blocked, for example on a full pipe. The thread counts each
-        // signal before it forwards the signal. Therefore, once the tool has reacted to the first signal, the next signal always counts as
-        // the second.
+        // A dedicated thread receives signals even if the other threads are blocked, for example on a full pipe. It counts each signal
+        // before forwarding it, so a signal sent after the tool has reacted is never mistaken for the first.
         let receive = move |runtime: &Runtime| {
             runtime.block_on(async {
                 let handlers = match Handlers::register() {
@@ -65,7 +64,7 @@ impl Signals {
         }
     }
 
-    /// Waits for the next stop signal and returns its number.
+    /// Waits for the next SIGINT or SIGTERM, and returns its number.
     pub async fn stop(&mut self) -> u8 {
         loop {
             if let Signal::Stop(number) = self.next().await {
@@ -92,7 +91,7 @@ impl Handlers {
         })
     }
 
-    /// Forwards signals to `queue`, and ends the process after `last` stop signals.
+    /// Forwards signals to `queue`. Ends the process once SIGINT and SIGTERM have arrived `last` times in total.
     async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
         let mut stops = 0;
         loop {
@@ -107,7 +106,7 @@ impl Handlers {
                     end(number);
                 }
             }
-            // The last slots of the queue are reserved for stop signals.
+            // The last slots of the queue are reserved for SIGINT and SIGTERM.
             if signal != Signal::Interval || queue.capacity() > last {
                 let _ = queue.try_send(signal);
             }
@@ -115,7 +114,7 @@ impl Handlers {
     }
 }
 
-/// Returns a token that SIGINT and SIGTERM cancel. A second signal ends the process at once.
+/// Returns a token that is cancelled by SIGINT or SIGTERM. A second signal ends the process at once.
 pub fn stop_token() -> Result<CancellationToken, Failure> {
     let mut signals = Signals::new()?;
     let token = CancellationToken::new();

@@ -16,7 +16,7 @@ use tokio::time::error::Elapsed;
 use crate::defaults::ECHO_READ;
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
-/// How long a rejected client has to read the reason before its connection is closed.
+/// Maximum time to wait for the other side to finish before a connection is closed.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 /// The reason why the server did not echo all data.
@@ -85,7 +85,7 @@ impl Sum {
         self.crc = crc32c::crc32c_append(self.crc, bytes);
     }
 
-    /// Returns the count in the unit that the server must echo: bytes for a raw stream, otherwise frames.
+    /// Returns the amount of data, in bytes for a raw stream and in frames otherwise.
     const fn units(&self, framing: Framing) -> u64 {
         match framing {
             Framing::Raw => self.bytes,
@@ -165,7 +165,7 @@ impl Client {
         };
         let read = async {
             let mut reply = BytesMut::new();
-            // The count starts at this request, so an earlier greeting does not count as its reply.
+            // Count only the data received after this request, so that the server's greeting is not mistaken for the reply.
             while input.received.units(*framing) < expected {
                 let result = tokio::time::timeout(*timeout, input.next(*framing)).await;
                 reply.extend_from_slice(&payload_or_error(result, *framing, *timeout, input.received, *sent)?);
@@ -218,8 +218,8 @@ impl Client {
                     Err(_) if is_all_echoed && ended.get() => return Ok(()), // the server keeps the connection open
                     Err(_) if is_all_echoed => continue,                     // the user may be typing slowly
                     Ok(Ok(None) | Err(ReadError::Io(_))) if is_all_echoed => {
-                        // The server has closed the connection. Wait briefly for `messages`. If it ends, the run has succeeded. If it has
-                        // more data, that data gets no echo, which is an error.
+                        // The server has closed the connection after echoing everything. Wait briefly for more input from `messages`. More
+                        // input is an error, because it cannot be echoed.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }

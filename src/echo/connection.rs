@@ -42,12 +42,12 @@ pub(super) enum Done {
     Stopped,
 }
 
-/// Total number of bytes that all connections of a server buffer. The total is limited, so that clients cannot exhaust the memory by
+/// Total number of bytes buffered by all connections of a server. The total is limited, so that clients cannot exhaust the memory by
 /// sending incomplete frames or by not reading.
 #[derive(Debug, Default)]
 pub(super) struct BufferedBytes(AtomicUsize);
 
-/// One connection's share of `BufferedBytes`. Dropping the share releases it.
+/// The bytes that one connection contributes to `BufferedBytes`. They are subtracted on drop.
 #[derive(Debug)]
 pub(super) struct Share<'a> {
     total: &'a BufferedBytes,
@@ -59,7 +59,7 @@ impl<'a> Share<'a> {
         Self { total, bytes: 0 }
     }
 
-    /// Sets the number of bytes that this connection buffers. Fails if an increase takes the total above `MAX_HELD`.
+    /// Sets the number of bytes that this connection buffers. Fails if an increase takes the server's total above `MAX_HELD`.
     pub(super) fn set(&mut self, bytes: usize) -> Result<(), ConnectionError> {
         let before = std::mem::replace(&mut self.bytes, bytes);
         if bytes == before {
@@ -204,7 +204,7 @@ impl<'a> Echo<'a> {
         Ok(())
     }
 
-    /// Updates this connection's share of the buffered bytes, and frees the buffer if it is empty.
+    /// Updates the server's count of buffered bytes, and frees this connection's buffer if it is empty.
     fn update_share(&mut self) -> Result<(), ConnectionError> {
         if self.pending.is_empty() && self.pending.capacity() > 0 {
             self.pending = BytesMut::new();

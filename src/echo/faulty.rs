@@ -20,7 +20,7 @@ use super::registry::Watched;
 use crate::defaults::ECHO_READ;
 use crate::wire::frame::{Framing, Scanner};
 
-/// When `tcp-echo serve` delays its responses, it stops reading from a client that has this many bytes of delayed responses.
+/// Maximum number of bytes of delayed replies per client. At this limit, the server stops reading from the client.
 const ECHO_MAX_LATE: usize = 16 << 20;
 
 /// The faults to inject. Whether a fault affects a message depends only on the seed, the connection number and the message number.
@@ -45,7 +45,7 @@ pub(super) struct Faulty<'a> {
     random: ChaCha8Rng,
     /// Received data that does not form a complete frame yet.
     buffer: BytesMut,
-    /// Replies that wait for their delay, oldest first.
+    /// Replies whose delay has not expired yet, oldest first.
     delayed: VecDeque<DelayedReply>,
     delayed_bytes: usize,
     share: Share<'a>,
@@ -53,7 +53,7 @@ pub(super) struct Faulty<'a> {
     pub(super) frames: u64,
 }
 
-/// The reply to the messages of one read, without the dropped messages.
+/// The delayed echo of the messages that arrived in one read. Dropped messages are left out.
 struct DelayedReply {
     received_at: Instant,
     bytes: BytesMut,
@@ -126,7 +126,7 @@ impl<'a> Faulty<'a> {
                 None => self.buffer.len(),
             };
             let frame = self.buffer.split_to(len);
-            // Both random numbers are drawn for every message, so that enabling one fault does not change which messages the other hits.
+            // Always draw both random numbers, so that enabling one fault does not change which messages the other fault affects.
             let [is_reset, is_dropped] =
                 [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part));
             if is_reset {
@@ -161,7 +161,7 @@ impl<'a> Faulty<'a> {
 
 async fn after(wait: Option<Duration>) {
     match wait {
-        Some(Duration::ZERO) => {} // tokio's timer would take a millisecond
+        Some(Duration::ZERO) => {} // skip tokio's timer, which would add a millisecond
         Some(wait) => tokio::time::sleep(wait).await,
         None => pending().await,
     }

@@ -10,7 +10,7 @@
 //! - [`client`]: sends messages and returns the replies;
 //! - [`mod@bench`]: the load generator.
 //!
-//! A connection has no timer, and has a buffer only while data is pending. Ten thousand idle connections are therefore cheap, and a message
+//! A connection has no timer, and has a buffer only while data is pending, so even ten thousand idle connections are cheap. Each message
 //! costs one read and one write.
 
 /// Prefix of the error messages that the server sends instead of an echo.

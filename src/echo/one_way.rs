@@ -20,7 +20,7 @@ pub(super) const SEND: &[u8] = b"tcp-echo bench: send\n";
 pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
 pub(super) const ACCEPTED: &[u8] = b"ok\n";
 
-/// Minimum time between two reports. A short interval keeps the client's byte count accurate at the end of a measurement.
+/// Minimum time between two reports of the byte count. A short interval keeps the client's result accurate when a measurement ends.
 const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Serves one connection until the client closes it or the server stops.
@@ -46,7 +46,7 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
     }
 }
 
-/// Reads the first bytes of the connection, until they form a complete request or differ from both requests.
+/// Reads the first bytes of the connection, until it is clear whether they are `SEND`, `COUNT` or ordinary data.
 async fn read_request(input: &mut OwnedReadHalf, watched: &Watched) -> io::Result<Vec<u8>> {
     let mut start = Vec::new();
     while start.len() < SEND.len() && (SEND.starts_with(&start) || COUNT.starts_with(&start)) {

@@ -1,7 +1,7 @@
 //! Tracks the open connections of a server or a load generator, and enforces their idle timeout.
 //!
-//! A periodic sweep shuts down each connection that has transferred no data for too long, which ends its pending reads and writes. A
-//! message therefore needs no timer. The same rule covers a client that sends nothing, sends half a frame, or does not read.
+//! A periodic check shuts down each connection that has transferred no data for too long, so connections need no timers of their own. The
+//! check catches clients that send nothing, send half a frame, or do not read.
 
 use std::collections::BTreeMap;
 use std::net::Shutdown;
@@ -15,7 +15,7 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The state of a connection that its task shares with the registry.
+/// The state of a connection that is shared between the connection's task and the `Registry`.
 #[derive(Debug)]
 pub struct Watched {
     number: u64,
@@ -28,7 +28,7 @@ pub struct Watched {
     idle: Mutex<IdleState>,
 }
 
-/// The idle state of a connection, as of the last sweep.
+/// The activity of a connection at the last periodic check for idleness.
 #[derive(Debug)]
 struct IdleState {
     total_bytes: u64,
@@ -37,7 +37,7 @@ struct IdleState {
 }
 
 impl Watched {
-    /// Wraps a connection that belongs to no registry.
+    /// Wraps a connection without adding it to a `Registry`.
     pub fn alone(writer: OwnedWriteHalf) -> Self {
         Self::new(0, writer)
     }
@@ -106,7 +106,7 @@ impl Watched {
         self.stop.notify_one();
     }
 
-    /// Returns true if the sweep has closed the connection because it was idle.
+    /// Returns true if the connection was closed by the idle timeout.
     pub fn timed_out(&self) -> bool {
         lock(&self.idle).has_timed_out
     }
@@ -166,7 +166,7 @@ impl Registry {
         self.len() == 0
     }
 
-    /// Periodically closes the connections that have been idle for `limit`, with a delay of up to `limit / 8`. Never returns.
+    /// Periodically closes the connections that have been idle for `limit`. Closing can be up to `limit / 8` late. Never returns.
     pub async fn sweep(&self, limit: Duration) {
         let pause = (limit / 8).clamp(Duration::from_millis(5), Duration::from_secs(1));
         loop {

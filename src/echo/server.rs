@@ -24,7 +24,7 @@ use crate::defaults::{BACKLOG, DRAIN};
 use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
 
-/// Maximum number of rejected clients that are sent a reason concurrently. Further clients are disconnected without a message.
+/// Maximum number of rejected clients to which an error message is being sent. Further clients are disconnected without a message.
 const MAX_REJECTIONS: usize = 64;
 
 #[derive(Clone, Debug)]
@@ -180,8 +180,8 @@ impl Server {
         }
     }
 
-    /// Serves clients on `workers` until `stop` is cancelled. Then stops accepting, echoes the data that has arrived, and waits up to
-    /// [`DRAIN`] for the connections to end. Returns the number of connections that had to be closed by force.
+    /// Serves clients on `workers` until `stop` is cancelled. Then echoes the data that has already arrived, and waits up to [`DRAIN`] for
+    /// the connections to end. Returns the number of connections that had to be closed by force.
     pub async fn serve(self: Arc<Self>, listener: Listener, workers: Workers, stop: CancellationToken) -> usize {
         let mut acceptor = Acceptor::new(listener);
         let accept = async {

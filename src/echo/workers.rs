@@ -78,7 +78,7 @@ impl Workers {
         if self.least_loaded().remote.is_none() {
             return self.spawn(serve(Ok(stream)));
         }
-        // A tokio socket is registered with one runtime. Deregister it here, and register it again on the worker's runtime.
+        // A tokio socket belongs to one runtime, so deregister it from the current runtime and register it again on the worker's.
         let stream = stream.into_std();
         self.spawn(async move { serve(stream.and_then(TcpStream::from_std)).await });
     }
@@ -92,7 +92,7 @@ impl Workers {
     }
 }
 
-/// Counts one task in the load of a worker until this guard is dropped.
+/// A guard that adds one to a worker's task count until it is dropped.
 struct LoadGuard(Arc<AtomicUsize>);
 
 impl LoadGuard {

@@ -35,7 +35,7 @@ pub enum Error {
 /// Destination for the output lines of a running command.
 #[derive(Clone, Debug)]
 pub struct Live {
-    /// The job's input, which the printer uses to tag the lines.
+    /// The job's input, which can be printed in front of each output line.
     pub job: Arc<[u8]>,
     pub to: mpsc::Sender<Lines>,
 }
@@ -48,7 +48,7 @@ pub struct Lines {
     pub text: Vec<u8>,
 }
 
-/// The captured stdout or stderr of a command. In live mode, holds only the incomplete last line.
+/// The captured stdout or stderr of a command. If lines are forwarded as they arrive, holds only the incomplete last line.
 #[derive(Debug)]
 pub struct Capture {
     live: Option<(Live, bool)>,

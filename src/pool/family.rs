@@ -1,7 +1,7 @@
 //! Finds all processes that a command has started, including those that left its process group.
 //!
-//! A signal to the command's process group reaches most descendants. A process that left the group, such as a daemon that called `setsid`,
-//! is identified by a mark: a value in an environment variable. Every descendant inherits the mark unless it clears its environment.
+//! A signal to the command's process group reaches most descendants, but misses a daemon that called `setsid`. Such a process is found by
+//! the job's mark, a unique value in an environment variable. Every descendant inherits the mark unless it clears its environment.
 
 use std::collections::{HashMap, HashSet};
 use std::ffi::OsString;
@@ -14,7 +14,7 @@ use tokio::time::Instant;
 
 use super::files;
 
-/// Environment variable that holds the job's mark. With nested pools, it holds one mark per pool, separated by commas.
+/// Environment variable with a unique value (a mark) that identifies the job. Nested pools each append a mark, separated by commas.
 pub const MARKS: &str = "WORKER_POOL_JOB";
 
 /// Maximum age of the cached process list. The cache lets jobs that are terminated together share one scan of `/proc`.
@@ -35,7 +35,7 @@ pub struct Process {
     marks: Vec<u8>,
 }
 
-/// Returns the value of [`MARKS`] for a new command: the inherited marks, followed by `mark`.
+/// Returns the value of the environment variable [`MARKS`] for a new command: the inherited value with `mark` appended.
 pub fn marks_with(mark: &str) -> OsString {
     let mut marks = std::env::var_os(MARKS).unwrap_or_default();
     if !marks.is_empty() {
@@ -45,7 +45,7 @@ pub fn marks_with(mark: &str) -> OsString {
     marks
 }
 
-/// Returns all processes from a scan that started at or after `since`. Returns `None` if `/proc` is missing.
+/// Returns a list of all processes that was read from `/proc` no earlier than `since`. Returns `None` if `/proc` is missing.
 pub fn processes(since: Instant) -> Option<Arc<Vec<Process>>> {
     static LAST: Mutex<Option<(Instant, Arc<Vec<Process>>)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
@@ -106,8 +106,8 @@ impl Process {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Returns true if all ancestors in this process's session are also in its process group. No shell can then resume the process after it
-    /// is suspended.
+    /// Returns true if no shell could resume this process after a suspension. That is the case if every ancestor in the same session is
+    /// also in the same process group.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {
@@ -169,7 +169,7 @@ mod tests {
     }
 
     #[test]
-    fn stat_parser_accepts_any_name_and_skips_zombies() {
+    fn proc_stat_parser_accepts_any_process_name() {
         let group = Pid::from_raw(77).unwrap();
         let rest = "77 0 -1 0 0 0 0 0 0 0 0 0 20 0 1 0 4242 0";
         let member = parsed(&format!("80 (a) b) R 1 77 {rest}")).unwrap();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn mark_is_found_among_marks_of_nested_pools() {
+    fn job_id_is_recognised_when_pools_are_nested() {
         let marked =
             Process { marks: b"a-1,b-12".to_vec(), ..parsed(&format!("80 (x) S 1 2{}", " 0".repeat(17))).unwrap() };
         assert!(marked.has("a-1") && marked.has("b-12"));

@@ -1,4 +1,4 @@
-//! Commands that use functions which bash has exported (`export -f`). Only bash can run them.
+//! Runs commands that call exported bash functions (`export -f`). Such commands must run in bash.
 
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
@@ -20,7 +20,7 @@ impl Functions {
 
     /// Rewrites `command` to run in bash if it calls an exported function. `is_script` means that `command` is `sh -c SCRIPT`.
     ///
-    /// A remote command also includes the definitions of all functions, because they can call each other.
+    /// A command for a remote host also gets the definitions of all exported functions, because the functions can call each other.
     pub fn resolve(&self, command: &[OsString], is_script: bool, is_remote: bool) -> Option<Vec<OsString>> {
         let is_function = |word: &[u8]| self.0.iter().any(|(name, _)| name == word);
         let (bash, rest) = match command {

@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub struct Groups {
-    /// Read-locked to spawn a command, and write-locked to pause all commands, so that a pause cannot miss a new command.
+    /// Prevents commands from being spawned (read lock) while all commands are being paused (write lock), so that none is missed.
     starting: RwLock<()>,
     running: Mutex<HashSet<Pid>>,
     pause: watch::Sender<Pause>,

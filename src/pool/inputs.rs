@@ -20,7 +20,7 @@ use crate::defaults::MAX_JOB_BYTES;
 /// Maximum total size of the input lines passed to one command, including a few bytes of overhead per line. This matches the `xargs` limit
 /// for one command, and the Linux limit for one argument.
 const MAX_LINES_BYTES: usize = 128 << 10;
-/// Maximum size of an input source that is combined with other sources, and must therefore be held in memory.
+/// Maximum size of each input source after the first. These sources are held in memory.
 const MAX_SOURCE_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,7 +46,7 @@ pub struct Shape {
 pub enum Error {
     #[error("cannot read jobs from {from}: {error}")]
     Read { from: String, error: io::Error },
-    /// A source other than the first has an overlong line. This is fatal, because the line would be part of many jobs.
+    /// An input source other than the first has an overlong line. This is fatal, because the line would be part of many jobs.
     #[error("line {line} of {from} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
     TooLong {
         from: String,
@@ -58,8 +58,8 @@ pub enum Error {
     TooMuch { from: String },
 }
 
-/// Iterator over the inputs of all jobs. With several sources, each combination of rows is a job, and the last source changes fastest. The
-/// first source is read lazily. The other sources are loaded into memory.
+/// Iterator over the inputs of all jobs. Several sources give one job per combination of rows, with the last source changing fastest. The
+/// first source is read lazily, and the others are loaded into memory.
 pub struct Inputs {
     first: Rows,
     /// Name of the first source, for error messages.
@@ -68,14 +68,14 @@ pub struct Inputs {
     /// Current row of the first source.
     row: Row,
     others: Vec<Vec<Row>>,
-    /// Number of combinations per row of the first source.
+    /// Number of ways to combine one row of the first source with rows of the other sources.
     combinations: u64,
     combination_index: u64,
     shape: Shape,
     format: Format,
     /// Column names from the headers of all sources.
     names: Vec<Vec<u8>>,
-    /// Input that was read but did not fit into the previous batch.
+    /// Input that was already read, but did not fit into the previous job.
     pending: Option<Result<Input, Error>>,
 }
 
@@ -148,7 +148,7 @@ impl Inputs {
         &self.names
     }
 
-    /// Returns a counter for the jobs. Call this only once, because later counters always return `None`.
+    /// Returns a `Count`, which computes the total number of jobs. Only the first call returns a usable `Count`.
     pub fn counter(&mut self) -> Count {
         Count {
             lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),
@@ -211,7 +211,7 @@ impl Iterator for Inputs {
     }
 }
 
-/// Estimates the bytes that `values` need as arguments. Each value also needs a pointer, and `"${1234}" ` in a script.
+/// Estimates the size of `values` as command arguments. Adds 16 bytes per value, for its pointer or its reference in a shell script.
 fn size(values: &[Vec<u8>]) -> usize {
     values.iter().map(|value| value.len() + 16).sum()
 }
@@ -231,7 +231,7 @@ impl Count {
     }
 }
 
-/// Reads a file without changing the file offset, which the job reader also uses.
+/// Reads a file without moving its file offset, so that counting the lines does not disturb reading the jobs.
 struct ReadAt {
     file: File,
     at: u64,
@@ -326,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn sources_are_combined_with_last_source_changing_fastest() {
+    fn several_input_sources_yield_all_combinations() {
         let sources = [words("a b"), words("1 2"), words("x y")];
         let wanted = ["a 1 x", "a 1 y", "a 2 x", "a 2 y", "b 1 x", "b 1 y", "b 2 x", "b 2 y"];
         assert_eq!(jobs(&sources, shape(1, None)), wanted);
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn lines_are_batched_and_last_batch_gets_remainder() {
+    fn input_lines_are_grouped_into_batches() {
         assert_eq!(jobs(&[words("1 2 3 4 5")], shape(2, None)), ["1 2", "3 4", "5"]);
         assert_eq!(Inputs::open(&[words("1 2 3 4 5")], shape(2, None)).unwrap().counter().jobs(), Some(3));
         assert_eq!(jobs(&[words("1 2")], shape(0, None)), ["", ""]);
@@ -349,14 +349,14 @@ mod tests {
     }
 
     #[test]
-    fn batch_contains_trimmed_columns_of_all_its_lines() {
+    fn batched_lines_are_split_into_trimmed_columns() {
         let table = Source::Words(vec![" a , b,,".into(), "c".into()]);
         let all = Inputs::open(&[table], shape(2, Some(","))).unwrap().next().unwrap().unwrap();
         assert_eq!(all, Input::Values(["a", "b", "", "", "c"].map(|column| column.as_bytes().to_vec()).to_vec()));
     }
 
     #[test]
-    fn overlong_line_is_accepted_only_in_first_source() {
+    fn overlong_line_is_fatal_except_in_first_input_source() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, ["a", &"x".repeat(MAX_JOB_BYTES + 1), "b", "c"].join("\n")).unwrap();
         let file = Source::File(file.path().to_owned());

@@ -1,7 +1,7 @@
 //! Logs finished commands in the format of GNU parallel's `--joblog`, and reads the log back to resume a run.
 //!
 //! A command is identified by a hash of its words, regardless of quoting and job number. Resuming therefore works even if the input was
-//! edited or reordered. Each log line skips only one job, so two identical jobs need two lines.
+//! edited or reordered. If a command occurs twice in the input, it must be logged twice for both jobs to be skipped.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
@@ -46,7 +46,7 @@ pub struct Entry<C = String> {
     pub command: C,
 }
 
-/// Selects the logged commands that a resumed run skips.
+/// Selects which of the logged commands `--resume` skips.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Skip {
     /// Skips all logged commands, including failed ones.
@@ -55,7 +55,7 @@ pub enum Skip {
     Succeeded,
 }
 
-/// The logged commands that a resumed run skips, with the number of log lines for each command.
+/// The logged commands that `--resume` skips, each with the number of times that it was logged.
 #[derive(Debug, Default)]
 pub struct Seen {
     remaining: BTreeMap<[u8; 16], RunCounts>,
@@ -103,7 +103,7 @@ impl Joblog {
         Ok(log)
     }
 
-    /// Opens a log for appending, or creates it. Removes an incomplete last line, which a killed run can leave.
+    /// Opens a job log for appending, or creates it. Removes an incomplete last line, which a killed process can leave.
     pub fn resume(path: &Path, skip: Skip) -> Result<(Self, Seen), Error> {
         let mut log = Self::open(path)?;
         let failed = |error| Error::Io { path: path.to_owned(), error };
@@ -196,7 +196,7 @@ impl Seen {
         }
     }
 
-    /// Returns true if `command` should be skipped, and uses up one of its log lines.
+    /// Returns true if `command` already ran and should be skipped. Each line in the job log makes this return true only once.
     pub fn take(&mut self, command: &str) -> bool {
         match self.remaining.get_mut(&key(command.as_bytes())) {
             Some(left) if left.ok > 0 => left.ok -= 1,
@@ -251,7 +251,7 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             return wrong("it is too long");
         }
         if number == 1 {
-            // The header can be incomplete if a run was killed while writing it.
+            // The header can be incomplete if `worker-pool` was killed while writing it.
             match line.as_slice() {
                 header if header == HEADER.as_bytes() => {}
                 torn if HEADER.as_bytes().starts_with(torn) => return Ok((0, seen)),
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn each_log_line_skips_only_one_identical_job() {
+    fn resume_skips_one_job_per_log_line() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut log = Joblog::create(&path).unwrap();
@@ -324,7 +324,7 @@ mod tests {
     }
 
     #[test]
-    fn log_is_protected_from_overwrite_and_second_writer() {
+    fn existing_job_log_is_never_overwritten() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let log = Joblog::create(&path).unwrap();
@@ -338,7 +338,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn truncated_log_yields_all_complete_lines(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
+        fn parser_reads_all_complete_lines_of_truncated_log(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
             let lines: Vec<_> = commands.iter().map(|command| line(&entry(command, 0))).collect();
             let text = format!("{HEADER}{}", lines.concat());
             let cut = (cut * text.len() as f64) as usize;

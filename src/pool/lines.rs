@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_line_and_unterminated_last_line_are_jobs() {
+    fn reader_keeps_empty_and_unterminated_lines() {
         let whole = |text: &str| Line::Whole(text.into());
         assert_eq!(read(b"a\n\nb\r\nc", Separator::Newline, 2), ["a", "", "b\r", "c"].map(whole));
         assert_eq!(read(b"a\n", Separator::Newline, 8), [whole("a")]);
@@ -147,7 +147,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn lines_match_slice_split_for_any_buffer_size(bytes in "[ab\n\0]{0,40}", buffer in 1_usize..9) {
+        fn line_splitting_does_not_depend_on_buffer_size(bytes in "[ab\n\0]{0,40}", buffer in 1_usize..9) {
             for separator in [Separator::Newline, Separator::Nul] {
                 let mut wanted: Vec<_> =
                     bytes.as_bytes().split(|b| *b == separator.byte()).map(|line| Line::Whole(line.into())).collect();

@@ -31,7 +31,7 @@ pub(super) struct Rows {
     lines: Box<dyn Iterator<Item = io::Result<Line>> + Send>,
     /// Number of the last line that was read, starting at 1.
     pub(super) line: usize,
-    /// True for a stream of newline-separated text. A byte-order mark is removed only from such a stream.
+    /// True if the input is a stream of text lines. Only then is a leading byte-order mark removed.
     is_text: bool,
     skips_blank: bool,
     columns: Option<Regex>,
@@ -167,7 +167,7 @@ fn invalid(why: String) -> io::Error {
     io::Error::new(ErrorKind::InvalidData, why)
 }
 
-/// Rejects a stream that begins like UTF-16, which PowerShell and Excel write.
+/// A reader that fails if the input looks like UTF-16, which PowerShell and Excel write.
 struct NoUtf16<R> {
     from: R,
     is_checked: bool,
@@ -185,7 +185,7 @@ impl<R: Read> Read for NoUtf16<R> {
     }
 }
 
-/// Returns the name of the encoding if the text has the byte-order mark of UTF-16, or begins with a line of Latin letters in UTF-16.
+/// Returns the name of the encoding if `text` looks like UTF-16. The signs are a byte-order mark, or a first line of 16-bit Latin letters.
 fn utf16(text: &[u8]) -> Option<&'static str> {
     let is_line = |newline: [u8; 2], high: usize| {
         let mut units = text.as_chunks::<2>().0.iter().take_while(|unit| unit[high] == 0);

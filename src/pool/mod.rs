@@ -54,7 +54,7 @@ mod script;
 pub mod size;
 pub mod template;
 
-/// Number of queued jobs per worker. Two let a worker find its next job at once, without reading far ahead in the input.
+/// Number of queued jobs per worker. With two, a worker finds its next job at once, and the pool does not read far ahead in the input.
 const QUEUE_PER_WORKER: usize = 2;
 /// Maximum number of threads per processor. Some threads spawn processes while others read the output of processes.
 const THREADS_PER_PROCESSOR: usize = 4;
@@ -130,8 +130,8 @@ impl Pool {
         self
     }
 
-    /// Runs only the first worker until `token` is cancelled. Under a tight process limit, this lets the first job start before the pool's
-    /// other threads use up the limit.
+    /// Runs only the first worker until `token` is cancelled. With a low `ulimit -u`, the first job can then start before the pool's other
+    /// threads use up the limit.
     #[must_use]
     pub fn alone_until(mut self, token: CancellationToken) -> Self {
         self.alone_until = token;
@@ -144,14 +144,14 @@ impl Pool {
         self
     }
 
-    /// Returns results in submission order, with a window of sixteen jobs per worker.
+    /// Makes the pool return results in submission order. At most 16 jobs per worker can be running or waiting for earlier results.
     #[must_use]
     pub fn keep_order(self) -> Self {
         let window = self.workers.saturating_mul(const { NonZeroUsize::new(WINDOW_PER_WORKER).unwrap() });
         self.keep_order_within(window)
     }
 
-    /// Returns results in submission order. While the oldest job is unfinished, at most `window - 1` later jobs can start.
+    /// Makes the pool return results in submission order. While the oldest job is unfinished, at most `window - 1` later jobs can start.
     #[must_use]
     pub fn keep_order_within(mut self, window: NonZeroUsize) -> Self {
         self.in_order = true;
@@ -217,7 +217,7 @@ impl<J, R> Clone for WorkerContext<J, R> {
     }
 }
 
-/// A result and its window permit. The permit is released when the result is returned to the caller.
+/// A job's result, with a semaphore permit that limits the number of unread results. Reading the result releases the permit.
 type PendingResult<R> = (Done<R>, Option<OwnedSemaphorePermit>);
 
 /// Outcome of the workers on one thread. `Err` contains the panic of a job.
@@ -296,8 +296,8 @@ impl<J, R> WorkerContext<J, R> {
         }
     }
 
-    /// Waits for a window permit, then takes the next job from the queue. Taking the permit first prevents a deadlock: jobs leave the queue
-    /// in order, so the oldest pending job always has a permit.
+    /// Acquires a permit for one pending result, and then takes the next job from the queue. This order prevents a deadlock, because the
+    /// oldest unfinished job never has to wait for a permit.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
         let permit = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
@@ -360,7 +360,7 @@ impl<R> Results<R> {
                 (Some((done, place)), Some(order)) => order.put(done.number, (done, place)),
                 (Some((done, _)), None) => return Some(done),
                 (None, order) => {
-                    // All workers have exited. Skip the numbers of jobs that panicked, because their results never arrive.
+                    // All workers have exited. Return the buffered results without waiting for jobs that panicked.
                     if let Some((done, _place)) = order.as_mut().and_then(Reorder::skip) {
                         return Some(done);
                     }
@@ -452,7 +452,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn each_job_runs_once_within_concurrency_limit(
+        fn each_job_runs_exactly_once(
             workers in 1_usize..6,
             queue in 1_usize..6,
             window in prop::option::of(1_usize..12),
@@ -477,12 +477,12 @@ mod tests {
         }
 
         #[test]
-        fn window_limits_number_of_pending_results(
+        fn pool_limits_number_of_unread_results(
             workers in 1_usize..5,
             window in 1_usize..8,
             yields in prop::collection::vec(0_u8..20, 1..8),
         ) {
-            // Counts started jobs whose results are not yet consumed. The count can exceed the window by one, for the result just returned.
+            // Counts started jobs with unread results. The count can exceed `window` by one, because it is decremented after the read.
             let open = Arc::new(AtomicUsize::new(0));
             let (counter, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
             let seen = Arc::clone(&most);
@@ -514,7 +514,7 @@ mod tests {
     }
 
     #[test]
-    fn submit_waits_while_queue_is_full() {
+    fn submitting_a_job_waits_while_queue_is_full() {
         block_on(async {
             let gate = Arc::new(Semaphore::new(0));
             let at_work = Arc::clone(&gate);
@@ -546,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn stopped_pool_finishes_running_jobs_and_rejects_new_ones() {
+    fn pool_finishes_only_running_jobs_after_stop() {
         block_on(async {
             let stop = CancellationToken::new();
             let gate = Arc::new(Semaphore::new(0));
@@ -579,7 +579,7 @@ mod tests {
     }
 
     #[test]
-    fn job_panic_is_propagated_after_all_other_results() {
+    fn pool_propagates_panic_after_returning_other_results() {
         let mut seen = Vec::new();
         let panic = panic::catch_unwind(panic::AssertUnwindSafe(|| {
             block_on(async {

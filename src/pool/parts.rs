@@ -68,7 +68,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn path_parts_match_gnu_parallel() {
+    fn path_placeholders_expand_as_in_gnu_parallel() {
         // The expected values are the output of `parallel echo '{.} {/} {//} {/.}'`.
         for (path, parts) in [
             ("a/b.c/d.tar.gz", ["a/b.c/d.tar", "d.tar.gz", "a/b.c", "d.tar"]),

@@ -42,8 +42,8 @@ use crate::defaults::GROUP_PAUSE;
 
 /// Maximum interval between checks whether a process group has exited. The interval grows because each check reads all of `/proc`.
 const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
-/// Interval between checks whether a job was stopped for accessing the terminal. The user is notified soon, at the cost of one system call
-/// per job and second.
+/// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
+/// job.
 const TERMINAL_PAUSE: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Debug)]
@@ -91,7 +91,7 @@ pub struct Outcome {
     pub status: Option<ExitStatus>,
     pub stdout: Capture,
     pub stderr: Capture,
-    /// True if processes that keep the output pipes open are still running.
+    /// True if background processes of the command are still running and keep its output pipes open.
     pub left_behind: bool,
 }
 
@@ -165,7 +165,7 @@ pub fn start(
 ) -> Result<Running, Error> {
     let (program, arguments) = words.split_first().expect("a command has a program");
     let failed = |error| Error::Start { program: program.clone(), error };
-    // Open the files before spawning, so that a lack of file descriptors cannot hit a command that is already running.
+    // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
     let has_terminal = matches!(streams, Streams::Terminal);
     let open = || {
         let (stdout, out) = Stream::open(limits.spill, streams, false)?;
@@ -224,7 +224,7 @@ pub struct Running {
     mark: String,
     groups: Arc<Groups>,
     pauses: watch::Receiver<Pause>,
-    /// Total pause time when `deadline` was last set or extended.
+    /// Total time that the pool had spent paused (Ctrl-Z) when `deadline` was last updated.
     paused: Duration,
     /// A pidfd that becomes readable when the command exits. `None` after the exit.
     pidfd: Option<AsyncFd<OwnedFd>>,
@@ -299,7 +299,7 @@ impl Running {
                     }
                 }
                 () = at(deadline) => {
-                    // After Ctrl-Z, this timer can fire before the duration of the pause is recorded, so wait for that duration.
+                    // After Ctrl-Z, this timer can fire before the length of the pause is known, so wait until the pause has been recorded.
                     let _ = self.pauses.wait_for(|pause| !pause.now).await;
                     if self.extend_deadline() {
                         continue;
@@ -347,7 +347,7 @@ impl Running {
         Outcome { end, status, stdout, stderr, left_behind }
     }
 
-    /// Captures the output that remains in the pipes because the consumer was slow. Returns true if a pipe still has a writer.
+    /// Reads the output that is left in the pipes. Returns true if a process still has a pipe open for writing.
     async fn drain(&mut self) -> bool {
         match (self.stdout.drain().await, self.stderr.drain().await) {
             (Ok(stdout), Ok(stderr)) => stdout || stderr,
@@ -366,7 +366,7 @@ impl Running {
         if self.pidfd.is_none() { child.wait().ok() } else { None }
     }
 
-    /// Extends the deadline by the time spent paused since it was set. Returns true if there was such a pause.
+    /// Extends the deadline by the time spent paused (Ctrl-Z) since the deadline was set. Returns true if there was such a pause.
     fn extend_deadline(&mut self) -> bool {
         let paused = self.pauses.borrow().total;
         let more = paused - mem::replace(&mut self.paused, paused);
@@ -437,7 +437,7 @@ impl Running {
     }
 
     fn signal(&self, signal: Signal) {
-        // A command with the terminal shares the pool's group, so signal only its PID. `has_family` signals its descendants.
+        // A command that uses the terminal shares the pool's process group, so signal only its PID. `has_family` signals its descendants.
         let send = if self.has_terminal { kill_process } else { kill_process_group };
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());
@@ -446,7 +446,7 @@ impl Running {
 }
 
 impl Stream {
-    /// Creates a stream, and returns it with the write end for the command.
+    /// Creates the pipe for a command's stdout or stderr. Returns the reading side, and the `Stdio` to pass to the command.
     fn open(spill: Spill, streams: &Streams, is_stderr: bool) -> io::Result<(Self, Stdio)> {
         let capture = streams.capture(spill, is_stderr);
         if matches!(streams, Streams::Terminal) {

@@ -1,4 +1,4 @@
-//! Runs sync-peer in simulations with random edits and faults (storms).
+//! Runs sync-peer in simulations with random edits and faults.
 
 #![expect(clippy::print_stdout, reason = "figures for whoever runs it with --nocapture")]
 
@@ -10,7 +10,7 @@ use netbelt_machines::sim::sweep::sweep;
 use netbelt_sync::sim::storm::{Figures, Storm};
 
 #[test]
-fn storms_end_with_equal_trees_and_no_data_loss() {
+fn peers_converge_without_data_loss_after_random_faults() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
     let mut sum = Figures::default();
     let plan = Plan { nodes: Storm::COUNT, ..Plan::default() };

@@ -36,12 +36,12 @@ const BENCH_PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Shared {
     pub(super) load: Load,
     pub(super) message: Bytes,
-    /// The message, repeated to fill one window.
+    /// The message, repeated once for each message that may be in flight.
     pub(super) block: Vec<u8>,
-    /// One tally per worker, to avoid lock contention.
+    /// The results of each worker thread, kept separately to avoid lock contention.
     pub(super) tallies: Vec<Mutex<Tally>>,
     pub(super) started: Instant,
-    /// For each client, the due time of its oldest unanswered message, in nanoseconds since the start. 0 if no message is pending.
+    /// For each client, the scheduled send time of its oldest unanswered message, in nanoseconds since the start. 0 means none.
     pub(super) oldest_pending: Vec<AtomicU64>,
     pub(super) measuring: AtomicBool,
     /// Number of retransmitted segments on connections that are already closed.
@@ -130,13 +130,13 @@ impl Client {
         }
     }
 
-    /// Records the due time of this client's oldest unanswered message.
+    /// Records the scheduled send time of this client's oldest unanswered message.
     fn set_oldest_pending(&self, due: Option<Instant>) {
         let since = due.map_or(0, |due| nanoseconds(due.duration_since(self.shared.started)).max(1));
         self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// Like `set_oldest_pending`, but keeps an existing time. A message whose connection failed therefore still counts as pending.
+    /// Like `set_oldest_pending`, but does not overwrite an earlier time. A message thus stays pending after its connection fails.
     fn set_oldest_pending_if_unset(&self, due: Instant) {
         if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
             self.set_oldest_pending(Some(due));
@@ -150,7 +150,7 @@ impl Client {
         connected.map_err(|_| ClientError::TimedOut(*timeout))?.map_err(ClientError::Connect)
     }
 
-    /// Adds the retransmits of a connection to the total, and removes the connection from the registry.
+    /// Adds a connection's TCP retransmits to the total, and removes the connection from the set of open connections.
     fn unregister(&self, watched: &Watched) {
         let retransmits = TcpInfo::of(watched.stream()).map_or(0, |info| info.retransmits);
         self.shared.retransmits.fetch_add(retransmits, Ordering::Relaxed);
@@ -170,7 +170,7 @@ impl Client {
         }
     }
 
-    /// Counts one-way messages, if the measurement is running.
+    /// Adds to the count of messages that need no reply. Does nothing outside the measurement period.
     fn count(&self, messages: u64) {
         if self.shared.measuring.load(Ordering::Relaxed) {
             let mut tally = self.tally();
@@ -179,7 +179,7 @@ impl Client {
         }
     }
 
-    /// Receives on one connection until it fails.
+    /// Opens a connection and receives data until the connection fails.
     async fn receive_only(&self) -> Result<(), ClientError> {
         let Shared { load, registry, .. } = &*self.shared;
         let (mut input, output) = self.connect_with(one_way::SEND).await?.into_split();
@@ -199,7 +199,7 @@ impl Client {
         Err(if watched.timed_out() { ClientError::ReadTimedOut(load.timeout) } else { failure })
     }
 
-    /// Adds up the counts that the server reports, until the connection fails.
+    /// Adds up the server's reports of how many bytes it has read, until the connection fails.
     async fn read_reports(&self, input: &mut OwnedReadHalf) -> ClientError {
         let mut before = 0;
         loop {
@@ -215,7 +215,7 @@ impl Client {
         }
     }
 
-    /// Sends on one connection until it fails. The messages have no replies.
+    /// Opens a connection and sends messages, without expecting replies, until the connection fails.
     async fn send_only(&self, mut schedule: Option<&mut Schedule>) -> Result<(), ClientError> {
         let Shared { load, message, registry, .. } = &*self.shared;
         let is_counted = load.exchange == Exchange::Counted;
@@ -244,7 +244,7 @@ impl Client {
             }
         };
         let result = tokio::select! {
-            biased; // the read side gives the better reason for a failure
+            biased; // if both fail, prefer the read error, which is more informative
             result = read => result,
             result = write => result,
         };
@@ -302,8 +302,8 @@ impl Client {
         Ok(())
     }
 
-    /// Opens a connection for a single message. A local port cannot be reused for a second, which limits one source address to about 14,000
-    /// connections per second to one server. On loopback, each client therefore uses its own source address.
+    /// Opens a connection for a single message. On loopback, each client uses its own source address. A single address allows only about
+    /// 14,000 connections per second to one server, because a local port cannot be reused for a second.
     async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };
@@ -326,13 +326,13 @@ fn different(reply: &[u8]) -> ClientError {
 struct Flow<'a> {
     client: &'a Client,
     watched: &'a Watched,
-    /// The message, repeated to fill one window.
+    /// The message, repeated once for each message that may be in flight.
     block: &'a [u8],
     /// Size of one message in bytes, including its framing.
     message_len: usize,
-    /// Due times of the unanswered messages, oldest first.
+    /// Scheduled send times of the unanswered messages, oldest first.
     due: VecDeque<Instant>,
-    /// Number of bytes of the due messages that are not written yet.
+    /// Number of bytes that are queued for sending but not written to the socket yet.
     unsent: usize,
     /// Offset in `block` of the next byte to write.
     write_offset: usize,
@@ -346,7 +346,7 @@ thread_local! {
 }
 
 impl Flow<'_> {
-    /// Sends the due messages and reads the replies until both would block. The socket or the schedule then wakes the task.
+    /// Sends messages and reads replies until both would block. The task is woken when the socket is ready or the next message is due.
     fn poll(&mut self, input: &mut OwnedReadHalf, cx: &mut Context<'_>) -> Poll<Result<(), ClientError>> {
         loop {
             self.fill_window(cx)?;
@@ -367,7 +367,7 @@ impl Flow<'_> {
         }
     }
 
-    /// Adds the messages that are due to the window, until the window is full.
+    /// Queues each message whose send time has come, up to the limit of messages in flight.
     fn fill_window(&mut self, cx: &mut Context<'_>) -> io::Result<()> {
         let free_slots = self.client.shared.load.window - self.due.len();
         let before = self.due.len();

@@ -65,8 +65,7 @@ pub struct Tally {
     pub first_error: Option<String>,
     /// Time when the last message was recorded.
     pub last: Option<Instant>,
-    /// Age of the oldest unanswered message at the end of the run. This reveals a stall that lasts until the end, which the latencies do
-    /// not show.
+    /// Age of the oldest unanswered message when the benchmark ends. It reveals a final stall, which the recorded latencies miss.
     pub unanswered: Duration,
 }
 

@@ -1,10 +1,10 @@
-//! A load generator. It measures the latency of a message from the time when the message was due, not from the time when it was sent.
+//! A load generator. It measures each latency from the message's scheduled send time, not from its actual send time.
 //!
-//! With a rate, messages are due at fixed times, regardless of earlier replies (open loop). If the server stalls, the stall counts in the
-//! latency of every message that was due meanwhile.
+//! With a fixed rate, messages are scheduled regardless of earlier replies (open loop). If the server stalls, the stall adds to the latency
+//! of every message that was scheduled meanwhile.
 //!
-//! Without a rate, a message is due as soon as a reply frees a slot in the window (closed loop). This models clients that each wait for
-//! their reply, so a stall counts only once per client.
+//! Without a fixed rate, each reply triggers the next message (closed loop). This models clients that each wait for their reply, so a stall
+//! counts only once per client.
 //!
 //! - `load`: the parameters and the results of a benchmark;
 //! - `client`: the clients, each with one connection;
@@ -65,7 +65,7 @@ impl Bench {
         for number in 0..shared.load.connections {
             let client = Client { number, shared: Arc::clone(&shared) };
             let stop = stop.clone();
-            // Clients are spread round-robin over the workers and over the tallies, so the clients of one worker share a tally.
+            // Clients are assigned round-robin both to workers and to result counters, so each worker has its own counters.
             workers.spawn(async move {
                 stop.run_until_cancelled_owned(client.run()).await;
             });

@@ -1,4 +1,4 @@
-//! The work queues through which the parts of the engine pass paths to each other.
+//! The engine's work queues: paths to scan, local changes to publish, and remote changes to apply.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -14,28 +14,28 @@ pub(super) const BUSY_DELAY: Duration = Duration::from_millis(200);
 /// A file that may still be open for writing is read once it has been unchanged for this time.
 const WRITE_QUIET_PERIOD: Duration = Duration::from_secs(2);
 
-/// Delay before an install is retried if the path has changed since its scan.
+/// Delay before the engine tries again to apply a remote change to a path that has changed locally.
 pub(super) const INSTALL_RETRY_DELAY: Duration = Duration::from_millis(200);
 
 #[derive(Default)]
 pub(super) struct Todo {
-    /// Paths to compare with the index.
+    /// Paths that are scheduled to be checked for local changes.
     pub(super) checks: BTreeMap<RelPath, Check>,
     pub(super) listings: BTreeSet<RelPath>,
     /// Local changes that are not published yet.
     pub(super) unpublished: BTreeMap<RelPath, LocalChange>,
     pub(super) wanted: InstallQueue,
-    /// Earliest time for the next install.
+    /// Earliest time at which the engine may apply the next remote change to the disk.
     pub(super) install_at: Time,
     /// Rate limits for publishing files that have changed recently.
     pub(super) throttles: BTreeMap<RelPath, Throttle>,
 }
 
-/// Paths where the disk differs from the tree. Only the ready paths are planned, because thousands of paths may be waiting.
+/// Paths with remote changes that are not on the disk yet. Blocked paths are kept separately, because there can be thousands.
 #[derive(Debug, Default)]
 pub(super) struct InstallQueue {
     ready: BTreeSet<RelPath>,
-    /// Paths whose install is blocked, usually by missing content.
+    /// Paths that cannot be updated yet, usually because their content has not arrived.
     waiting: BTreeSet<RelPath>,
 }
 
@@ -71,7 +71,7 @@ impl InstallQueue {
         &self.waiting
     }
 
-    /// Marks a path as blocked. Planning skips the path until [`Self::wake`] is called.
+    /// Marks a path as blocked. The engine does not try to update the path until [`Self::wake`] is called.
     pub(super) fn wait(&mut self, path: &RelPath) {
         if let Some(path) = self.ready.take(path) {
             self.waiting.insert(path);
@@ -92,7 +92,7 @@ impl Extend<RelPath> for InstallQueue {
     }
 }
 
-/// A scheduled comparison of a path with the index.
+/// A scheduled check of one path for local changes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Check {
     pub(super) due: Time,
@@ -115,15 +115,15 @@ impl Check {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Writer {
     Unknown,
-    /// The file has changed, and the watcher has not reported a close yet.
+    /// The file has changed, and the file system watcher has not yet reported that the file was closed.
     MayWrite,
     /// The writer closed the file, at the given time if known. A later change means that the file is being written again.
     Closed(Option<WallTime>),
 }
 
 impl Writer {
-    /// Returns how long the file must be unchanged before it is read. If an indexed file changed without a watcher event, it is assumed to
-    /// be open for writing, because the watcher would have reported a close.
+    /// Returns how long the file must be unchanged before it is read. If a known file changed without a notification, a program probably
+    /// still has it open, because closing it would have caused a notification.
     pub(super) fn quiet_period(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,
@@ -161,15 +161,15 @@ impl Todo {
     /// Schedules a check of a path that may have changed.
     pub(super) fn schedule_check(&mut self, now: Time, path: RelPath, writer: Writer) {
         if path.is_root() {
-            return self.scan(now, path); // the root has no entry, so check its children
+            return self.scan(now, path); // the root directory is not in the index, so check its children
         }
         let check = Check::at(now, writer);
         let sooner = |before: &mut Check| {
-            // Keep the backoff of a file that changed during a previous read.
+            // Do not shorten the retry delay of a file that changed while it was being read.
             if before.tries == 0 {
                 before.due = before.due.min(check.due);
             }
-            before.is_second = false; // the new change invalidates the first check
+            before.is_second = false; // the path changed again, so ignore the result of the earlier check
             if matches!(writer, Writer::Closed(_)) {
                 before.writer = writer;
             }

@@ -45,7 +45,7 @@ fn concurrent_edits_keep_both_versions() {
 }
 
 #[test]
-fn clock_skew_only_affects_which_version_wins_a_conflict() {
+fn clock_skew_loses_no_edits() {
     for ahead in [-86400, 86400] {
         let mut net = Net::new(2);
         net.peers[1].is_ahead = ahead * 1_000_000_000;
@@ -70,7 +70,7 @@ fn clock_skew_only_affects_which_version_wins_a_conflict() {
 }
 
 #[test]
-fn new_peer_gets_all_files_then_only_changed_chunks() {
+fn edit_of_large_file_transfers_only_changed_chunks() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     let large: String = (0..60_000).map(|number| format!("{number},")).collect();
@@ -107,7 +107,7 @@ fn directory_rename_transfers_no_content() {
 }
 
 #[test]
-fn changes_made_while_a_peer_is_stopped_sync_after_restart() {
+fn peer_syncs_offline_changes_after_restart() {
     for in_order in [true, false] {
         let mut net = Net::new(2);
         net.save(0, "a", "1");
@@ -127,7 +127,7 @@ fn changes_made_while_a_peer_is_stopped_sync_after_restart() {
 }
 
 #[test]
-fn swapped_file_and_directory_names_propagate() {
+fn peers_stay_in_sync_when_two_files_swap_names() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.save(0, "b", "2");
@@ -160,9 +160,9 @@ fn sync_resumes_without_loss_after_a_full_disk() {
     assert_eq!(net.agreed(), files(&[("a", "2"), ("b", "3")]));
 }
 
-/// Regression: each failed append doubled the backoff, so one second of failures blocked the peer for a minute.
+/// Regression: each failed write to the event log doubled the backoff, so one second of failures blocked the peer for a minute.
 #[test]
-fn full_log_resumes_soon_after_space_is_freed() {
+fn sync_resumes_quickly_after_disk_space_is_freed() {
     let mut net = Net::new(2);
     net.run(SHORT);
     net.peers[1].disk.set_space(0);
@@ -176,10 +176,10 @@ fn full_log_resumes_soon_after_space_is_freed() {
     assert_eq!(net.agreed().len(), 50);
 }
 
-/// Regression: a full log delayed a tombstone until another peer had also deleted the path. The tombstone was then dropped, which left a
-/// conflict copy that no peer could fetch.
+/// Regression: a peer with a full disk could not publish a deletion until another peer had deleted the same path. The first deletion was
+/// then dropped, which left a conflict copy that no peer could download.
 #[test]
-fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
+fn deletion_on_full_disk_leaves_no_conflict_copy() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
@@ -193,7 +193,7 @@ fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
     net.remove(1, "a");
     net.run(SHORT);
     net.peers[0].disk.set_space(1 << 30);
-    net.connect(0, 1); // peer 0 receives the other tombstone before its retry
+    net.connect(0, 1); // peer 0 receives the deletion by peer 1 before it retries its own
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[]));
     assert_eq!(net.waiting(), Vec::<String>::new());
@@ -201,7 +201,7 @@ fn deletion_delayed_by_full_log_leaves_no_conflict_copy() {
 
 /// Regression: a file indexed right after a write has an unreliable timestamp. Peers handled its rename as a deletion and a new download.
 #[test]
-fn rename_of_a_locally_saved_file_is_detected() {
+fn peer_detects_rename_of_recently_saved_file() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.run(SHORT);
@@ -214,7 +214,7 @@ fn rename_of_a_locally_saved_file_is_detected() {
 
 /// Regression: files that the user deleted between the power failure and the restart reappeared.
 #[test]
-fn deletion_between_power_failure_and_restart_is_published() {
+fn peer_detects_offline_deletion_after_power_failure() {
     let mut net = Net::new(2);
     ["a", "b", "c"].iter().for_each(|name| net.save(0, name, name));
     net.run(Duration::from_secs(10));
@@ -231,7 +231,7 @@ fn deletion_between_power_failure_and_restart_is_published() {
 
 /// Regression: the file ended up under both the old name and the new name.
 #[test]
-fn rename_between_power_failure_and_restart_is_published() {
+fn peer_detects_offline_rename_after_power_failure() {
     let mut net = Net::new(2);
     net.save(0, "a", "text");
     net.save(0, "d/b", "other");
@@ -269,7 +269,7 @@ fn deletion_of_ignored_files_does_not_propagate() {
 
 /// Regression: the new ignore rule was loaded only after the file had been published.
 #[test]
-fn new_ignore_rule_applies_to_file_created_right_after_it() {
+fn new_ignore_rule_applies_immediately() {
     let mut net = Net::new(2);
     net.run(SHORT);
     net.save(0, ".syncignore", "*.log");
@@ -304,7 +304,7 @@ fn unmounted_disk_causes_no_deletions() {
 }
 
 #[test]
-fn identical_and_conflicting_large_files_all_arrive() {
+fn concurrent_edits_of_large_file_keep_both_versions() {
     let large = |first: u32| (first..first + 40_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "same 1", &large(0));
@@ -322,7 +322,7 @@ fn identical_and_conflicting_large_files_all_arrive() {
 }
 
 #[test]
-fn mass_deletion_is_held_until_the_user_confirms_it() {
+fn mass_deletion_waits_for_user_confirmation() {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
@@ -341,7 +341,7 @@ fn mass_deletion_is_held_until_the_user_confirms_it() {
 
 /// A peer that keeps no old versions cannot undo a received mass deletion, so its own user must confirm the deletion too.
 #[test]
-fn remote_mass_deletion_is_held_if_no_old_versions_are_kept() {
+fn remote_mass_deletion_needs_confirmation_if_irreversible() {
     let mut net = net_with_held_deletion();
     net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
     net.peers[0].engine.as_mut().unwrap().allow_held(12);
@@ -352,9 +352,9 @@ fn remote_mass_deletion_is_held_if_no_old_versions_are_kept() {
     assert_eq!(net.agreed(), files(&[]));
 }
 
-/// Regression: the engine kept retrying to install the file in the missing directory.
+/// Regression: while a directory's deletion was unconfirmed, the engine kept trying to write a peer's new file into it.
 #[test]
-fn new_remote_file_recreates_directory_with_held_deletion() {
+fn deleted_directory_is_recreated_if_peer_adds_a_file() {
     let mut net = net_with_held_deletion();
     net.save(1, "0/new", "new");
     net.run(SHORT);
@@ -362,9 +362,9 @@ fn new_remote_file_recreates_directory_with_held_deletion() {
     assert_eq!(net.tree(1).len(), 15, "the other deletions are still held");
 }
 
-/// Regression: the first half of the files was deleted on the peers before the second half was held.
+/// Regression: half of the files were already deleted on the peers before the engine asked for confirmation.
 #[test]
-fn slow_deletion_of_many_files_is_held_as_a_whole() {
+fn slow_mass_deletion_also_needs_confirmation() {
     let mut net = Net::new(2);
     (0..100).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
@@ -376,7 +376,7 @@ fn slow_deletion_of_many_files_is_held_as_a_whole() {
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 100));
 }
 
-/// Creates two peers. Peer 0 has deleted all 12 files by mistake, and the deletion is held.
+/// Creates two peers. Peer 0 has deleted all 12 files by mistake, and the deletion is waiting for confirmation.
 pub(super) fn net_with_held_deletion() -> Net {
     let mut net = Net::new(2);
     (0..12).for_each(|number| net.save(0, &format!("{}/{number}", number % 2), &format!("text {number}")));
@@ -387,10 +387,10 @@ pub(super) fn net_with_held_deletion() -> Net {
     net
 }
 
-/// Regression: two directories were held together, but each was below the threshold for a mass deletion. Restoring the first therefore
-/// deleted the second on all peers.
+/// Regression: two deleted directories needed confirmation together, but each alone was below the threshold for a mass deletion. Restoring
+/// the first directory therefore deleted the second on all peers.
 #[test]
-fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
+fn mass_deletion_still_needs_confirmation_after_partial_restore() {
     let mut net = net_with_held_deletion();
     let engine = net.peers[0].engine.as_mut().unwrap();
     let held = engine.held_back(&path("0"));
@@ -407,9 +407,9 @@ fn restoring_part_of_a_held_deletion_keeps_the_rest_held() {
     assert_eq!(net.agreed().len(), 14);
 }
 
-/// Regression: when a peer edited one of the held files, that file's deletion was evaluated alone and fell below the threshold.
+/// Regression: if a peer edited one file of an unconfirmed mass deletion, that file was counted alone and deleted without confirmation.
 #[test]
-fn remote_edits_do_not_release_a_held_deletion() {
+fn mass_deletion_still_needs_confirmation_after_remote_edits() {
     let mut net = net_with_held_deletion();
     for number in 0..12 {
         net.save(1, &format!("{}/{number}", number % 2), &format!("newer {number}"));
@@ -418,7 +418,7 @@ fn remote_edits_do_not_release_a_held_deletion() {
     }
 }
 
-/// Regression: a large file with only one chunk had no manifest, so peers could not request it.
+/// Regression: no chunk list was stored for a large file with only one chunk, so peers could not request the file.
 #[test]
 fn large_file_with_a_single_chunk_is_transferred() {
     let mut net = Net::new(2);
@@ -429,7 +429,7 @@ fn large_file_with_a_single_chunk_is_transferred() {
 
 /// Regression: each new version restarted the transfer from zero.
 #[test]
-fn file_changed_during_transfer_reuses_downloaded_chunks() {
+fn download_reuses_chunks_if_file_changes_midway() {
     let text = (0..3_000_000).map(|number| format!("{number},")).collect::<String>();
     let mut net = Net::new(2);
     net.save(0, "a", &text);
@@ -443,7 +443,7 @@ fn file_changed_during_transfer_reuses_downloaded_chunks() {
 
 /// Regression: the peer did not apply new permissions to a directory that it could not list.
 #[test]
-fn directory_unreadable_at_restart_accepts_new_permissions() {
+fn peer_applies_chmod_to_unreadable_directory() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
     net.run(SHORT);
@@ -466,7 +466,7 @@ fn directory_unreadable_at_restart_accepts_new_permissions() {
 }
 
 #[test]
-fn unreadable_directory_is_published_once_it_is_readable() {
+fn directory_syncs_after_it_becomes_readable() {
     let mut net = Net::new(2);
     net.save(0, "d/a", "1");
     net.run(SHORT);
@@ -503,7 +503,7 @@ fn constantly_changing_file_does_not_block_other_files() {
 }
 
 #[test]
-fn new_peer_receives_more_small_files_than_its_buffer_holds() {
+fn new_peer_receives_thousands_of_small_files() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     for number in 0..6000 {
@@ -557,7 +557,7 @@ fn chained_renames_complete_after_an_access_error_clears() {
     assert_eq!(net.agreed(), files(&[("b", "1"), ("c", "2")]));
 }
 
-/// Regression: the scan found the file missing before its creation was published, and the creation was published anyway.
+/// Regression: a file was deleted before its creation had been published, but the engine still published the creation.
 #[test]
 fn short_lived_file_does_not_remain_on_peers() {
     for steps in 0..8 {
@@ -573,7 +573,7 @@ fn short_lived_file_does_not_remain_on_peers() {
     }
 }
 
-/// Regression: editors create and delete swap files, and after ten such files every deletion was held.
+/// Regression: editors create and delete swap files. After ten such files, every deletion needed confirmation.
 #[test]
 fn short_lived_files_do_not_add_up_to_a_mass_deletion() {
     let mut net = Net::new(2);
@@ -588,7 +588,7 @@ fn short_lived_files_do_not_add_up_to_a_mass_deletion() {
     assert_eq!(net.agreed(), files(&[("text", "1")]));
 }
 
-/// Regression: the second rename within a minute was mistaken for a mass deletion and held.
+/// Regression: the second rename within a minute was mistaken for a mass deletion.
 #[test]
 fn large_directory_can_be_renamed_repeatedly() {
     let mut net = Net::new(2);
@@ -604,9 +604,9 @@ fn large_directory_can_be_renamed_repeatedly() {
     }
 }
 
-/// Regression: each failed install in the missing directory restarted the delay after which the directory counts as deleted.
+/// Regression: each failed attempt to write into the missing directory restarted the timer that detects the directory's deletion.
 #[test]
-fn deleted_directory_is_recreated_while_a_peer_adds_files() {
+fn new_files_keep_arriving_after_their_directory_is_deleted() {
     let mut net = Net::new(2);
     net.save(0, "d/old", "old");
     net.run(SHORT);
@@ -619,9 +619,9 @@ fn deleted_directory_is_recreated_while_a_peer_adds_files() {
     assert!(net.tree(1).len() > 20, "{:?}", net.tree(1));
 }
 
-/// Regression: after many files were added, the held files were a small share of the total, and were deleted without confirmation.
+/// Regression: adding many files made an unconfirmed mass deletion look small, so it was published without confirmation.
 #[test]
-fn held_deletion_stays_held_after_many_files_are_added() {
+fn mass_deletion_still_needs_confirmation_after_adding_files() {
     for is_restarted in [false, true] {
         let mut net = net_with_held_deletion();
         if is_restarted {
@@ -640,9 +640,9 @@ fn held_deletion_stays_held_after_many_files_are_added() {
     }
 }
 
-/// Regression: `git gc` was held as a mass deletion, together with all other deletions at that time.
+/// Regression: `git gc` was mistaken for a mass deletion, which also blocked all other deletions at that time.
 #[test]
-fn git_gc_is_not_held_as_a_mass_deletion() {
+fn git_gc_does_not_count_as_mass_deletion() {
     let mut net = Net::new(2);
     (0..50).for_each(|number| {
         net.save(0, &format!("p/.git/objects/{:02x}/{number}", number % 9), &format!("object {number}"));
@@ -668,7 +668,7 @@ fn git_gc_is_not_held_as_a_mass_deletion() {
 
 /// Regression: the more often a file had changed, the longer `sync-peer wait` took.
 #[test]
-fn hurry_publishes_a_rate_limited_file_immediately() {
+fn hurry_method_bypasses_publishing_rate_limit() {
     let mut net = Net::new(2);
     for number in 0..30 {
         net.save(0, "a", &format!("{number}"));

@@ -7,7 +7,7 @@ use netbelt_machines::sim::trace::Keep;
 use super::replaced::large;
 use super::{LONG, files};
 
-/// Creates two peers, and gives the disk of peer 1 the given quirks.
+/// Creates two peers. The file system of peer 1 behaves as described by `quirks`.
 fn net_with_quirks(quirks: Quirks) -> Net {
     Net::with_disks(vec![Quirks::default(), quirks], Keep::Nothing)
 }
@@ -18,7 +18,7 @@ fn ignoring_case() -> Net {
 
 /// Regression: the renamed file was deleted on the case-insensitive disk, and on all peers after a restart.
 #[test]
-fn change_of_case_is_a_rename_on_every_disk() {
+fn case_only_rename_syncs_with_case_insensitive_disk() {
     for peer in 0..2 {
         let mut net = ignoring_case();
         net.save(0, "Thesis.txt", "text");
@@ -40,7 +40,7 @@ fn change_of_case_is_a_rename_on_every_disk() {
 
 /// Regression: two files whose names differed only in case ended up with the same content.
 #[test]
-fn case_conflict_resolves_when_the_first_file_is_deleted() {
+fn case_conflict_ends_when_one_file_is_deleted() {
     let mut net = ignoring_case();
     net.save(0, "README", "upper");
     net.run(LONG);
@@ -60,9 +60,9 @@ fn case_conflict_resolves_when_the_first_file_is_deleted() {
     assert_eq!(net.agreed(), files(&[("readme", "lower"), ("other", "text")]));
 }
 
-/// Regression: the content was staged for a path that could not be installed, and a second path with that content waited forever.
+/// Regression: a download was reserved for a path with a case conflict, so a second path with the same content waited forever.
 #[test]
-fn large_file_is_not_blocked_by_duplicate_with_case_conflict() {
+fn case_conflict_does_not_block_file_with_same_content() {
     let mut net = ignoring_case();
     let large = large("a");
     net.save(0, "d/a", &large);
@@ -77,7 +77,7 @@ fn large_file_is_not_blocked_by_duplicate_with_case_conflict() {
 }
 
 #[test]
-fn normalised_file_name_propagates_to_all_peers() {
+fn unicode_normalisation_renames_file_on_all_peers() {
     let mut net = net_with_quirks(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}", "text");
     net.run(LONG);
@@ -89,7 +89,7 @@ fn normalised_file_name_propagates_to_all_peers() {
 
 /// Regression: all peers received an empty directory with the normalised name.
 #[test]
-fn directory_name_altered_by_disk_is_reported_not_published() {
+fn peer_reports_error_if_disk_alters_directory_name() {
     let mut net = net_with_quirks(Quirks { normalises: true, ..Quirks::default() });
     net.save(0, "\u{e4}/1", "one");
     net.save(0, "other", "text");

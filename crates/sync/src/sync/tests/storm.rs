@@ -10,13 +10,13 @@ fn storm(seed: u64, peers: usize) {
     }
 }
 
-/// `netsim sync` runs more seeds.
+/// The command `netsim sync` runs this simulation with more seeds.
 #[test]
-fn random_edits_converge_without_data_loss() {
+fn peers_converge_after_random_edits() {
     (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
 }
 
-/// Regression: on a case-insensitive disk, each attempt to copy old content restarted the check of the changed file, so neither finished.
+/// Regression: on a case-insensitive disk, each attempt to copy a changed file rescheduled its scan, so neither ever finished.
 #[test]
 fn copying_a_changed_file_does_not_postpone_its_scan() {
     storm(672, 3);
@@ -24,7 +24,7 @@ fn copying_a_changed_file_does_not_postpone_its_scan() {
 
 /// In this seed, a power failure loses a new file before the user sees it, and the user then deletes its directory.
 #[test]
-fn new_file_in_a_deleted_directory_survives_a_power_failure() {
+fn new_file_survives_directory_deletion_after_power_failure() {
     storm(1031, 3);
 }
 
