@@ -71,7 +71,7 @@ pub async fn blocking<T: Send + 'static>(
     work: impl FnOnce() -> io::Result<T> + Send + 'static,
 ) -> io::Result<T> {
     let (sender, receiver) = oneshot::channel();
-    spawn(name, move || drop(sender.send(work())))?; // the caller may have stopped waiting
+    spawn(name, move || drop(sender.send(work())))?; // sending fails if the caller has stopped waiting
     receiver.await.unwrap_or_else(|_| Err(io::Error::other("its thread has panicked")))
 }
 

@@ -1,4 +1,4 @@
-//! The disk thread, which stores each batch with one write and one `fdatasync` while the machine keeps running.
+//! The disk thread, which stores each batch of records with one write and one `fdatasync` while the state machine keeps running.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -15,22 +15,22 @@ use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 use netbelt_machines::protocol::NoRecord;
 use netbelt_machines::wire::Wire;
 
-/// Makes a machine's records durable, one batch at a time.
+/// Makes the records of a protocol state machine durable, one batch at a time.
 pub trait Journal<R> {
     /// Starts to write a batch. Wait for [`Journal::done`] before writing the next batch.
     fn write(&mut self, records: Vec<R>);
 
-    /// Returns true if a batch is in flight.
+    /// Returns true if a batch is being written.
     fn is_writing(&self) -> bool;
 
     /// Returns true if [`Journal::done`] would return immediately.
     fn is_done(&self) -> bool;
 
-    /// Waits until the batch in flight is durable or has failed. Never returns if no batch is in flight.
+    /// Waits until the current batch is durable or has failed. Never returns if no batch is being written.
     fn done(&mut self) -> impl Future<Output = Result<(), disk::Error>>;
 }
 
-/// The journal of a machine that stores no records.
+/// A stand-in for the disk, for state machines that store no records.
 #[derive(Clone, Copy, Debug)]
 pub struct NoJournal;
 
@@ -50,7 +50,7 @@ impl Journal<NoRecord> for NoJournal {
     }
 }
 
-/// An optional journal, for a machine that can be configured to run without a disk.
+/// Supports state machines that can be configured to run without a disk.
 impl<R, J: Journal<R>> Journal<R> for Option<J> {
     fn write(&mut self, records: Vec<R>) {
         let journal = self.as_mut();
@@ -78,7 +78,7 @@ impl<R, J: Journal<R>> Journal<R> for Option<J> {
 pub struct RecordKind<R> {
     /// Returns the number of log entries in a record.
     pub entries: fn(&R) -> usize,
-    /// Returns true for the first record of a snapshot. The log may start at this record once the snapshot is complete.
+    /// Returns true for the first record of a snapshot. Once the snapshot is complete, the log can be compacted up to this record.
     pub begins: fn(&R) -> bool,
     /// Returns true for the record that completes the latest snapshot. Records before that snapshot are then obsolete.
     pub completes: fn(&R) -> bool,
@@ -93,7 +93,7 @@ impl<R> Default for RecordKind<R> {
 /// The driver's handle to the disk thread.
 #[derive(Debug)]
 pub struct Writer<R> {
-    /// A tokio channel, because the standard library's channel wakes the receiver while holding a lock that the receiver then needs.
+    /// The queue to the disk thread. The standard library's channel is not used, because it wakes the receiver while holding a lock.
     batches: mpsc::UnboundedSender<Vec<R>>,
     done: mpsc::UnboundedReceiver<Result<(), disk::Error>>,
     is_writing: bool,
@@ -134,7 +134,7 @@ impl DiskMetrics {
     }
     netbelt_machines::renamed!(in_hand(self: &Self) -> Duration => Self::pending_write_time);
 
-    /// Returns an error message if the current batch has been in flight for so long that the disk counts as stalled.
+    /// Returns an error message if the current write has taken so long that the disk counts as stalled.
     pub fn stall_reason(&self) -> Option<String> {
         let in_hand = self.pending_write_time();
         (in_hand >= DISK_STALL_TIMEOUT)
@@ -211,7 +211,7 @@ struct Thread<R> {
     begins_snapshot: bool,
     /// True if the batch contains the record that completes a snapshot.
     completes_snapshot: bool,
-    /// Offset of the latest snapshot, while that snapshot is incomplete.
+    /// Start of the latest snapshot in the log. `None` once that snapshot is complete.
     candidate: Option<LogOffset>,
     /// Offset of a complete snapshot to which the log can be compacted.
     complete: Option<LogOffset>,
