@@ -15,10 +15,10 @@
 use super::manifest::Manifest;
 use crate::merge::ChunkId;
 
-/// A content of up to this size, in bytes, is not split into several chunks.
+/// Files of up to this size, in bytes, are not split into several chunks.
 pub const WHOLE: u64 = 64 << 10;
 
-/// Pairs of minimum content size and average chunk length. Smaller contents have an average of 64 KiB.
+/// Maps a minimum file size to the average chunk length for such files. Smaller files have an average of 64 KiB.
 const AVERAGES: [(u64, usize); 3] = [(8 << 30, 1 << 20), (1 << 30, 256 << 10), (64 << 20, 128 << 10)];
 
 /// The first 256 numbers of `SplitMix64` (Steele, Lea and Flood, 2014), seeded with 0.
@@ -35,7 +35,7 @@ const GEAR: [u64; 256] = {
     table
 };
 
-/// Number of bytes on which the gear hash depends.
+/// Number of most recent bytes on which the rolling (gear) hash depends.
 const WINDOW: usize = 64;
 
 static ZEROS: [u8; 64 << 10] = [0; 64 << 10];
@@ -47,7 +47,7 @@ pub struct Hasher {
     offset: u64,
     shortest: usize,
     longest: usize,
-    /// A gear hash below this value ends a chunk.
+    /// A chunk ends where the rolling hash falls below this value.
     limit: u64,
     gear: u64,
     chunk: blake3::Hasher,
@@ -120,7 +120,7 @@ impl Hasher {
         self.chunk_len = 0;
     }
 
-    /// Processes `count` zero bytes. A long hole is cheap, because its full chunks all have the same id.
+    /// Processes `count` zero bytes. Long runs of zeros are cheap, because the hash of an all-zero chunk is computed only once.
     pub fn zeros(&mut self, mut count: u64) {
         while count > 0 {
             let room = self.longest - self.chunk_len;
@@ -135,7 +135,7 @@ impl Hasher {
         }
     }
 
-    /// Appends a chunk without reading its bytes. The caller guarantees that a boundary follows after `len` bytes.
+    /// Appends a chunk with a known id, without reading its bytes. The caller guarantees that a chunk boundary follows after `len` bytes.
     pub(super) fn put_chunk(&mut self, chunk: ChunkId, len: u32) {
         assert!(self.is_between_chunks());
         self.chunks.push((chunk, len));
@@ -155,7 +155,7 @@ impl Hasher {
         average(size) == average(other)
     }
 
-    /// Returns the manifest, or `None` if the number of bytes differs from the expected size because the file changed during the read.
+    /// Returns the list of chunks. Returns `None` if the input did not have the expected size, for example because the file changed.
     pub fn finish(mut self) -> Option<Manifest> {
         if self.chunk_len > 0 {
             self.end_chunk();
@@ -195,7 +195,7 @@ mod tests {
         hasher.finish().unwrap()
     }
 
-    /// A simple reference implementation of the chunking rules, for contents of less than 64 MiB.
+    /// A simple reference implementation of the chunking rules, for inputs of less than 64 MiB.
     fn reference_manifest(bytes: &[u8]) -> Manifest {
         let (mut gear, mut start, mut chunks) = (0u64, 0, Vec::new());
         for (at, byte) in bytes.iter().enumerate() {
@@ -266,7 +266,7 @@ mod tests {
     }
 
     #[test]
-    fn finish_returns_none_if_size_is_unexpected() {
+    fn hasher_fails_if_input_has_unexpected_size() {
         for (size, len) in [(10, 9), (10, 11), (100_000, 99_999), (0, 1)] {
             let mut hasher = Hasher::new(size);
             hasher.update(&bytes("a", len));

@@ -1,4 +1,4 @@
-//! Reads a content from any local source: a current file, a copy in `.sync/copies`, or the store.
+//! Reads a file version from any local source: a current file, its copy in `.sync/copies`, or the store of old versions.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -11,35 +11,35 @@ use super::manifest::content_of;
 use super::store::Store;
 use crate::merge::{ChunkId, ContentId, Entry, RelPath};
 
-/// An index of all contents that are available in a synchronised directory.
+/// An index of all file versions whose data is available in a synchronised directory.
 pub struct Contents<'a, F: FileSystem> {
     disk: &'a F,
     store: Store,
     files: BTreeMap<ContentId, RelPath>,
-    /// The path and offset of each chunk in the current files. These files usually contain most chunks of their old versions.
+    /// The path and offset of each chunk in the current files. Old versions are often rebuilt mostly from these chunks.
     chunks: OnceCell<BTreeMap<ChunkId, (RelPath, u64)>>,
 }
 
 impl<'a, F: FileSystem> Contents<'a, F> {
-    /// Indexes the files in `tree` and their copies, and opens the store.
+    /// Indexes the files in `tree` and their copies in `.sync/copies`, and opens the store of old versions.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
         let file = |(path, entry): (&RelPath, &Entry)| match entry {
             Entry::File { content, .. } => Some((*content, path.clone())),
             Entry::Directory { .. } | Entry::Symlink { .. } => None,
         };
         let mut files: BTreeMap<_, _> = tree.filter_map(file).collect();
-        // Prefer the copy of a file, because the user may have changed the file itself.
+        // Prefer the copy in `.sync/copies`, because the user may have changed the original file.
         files.extend(copied(disk)?.into_iter().map(|content| (content, copy_of(content))));
         Ok(Self { disk, store: Store::open(disk)?, files, chunks: OnceCell::new() })
     }
 
-    /// Returns true if all parts of a content exist locally. Does not verify their hashes.
+    /// Returns true if all chunks of a file version exist locally. Does not verify their hashes.
     pub fn has(&self, content: ContentId, size: u64) -> io::Result<bool> {
         let is_there = |path| matches!(self.disk.find(path), Ok(Some(stat)) if stat.size == size);
         if size == 0 || self.files.get(&content).is_some_and(is_there) || self.store.has_content(self.disk, content)? {
             return Ok(true);
         }
-        // For a large content, a current file may have the chunks that the store lacks.
+        // The store may have only some chunks of a large file version. Look for the others in the current files.
         let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
         for (chunk, _) in &manifest.chunks {
             if !self.chunk_locations()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {
@@ -49,8 +49,8 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         Ok(true)
     }
 
-    /// Passes a content to `take` in verified pieces. Returns false if a piece is missing, and the caller must then discard the earlier
-    /// pieces.
+    /// Reads a file version piece by piece, verifies each piece and passes it to `take`. Returns false if a piece is missing; the caller
+    /// must then discard the earlier pieces.
     pub fn copy(
         &self,
         content: ContentId,

@@ -1,4 +1,4 @@
-//! Paths of the copies of current files in `.sync/copies`.
+//! Paths in `.sync/copies`, the directory that holds copies of the user's current files.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -13,7 +13,7 @@ pub fn copy_of(content: ContentId) -> RelPath {
     RelPath::private(&format!("{COPIES}/{content}"))
 }
 
-/// Returns the ids of all contents in `.sync/copies`.
+/// Returns the content ids of all files in `.sync/copies`.
 pub fn copied<F: FileSystem>(disk: &F) -> io::Result<BTreeSet<ContentId>> {
     let names = match disk.list(&RelPath::private(COPIES)) {
         Err(error) if is_absent(&error) => Vec::new(),

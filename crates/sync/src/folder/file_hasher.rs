@@ -65,8 +65,8 @@ impl FileHasher {
         Ok(read > 0)
     }
 
-    /// Returns the chunk of the previous version that had the same distance from the start or from the end of the file as the current
-    /// offset.
+    /// Returns the chunk of the previous version that starts at the current offset. To allow for insertions and deletions, the offset is
+    /// also tried as a distance from the end of the file.
     fn old_chunk_here(&self) -> Option<(ChunkId, u32)> {
         let at = self.hasher.offset();
         if !self.hasher.is_between_chunks() || self.old.is_empty() {
@@ -76,7 +76,7 @@ impl FileHasher {
         let found = starts.into_iter().flatten().find_map(|at| self.old.binary_search_by_key(&at, |old| old.0).ok());
         let (start, chunk, len) = self.old[found?];
         let end = at + u64::from(len);
-        // The last chunk of the old version has no content-defined boundary. It can be reused only at the end of the new file.
+        // The old version's last chunk ended only because the file ended. It can therefore be reused only at the end of the new file.
         let ends_alike = start + u64::from(len) < self.old_size || end == self.size;
         (ends_alike && end <= self.data.end.min(self.size)).then_some((chunk, len))
     }
@@ -124,7 +124,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn reusing_old_chunks_does_not_change_manifest(
+        fn hasher_gives_same_result_when_reusing_old_chunks(
             edits in proptest::collection::vec((0..1_200_000usize, 0..3000usize, 0..3000usize), 0..4),
             cut in prop_oneof![Just(0), 0..300_000usize],
         ) {

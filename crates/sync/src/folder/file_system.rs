@@ -23,10 +23,10 @@ pub trait FileSystem {
     /// Returns all entries of a directory, including `.sync`, sorted by name. Never returns a partial list after an error.
     ///
     /// An entry that is renamed during the call may be missing under both names, so check again before treating an entry as deleted.
-    /// Returns `NotFound` if a component of `directory` has another spelling on the disk.
+    /// Returns `NotFound` unless `directory` matches the names on the disk exactly, including case.
     fn list(&self, directory: &RelPath) -> io::Result<Vec<(Box<[u8]>, Stat)>>;
 
-    /// Returns the metadata of a path. If the file system ignores case, the name on the disk may have another spelling.
+    /// Returns the metadata of a path. On a case-insensitive file system, the name on the disk may differ in case.
     fn stat(&self, path: &RelPath) -> io::Result<Stat>;
 
     /// Returns the metadata of a path, or `None` if no entry has exactly this name.
@@ -38,7 +38,7 @@ pub trait FileSystem {
         }
     }
 
-    /// Returns true if each component of `path` has exactly this spelling on the disk, even if the file system ignores case.
+    /// Returns true if each component of `path` matches the name on the disk exactly, even on a case-insensitive file system.
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool>;
 
     /// Clears the cached directory listings, because users may have changed the directories in the meantime.
@@ -98,8 +98,8 @@ pub trait FileSystem {
     /// Sets the modification time of a path, which may be a symbolic link. The file system may round the time.
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()>;
 
-    /// Copies the metadata that is not synchronised from the old version of a file to the new version: the owner, the access control list
-    /// and the extended attributes. Ignores errors such as missing permissions.
+    /// Copies the owner, the access control list and the extended attributes from the old version of a file to the new version. Peers do
+    /// not exchange this metadata. Ignores errors such as missing permissions.
     fn copy_unsynchronised(&self, _old: &RelPath, _new: &RelPath) {}
 
     /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
@@ -123,8 +123,8 @@ pub trait FileSystem {
     /// Swaps two paths atomically. If the file system returns `Unsupported`, the caller must use [`Self::rename_new`] twice instead.
     fn exchange(&self, a: &RelPath, b: &RelPath) -> io::Result<()>;
 
-    /// Renames an entry, or returns `AlreadyExists` if `to` exists. If the file system ignores case, another spelling of `to` also causes
-    /// this error.
+    /// Renames an entry, or returns `AlreadyExists` if `to` exists. On a case-insensitive file system, a name that differs from `to` only
+    /// in case also causes this error.
     fn rename_new(&self, from: &RelPath, to: &RelPath) -> io::Result<()>;
 
     /// Renames an entry, and overwrites any file at `to`.
@@ -204,7 +204,7 @@ pub struct Stat {
     pub ctime: WallTime,
     /// Identifies the file on its device, even after a rename. If the file system reports birth times, the value is never reused.
     pub inode: u64,
-    /// Identifies the file system. A mount point gets a special value, because a bind mount can have the same device number as its parent.
+    /// Identifies the file system. A mount point has an extra bit set, because a bind mount can share its parent's device number.
     pub device: u64,
     /// Number of hard links.
     pub links: u64,
@@ -215,6 +215,6 @@ pub enum Kind {
     File,
     Directory,
     Symlink,
-    /// A type that is not synchronised, with its description for messages: "a FIFO", "a socket" or "a device".
+    /// A file type that is not synchronised. Holds its description for messages: "a FIFO", "a socket" or "a device".
     Other(&'static str),
 }

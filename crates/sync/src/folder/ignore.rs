@@ -29,7 +29,7 @@ impl IgnoreRules {
     /// Reads both ignore files, either of which may be missing. Returns the rules, and an error message for each invalid line.
     ///
     /// # Errors
-    /// Fails if a file is unreadable or too large. The caller must then keep the old rules, or else it would publish all ignored files.
+    /// Fails if a file is unreadable or too large. The caller must then keep the old rules, or it would send ignored files to peers.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
         let (mut rules, mut wrong) = (GitignoreBuilder::new(""), Vec::new());
         for path in [RelPath::new(SHARED_FILE).expect("it is a name"), RelPath::private(Self::LOCAL_FILE)] {
@@ -134,7 +134,7 @@ mod tests {
     }
 
     #[test]
-    fn invalid_line_is_reported_and_other_rules_apply() {
+    fn valid_ignore_rules_apply_despite_invalid_line() {
         let (rules, wrong) = IgnoreRules::read(&disk_with(b"a\n[z-a]\n\xff\nc", b"")).unwrap();
         assert!(wrong[0].starts_with(".syncignore, line 2: ") && wrong[1].contains("line 3"), "{wrong:?}");
         assert!(["a", "c"].iter().all(|name| rules.is_ignored(&path(name), false)));

@@ -1,4 +1,4 @@
-//! Garbage collection for the store: lists its files, and selects the files to remove.
+//! Garbage collection for the store of old versions: lists its files, and selects those to remove.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -8,17 +8,17 @@ use super::manifest::content_of;
 use super::store::{CHUNKS, FILES, MANIFESTS, Store, contents_in, directories, item_path, remove};
 use crate::merge::{ContentId, RelPath, WallTime};
 
-/// A list of all files in the store. The list is built one directory at a time, so that other work can run in between.
+/// A list of all files in the store of old versions. It is built one directory at a time, so that other work can run in between.
 #[derive(Debug)]
 pub struct Inventory {
     unlisted: Vec<(&'static str, RelPath)>,
     items: Vec<Item>,
 }
 
-/// A chunk, whole file or manifest in the store.
+/// One file in the store of old versions: a chunk, a whole file, or a list of chunks (manifest).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
-    /// Time at which the item entered the store or was last renewed.
+    /// Time from which the item's age counts: when it was stored, or when its age was last reset.
     pub since: WallTime,
     kind: &'static str,
     content: ContentId,
@@ -50,12 +50,12 @@ impl Inventory {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
-    /// Returns the old contents to remove. Selects all contents older than `since`, and then the oldest ones until the rest fits into
-    /// `max_bytes`.
+    /// Returns the stored items to remove. Selects all items older than `since`, and then the oldest remaining items until the rest fits
+    /// into `max_bytes`.
     ///
-    /// A content that is larger than `max_bytes` by itself is removed first. Otherwise, all others would have to make room for it.
+    /// An item that alone exceeds `max_bytes` is removed first. Otherwise it would push out all other items.
     ///
-    /// The result excludes all parts of the `needed` contents, and the manifests of contents that are in the tree.
+    /// Never selects data of the `needed` file versions, or the chunk list of a current file.
     pub fn garbage<F: FileSystem>(
         mut self,
         disk: &F,

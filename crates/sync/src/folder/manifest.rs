@@ -1,6 +1,6 @@
-//! A manifest lists the chunks of a content.
+//! A manifest lists the chunks of a file's content.
 //!
-//! The id of a content is the hash of the ids of its chunks, so that each file is hashed only once.
+//! A content id is the hash of the chunk ids, so each byte of a file is hashed only once.
 
 use std::fmt;
 use std::ops::Range;
@@ -13,12 +13,12 @@ use netbelt_machines::wire::{Wire, WireError};
 /// The maximum size of a chunk, in bytes.
 pub const MAX_CHUNK: u32 = 4 << 20;
 
-/// Returns the id of the content that consists of only this chunk.
+/// Returns the content id of a file that consists of only this chunk.
 pub fn content_of(chunk: ChunkId) -> ContentId {
     ContentId(blake3::hash(&chunk.0).into())
 }
 
-/// The chunks of a content, in order, each with its length in bytes.
+/// The chunks of a file's content, in order, each with its length in bytes.
 #[derive(Clone, PartialEq, Eq, Default)]
 pub struct Manifest {
     pub chunks: Vec<(ChunkId, u32)>,
@@ -140,7 +140,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn patching_old_manifest_with_difference_gives_new_one(old in manifest(), new in manifest()) {
+        fn delta_turns_old_manifest_into_new_one(old in manifest(), new in manifest()) {
             let difference = old.difference(&new);
             prop_assert_eq!(old.patched(&difference), Some(new.clone()));
             prop_assert_eq!(Difference::decode(encoded(&difference)), Ok(difference));
@@ -148,7 +148,7 @@ mod tests {
         }
 
         #[test]
-        fn arbitrary_bytes_and_differences_cause_no_panic(
+        fn invalid_manifest_input_causes_no_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..100), old in manifest(), beginning: u32, end: u32,
         ) {
             let _ = Manifest::decode(bytes.clone().into());
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn decode_rejects_empty_and_oversized_chunks() {
+    fn manifest_is_rejected_if_chunk_length_is_invalid() {
         for (len, good) in [(0, false), (1, true), (MAX_CHUNK, true), (MAX_CHUNK + 1, false)] {
             let manifest = Manifest { chunks: vec![(ChunkId([7; 32]), len)] };
             assert_eq!(Manifest::decode(encoded(&manifest)).is_ok(), good, "{len}");

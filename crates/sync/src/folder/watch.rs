@@ -1,6 +1,6 @@
 //! Watches a directory tree for changes with `inotify`.
 //!
-//! The old files in the store are watched too, because a program may continue to write to a file that was replaced or deleted.
+//! Old file versions in `.sync` are watched too, because a program may continue to write to a file that was replaced or deleted.
 //!
 //! Each directory has its own watch. When a directory is created, removed or moved, the watcher recreates all watches in that subtree, and
 //! reports the whole subtree as changed. The caller's scan of the subtree then finds any changes that happened before the watches existed.
@@ -45,7 +45,7 @@ pub enum Change {
     Closed(RelPath),
     /// The whole subtree at this path may have changed, and must be scanned.
     Tree(RelPath),
-    /// A program wrote to a replaced or deleted file, and closed it. The store keeps the file under this content id.
+    /// A program wrote to an already replaced or deleted file, and closed it. Holds the content id under which that file is stored.
     Old(ContentId),
     /// The local ignore rules in `.sync/ignore` have changed.
     Rules,
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn rescanning_reported_paths_finds_all_changes() {
+    fn watcher_reports_every_changed_path() {
         let place = TempDir::new().unwrap();
         let calls = proptest::collection::vec((call(), prop::bool::weighted(0.1)), 1..60);
         proptest!(ProptestConfig::with_cases(200), |(calls in calls)| {
@@ -332,7 +332,7 @@ mod tests {
     }
 
     #[test]
-    fn moved_directory_stays_watched_if_move_event_is_late() {
+    fn directory_stays_watched_after_it_is_moved() {
         let place = TempDir::new().unwrap();
         std::fs::create_dir_all(place.path().join("a/moved")).unwrap();
         let disk = Disk::open(place.path()).unwrap();
@@ -356,7 +356,7 @@ mod tests {
     }
 
     #[test]
-    fn ignored_and_private_paths_are_not_reported() {
+    fn watcher_skips_ignored_and_internal_paths() {
         let place = TempDir::new().unwrap();
         for name in [".sync/tmp", "a/.sync", "a/ignored/b", "a/b"] {
             std::fs::create_dir_all(place.path().join(name)).unwrap();
@@ -374,7 +374,7 @@ mod tests {
     }
 
     #[test]
-    fn queue_overflow_reports_whole_tree_as_changed() {
+    fn watcher_requests_full_scan_after_queue_overflow() {
         let place = TempDir::new().unwrap();
         let disk = Disk::open(place.path()).unwrap();
         let mut watcher = Watcher::new(&disk, |_| false).unwrap();

@@ -16,13 +16,13 @@ use thiserror::Error;
 use super::event::{Change, Event};
 use super::id::{Author, EventId, WallTime};
 
-/// The maximum size of a batch, in bytes. [`Batch::fits`] keeps batches far smaller.
+/// The maximum size of a batch of events, in bytes. Batches that are built with [`Batch::fits`] are far smaller.
 pub const MAX_BATCH: usize = 16 * 1024 * 1024;
 
-/// The size in bytes at which a new batch starts. This limits how much data a small edit has to wait for.
+/// The size in bytes at which a new batch starts. Batches are sent whole, so a larger size would delay a small edit behind them.
 const TARGET_BATCH_BYTES: usize = 1024 * 1024;
 
-/// The maximum number of events that one event can replace. Any further events stay in conflict with the new event, so no data is lost.
+/// The maximum number of earlier events that one event can replace. Any further versions remain as conflicts, so no data is lost.
 pub const MAX_REPLACES: usize = 1000;
 
 /// Consecutive events of one author, with the author's signature.
@@ -83,7 +83,7 @@ impl Batch {
         Self { events: write_events(author, after, time, changes, &mut Vec::new()), signature: [0; 64] }
     }
 
-    /// Returns how many of the first `changes` belong in one batch. A batch has about 1 MiB of text, and at least one change.
+    /// Returns how many leading `changes` go into the next batch: about 1 MiB of text, but at least one change.
     pub fn fits(changes: &[Change]) -> usize {
         let lengths = changes.iter().map(|change| {
             let from = change.moved_from.as_ref().map_or(0, |from| from.as_bytes().len());
@@ -158,7 +158,7 @@ fn write_events(
     events.collect()
 }
 
-/// The prefix of every seal line. No event line has this prefix.
+/// The prefix of the signature line that ends each batch. No event line has this prefix.
 const SEAL_PREFIX: &[u8] = b"{\"seal\"";
 
 /// Returns the bytes that the author signs for a batch. They start with a fixed prefix, because the same key also signs other kinds of
@@ -167,10 +167,10 @@ fn seal_message(head: EventId) -> Vec<u8> {
     [b"netbelt: events up to ", &head.0[..]].concat()
 }
 
-/// The reason why the rest of a log cannot be read.
+/// The reason why the rest of the event log cannot be read.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum BadLog {
-    /// The last write did not reach the disk completely. No peer depends on this batch, so the caller can truncate the log at `from`.
+    /// The last batch did not reach the disk completely. No peer depends on that batch, so the caller can truncate the log at `from`.
     #[error("the log ends with an incomplete batch, which starts at byte {from} (line {line})")]
     Unfinished {
         /// Byte offset of the incomplete batch.
@@ -197,7 +197,7 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
         if rest.is_empty() {
             return None;
         }
-        // This pattern cannot match inside an event, because JSON escapes newlines.
+        // Find the signature line. The pattern cannot match inside an event, because JSON escapes newlines.
         let seal = memmem::find(rest, b"\n{\"seal\"").map(|before| before + 1);
         let end = seal.and_then(|seal| memchr(b'\n', &rest[seal..]).map(|length| seal + length + 1));
         let text = &rest[..end.unwrap_or(rest.len())];
@@ -216,8 +216,8 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
     })
 }
 
-/// Distinguishes an interrupted write from corruption. After a power failure, the log ends with the start of the last write, and blocks
-/// that did not reach the disk contain zeros. No data after such a block was synced.
+/// Decides whether an invalid batch is an interrupted write or corruption. The write counts as interrupted if the bad line is the last line
+/// or contains zeros. After a power failure, unwritten blocks read as zeros, and no data after them was synced.
 fn classify_error(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();

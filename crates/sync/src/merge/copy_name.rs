@@ -8,7 +8,7 @@ use netbelt_machines::wire::hex;
 
 const MARK: &[u8] = b".sync-conflict-";
 
-/// Number of digits of the content id in a name. A name gets more digits only after a collision.
+/// Number of content id digits in the name of a conflict copy. More digits are used only if two names collide.
 const CONTENT_DIGITS: usize = 8;
 
 const DEVICE_DIGITS: usize = 7;
@@ -25,15 +25,15 @@ pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
     }
 }
 
-/// Returns the path of a conflict copy of `path`, or `None` if that path would be invalid. A copy of a copy is named like a copy of the
-/// original.
+/// Returns the path for a conflict copy of `path`, or `None` if it would be invalid. If `path` is itself a conflict copy, its conflict
+/// suffix is replaced.
 pub(super) fn of(path: &RelPath, digest: &[u8; 32], device: u32) -> Option<RelPath> {
     let whole = Name { stem: path.name(), copy: None, extension: b"" };
     let name = if mutant!("merge_copy_of_copy") { whole } else { Name::read(path.name()) };
     Name { copy: Some((CONTENT_DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
 }
 
-/// Doubles the number of content digits in the name of a copy, after a name collision. Returns `None` if the name has all digits.
+/// Returns the path of a conflict copy with twice as many content id digits, to avoid a collision. `None` if all digits are in use.
 pub(super) fn longer(copy: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
     let name = Name::read(copy.name());
     let (digits, device) = name.copy.filter(|(digits, _)| *digits < 2 * digest.len())?;
@@ -70,7 +70,7 @@ impl<'a> Name<'a> {
         is_copy.then_some(Self { stem: &name[..mark], copy: Some((digits, device)), extension })
     }
 
-    /// Returns the path of the copy in the directory of `sibling`. If the name is too long, truncates the stem at a character boundary.
+    /// Returns the path of the conflict copy in the directory of `sibling`. Shortens the stem if the name would be too long.
     fn write(&self, sibling: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
         let (digits, device) = self.copy?;
         let tail = [MARK, &hex::of(digest).as_bytes()[..digits], b"-", device, self.extension].concat();

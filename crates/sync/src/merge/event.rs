@@ -36,20 +36,20 @@ pub struct Change {
     /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
     /// The events that produced the author's previous version of the path ([`OnDisk::base`](super::OnDisk::base)). These events are all in
-    /// earlier batches. If the author's disk had no entry at the path, the list depends on the tree:
+    /// earlier batches. If the path did not exist on the author's disk, the list depends on the merged tree:
     ///
     /// - If the tree had no entry either, the list contains the tombstones of the path (its [heads](super::Tree::heads)).
     /// - If the tree had an entry, the list is empty, because the author has not seen that entry.
     ///
-    /// The list contains hashes instead of counters, because a copied or restored directory would reuse its counters.
+    /// Events are named by hash, not by sequence number, because a copied or restored directory would reuse sequence numbers.
     pub replaces: Vec<EventId>,
-    /// The previous path, if the entry was renamed. The tree does not depend on this field.
+    /// The previous path, if the entry was renamed. Merging ignores this field.
     pub moved_from: Option<RelPath>,
     /// True if all peers must also remove the old versions of the path. Only a deletion can set this flag.
     pub forgets: bool,
 }
 
-/// A change, with its author and its position in the author's chain of events.
+/// A change of one path, with the device that made it (the author) and its position among that author's events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {
     /// The hash of the event's line in the log.

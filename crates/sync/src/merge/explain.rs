@@ -5,12 +5,12 @@ use super::path::RelPath;
 use super::record::EventStatus;
 use super::tree::{Occupant, Tree};
 
-/// The reason for the state of a path in the tree.
+/// Explains why a path has its current state after all events are merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Why {
     /// The path has no current events.
     Unknown,
-    /// All heads (the events that no other event replaces) describe the same state.
+    /// There is no conflict: all current events of the path describe the same state. Holds these events.
     Agreed(Vec<EventId>),
     /// The current events of the path are in conflict.
     Won {
@@ -18,10 +18,10 @@ pub enum Why {
         winner: EventId,
         /// The rule that selected the winner.
         rule: Rule,
-        /// The events that lost. Their files and links are conflict copies.
+        /// The events that lost the conflict. Their files and links are kept as conflict copies.
         others: Vec<EventId>,
     },
-    /// The path is a directory only because it has children. The listed heads, if any, describe a file, a link or a deletion.
+    /// The path is a directory only because it has children. Holds its current events, which describe a file, a link or a deletion.
     HoldsSomething(Vec<EventId>),
     /// The path is a conflict copy of another path.
     Copy {

@@ -15,7 +15,8 @@ use super::record::{EventStatus, Record};
 use super::summary::Known;
 use super::tree::Tree;
 
-/// The maximum number of branches in the summary for a peer. The summary omits the oldest branches, so the peer sends their events again.
+/// The maximum number of event chains (branches) that this peer lists when it reports which events it has. The oldest chains are left out,
+/// so other peers send those events again.
 const MAX_BRANCHES: usize = 1000;
 
 /// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
@@ -26,9 +27,9 @@ pub struct History {
     /// Maps the first eight bytes of each event id to the event number. Full ids would need three times as much memory.
     ids: BTreeSet<(u64, u32)>,
     branches: Vec<Branch>,
-    /// Position of the last event of each batch. A peer that has this event has the whole batch.
+    /// Position of the last event of each batch. A peer that has a batch's last event has the whole batch.
     batches: Vec<Position>,
-    /// Numbers of the delete events that also remove the old versions of their paths.
+    /// Numbers of the delete events that also erase the stored old versions of their paths.
     forgets: BTreeSet<u32>,
 }
 
@@ -59,7 +60,7 @@ struct Branch {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Added {
-    /// Number of events that were not yet known. A batch without new events gets no batch number, and the caller need not store it.
+    /// Number of events in the batch that were not yet known. If this is 0, the caller need not store the batch.
     pub new: usize,
     /// True if the author wrote two different events after the same event. The history keeps both branches.
     pub forked: bool,
@@ -68,14 +69,14 @@ pub struct Added {
 /// The reason why a batch was rejected. No event of a rejected batch is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotAdded {
-    /// An event depends on an unknown event. The caller should send its summary of known events to the peer again.
+    /// An event depends on an unknown event. The caller should report its known events to the peer again, to get the missing ones.
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
         event: EventId,
         /// The unknown event, which `event` names in `prev` or in `replaces`.
         missing: EventId,
     },
-    /// The author or sequence number of an event does not match its `prev` event. Requesting the batch again does not help.
+    /// An event's author or sequence number does not continue from its predecessor (`prev`). Requesting the batch again does not help.
     #[error("event {event} does not follow the last event of its author")]
     NotNext { event: EventId },
 }
@@ -119,13 +120,13 @@ impl History {
         self.dependencies(&batch.events[self.count_known(batch)..]).map(drop)
     }
 
-    /// Returns the number of known events in a batch. Known events are always at the start of the batch, because the history has no gaps.
+    /// Returns how many events of `batch` are already known. These are always its first events, because each event needs its predecessor.
     fn count_known(&self, batch: &Batch) -> usize {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
-    /// Looks up the events on which the new `events` depend. Returns the event number of the predecessor of the first event, and one list
-    /// of replaced events for each new event.
+    /// Resolves the ids that the new `events` refer to into local event numbers. Returns the predecessor of the first event, and for each
+    /// event the events that it replaces.
     fn dependencies(&self, events: &[Event]) -> Result<(Option<u32>, Vec<EventNumbers>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
@@ -140,8 +141,8 @@ impl History {
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
-    /// Returns the branch for the event after `last`, and creates that branch if necessary. The flag is true if the new event forks the
-    /// author's chain.
+    /// Returns the branch to which the successor of event `last` belongs, and creates it if necessary. Also returns true if this gives the
+    /// author an additional branch.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
             let Position { branch, index } = self.origins[last as usize].position;
@@ -243,13 +244,13 @@ impl History {
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
-    /// Returns true if the peer has events of `author` that are unknown here. If `author` is the local author, the local directory was
-    /// restored or copied. The engine then adds those events, and continues with a new incarnation.
+    /// Returns true if the summary `theirs` lists events of `author` that this history lacks. If `author` is this peer, its directory was
+    /// restored or copied. The engine then adds those events, and continues under a new author id.
     pub fn lacks(&self, theirs: &Known, author: Author) -> bool {
         theirs.0.get(&author).is_some_and(|ids| ids.iter().any(|id| self.number(id).is_none()))
     }
 
-    /// Returns the events of the replaced versions of each path. Follows renames, so the result includes versions under earlier names.
+    /// Returns, for each path, the events that created its old versions. Includes versions from before a rename.
     pub fn past_of<'a>(&'a self, paths: &'a BTreeSet<RelPath>) -> BTreeMap<&'a RelPath, Vec<EventId>> {
         let mut all = BTreeMap::<_, Vec<_>>::new();
         for (number, record) in (0..).zip(self.tree.records.iter()) {
@@ -275,10 +276,10 @@ impl History {
         paths.iter().map(|path| (path, past(path))).collect()
     }
 
-    /// Returns the contents that all peers must remove from their old versions because of a `forget` event.
+    /// Returns the content ids of the old versions that all peers must erase, because a delete event has the `forget` flag.
     ///
-    /// A content is kept if another path had it at the time of the `forget` event or later. A path that had the content only earlier, such
-    /// as the temporary file of an editor, does not count.
+    /// A version is not erased if another path had the same content at the time of that event or later. A path that had the content only
+    /// earlier, such as the temporary file of an editor, does not count.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
@@ -310,7 +311,7 @@ impl History {
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
     }
 
-    /// Returns the paths in the tree that still have a content of one of the `forgotten` paths. Ignores empty files.
+    /// Returns the current files that have the same content as an erased version of one of the `forgotten` paths. Ignores empty files.
     pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();

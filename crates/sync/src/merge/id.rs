@@ -84,8 +84,8 @@ id! {
     ChunkId
 }
 
-/// The writer of events: a device and the incarnation of its directory. A new, copied or restored directory gets a new incarnation, so an
-/// author never uses a sequence number twice.
+/// The writer of events: a device id plus a random number for the directory on that device. A new, copied or restored directory gets a new
+/// number, so an author never uses a sequence number twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Author {
     pub device: DeviceId,
@@ -93,7 +93,7 @@ pub struct Author {
     pub incarnation: u64,
 }
 
-/// Uses the format of the log: the device id, a dot, and the incarnation as 16 hexadecimal digits.
+/// Prints the author as in the event log: the device id, a dot, and `incarnation` as 16 hexadecimal digits.
 impl fmt::Display for Author {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}.{:016x}", self.device, self.incarnation)

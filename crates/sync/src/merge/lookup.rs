@@ -15,8 +15,8 @@ impl History {
         self.digest_with(&[])
     }
 
-    /// Returns the digest of a peer that has all local events plus the given `chains` of events. Each chain is a pair of the event before
-    /// the chain and the last event of the chain.
+    /// Returns the hash that `digest` would return after adding the event sequences in `chains`. Each pair holds the event before a
+    /// sequence and the last event of that sequence.
     pub fn digest_with(&self, chains: &[(Option<EventId>, EventId)]) -> EventId {
         let mut last: BTreeSet<_> = self.last_events().collect();
         for (before, end) in chains {
@@ -68,7 +68,7 @@ impl History {
         self.tree().records.latest_first().find(has_entry).map(|record| record.id)
     }
 
-    /// Returns true if the event is known and no user has changed or deleted its version. The version can be a conflict copy.
+    /// Returns true if the file version that `event` created still exists, either under its own name or as a conflict copy.
     pub fn is_live(&self, event: &EventId) -> bool {
         self.number(event).is_some_and(|number| self.tree().records[number].status != EventStatus::Replaced)
     }

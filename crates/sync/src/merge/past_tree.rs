@@ -7,14 +7,14 @@ use super::path::RelPath;
 use super::record::{EventStatus, Record};
 use super::tree::Tree;
 
-/// A point in the history of a directory. If it includes an event, it also includes all events on which that event depends.
+/// A point in the history of a directory, which selects a set of events. The set always includes the dependencies of its events.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// Includes this event and all events that arrived before it. The range extends to the last event with the same author and time.
+    /// Includes all events that arrived up to this event, or up to the last event that has the same author and timestamp.
     After(EventId),
-    /// Includes the events that arrived here before this event.
+    /// Includes the events that arrived at this peer before this event.
     Before(EventId),
 }
 
@@ -53,8 +53,8 @@ impl History {
         Some(past)
     }
 
-    /// Returns the moment before the last change at or below `path`. Consecutive deletions by one author count as one change, so that the
-    /// deletion of a whole directory is one change.
+    /// Returns the point in history just before the last change at or below `path`. Consecutive deletions by one author count as one
+    /// change, because deleting a directory produces many events.
     pub fn before_last_change(&self, path: &RelPath) -> Option<Moment> {
         let is_there = |record: &&Record| record.path == *path || record.path.is_below(path);
         let mut latest = self.tree().records.latest_first().filter(is_there).map_while(|record| self.get(&record.id));

@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn name_parent_and_ancestors_match_path() {
+    fn path_splits_into_name_and_parent_directories() {
         let deep = path("a/b/c");
         assert_eq!((deep.name(), deep.parent()), (&b"c"[..], Some(path("a/b"))));
         assert_eq!(deep.ancestors().collect::<Vec<_>>(), [path("a/b"), path("a"), RelPath::root()]);
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn display_escapes_control_characters_and_invalid_utf8() {
+    fn unprintable_bytes_are_escaped_when_path_is_displayed() {
         let path = RelPath::new(&b"a\x1b[2J\n\xff\xc3\xa4"[..]).unwrap();
         assert_eq!(path.to_string(), "a\\u{1b}[2J\\n\\xffä");
     }

@@ -1,7 +1,7 @@
-//! Plans the ordered steps that reconcile a disk with the tree.
+//! Plans the ordered steps that make the files on a disk match the merged tree.
 //!
-//! A path is never empty for long, because a file stays until its replacement is ready. The disk is consistent after every step, and a new
-//! plan can continue from that state. The caller therefore stops at the first step that finds an unexpected entry on the disk.
+//! An old file stays until its replacement is ready, so a path is never missing for long. The disk is consistent after every step, and a
+//! new plan can continue from that state. The caller can therefore stop as soon as a step finds an unexpected entry on the disk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::ops::Bound;
@@ -12,12 +12,12 @@ use super::path::RelPath;
 use super::tree::Tree;
 use netbelt_machines::mutant;
 
-/// An entry on the disk that is already recorded in an event.
+/// A file, directory or link on the disk whose current state an event already describes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     pub entry: Entry,
-    /// The events that produced this entry, and that the next change of the entry will replace. For an installed entry, these are the
-    /// `heads` of the install step. For a local change, this is the event that published it.
+    /// The events that produced this entry. The next change of the entry will replace them. For an entry from a peer, they are the `heads`
+    /// of the step that wrote it. For a local change, this is the event that recorded the change.
     pub base: Vec<EventId>,
 }
 
@@ -39,10 +39,10 @@ impl Disk for BTreeMap<RelPath, OnDisk> {
     }
 }
 
-/// One operation on a disk. After the step, the caller stores `heads` as the [`OnDisk::base`] of the path.
+/// One operation on a disk. `heads` are the events behind the new entry; the caller stores them in [`OnDisk::base`] afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The entry on the disk is already correct. Only its base must be updated.
+    /// The entry on the disk is already correct. The caller only records that it now corresponds to the events `heads`.
     Know { path: RelPath, heads: Vec<EventId> },
     /// Changes only the permissions and the modification time.
     Touch { path: RelPath, entry: Entry, heads: Vec<EventId> },
@@ -71,8 +71,8 @@ pub enum Step {
     },
 }
 
-/// Returns the steps that reconcile the disk with the tree, at the `changed` paths and at the paths that depend on them. Each path needs at
-/// most two steps.
+/// Returns the steps that make the disk match the tree. Covers the `changed` paths, and their parents and children where necessary. Each
+/// path needs at most two steps.
 pub fn plan(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> Vec<Step> {
     let paths = affected(tree, disk, changed);
     let place = |path| Slot {
@@ -123,7 +123,7 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
         if tree.at(path).is_some() {
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
-        // If the parent is removed too, the descendants of the parent already include those of this path.
+        // Skip this path's descendants if its parent is removed too, because they are collected with the parent.
         let is_parent_removed = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_removed(&parent));
         if is_removed(path) && !is_parent_removed() {
             paths.extend(disk.below(path));
@@ -145,9 +145,9 @@ struct Slot<'a> {
     want: Option<&'a Entry>,
     /// The entry on the disk before the first step.
     have: Option<&'a OnDisk>,
-    /// Index of a slot whose file can be renamed to this path, because the file has the right content and is obsolete at its own path.
+    /// Index of the path whose obsolete file has the right content and can be renamed to this path.
     source: Option<usize>,
-    /// Index of the slot to which this slot's file can be renamed. The inverse of `source`.
+    /// Index of the path to which this path's old file can be renamed. The inverse of `source`.
     target: Option<usize>,
     /// True if a planned step has moved the old file away.
     is_emptied: bool,
@@ -162,7 +162,7 @@ impl<'a> Slot<'a> {
 }
 
 impl<D: Disk> Planner<'_, D> {
-    /// Plans the steps for paths that already have the right content. These paths need at most new metadata or a new base.
+    /// Plans the steps for paths that already have the right content. Only their metadata or their recorded events may need an update.
     fn update_metadata(&mut self) {
         for Slot { path, want, have, .. } in &self.slots {
             let Some((want, have)) = want.zip(*have).filter(|(want, have)| want.is_alike(&have.entry)) else {
@@ -177,8 +177,8 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Pairs each new file with an obsolete file of the same content, so that a rename can create the new file. A deleted file is preferred
-    /// to an overwritten file as the source. Pairing in path order lets files with equal content keep their names when their directory is
+    /// Pairs each new file with an obsolete file of the same content, so that a rename can replace a copy. Files that will be deleted are
+    /// used before files that will be overwritten. Pairing in path order keeps identical files from swapping names when their directory is
     /// renamed.
     fn find_moves(&mut self, obsolete: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
@@ -197,7 +197,7 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Frees a path for a new directory. If the file at this path can already be renamed to its target, renames it. Otherwise, removes it.
+    /// Frees a path for a new directory. Renames the file at this path if its destination is already free, and otherwise removes it.
     fn clear(&mut self, nth: usize) {
         let Slot { path, target, .. } = self.slots[nth];
         let Some(was) = self.slots[nth].have() else { return };
@@ -214,8 +214,8 @@ impl<D: Disk> Planner<'_, D> {
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
 
-    /// Plans the whole chain of renames that contains slot `nth`. Each file is moved away before its path is filled again. In a cycle, the
-    /// first step overwrites one file, so that file is installed again from the old versions.
+    /// Plans the chain of renames that includes path number `nth`, so that each file moves away before another takes its path. If the chain
+    /// is a cycle, one file is overwritten and later restored from the stored old versions.
     fn fill_chain(&mut self, nth: usize) {
         if self.slots[nth].is_filled {
             return;
@@ -228,8 +228,7 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
-            // Copy the source file instead of renaming it if the source path is waiting for an install. That path must keep its old file
-            // until then.
+            // Copy instead of renaming if the source path must keep its old file until its own new version has been written.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),

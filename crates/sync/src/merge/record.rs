@@ -8,7 +8,7 @@ use super::id::{EventId, WallTime};
 use super::path::RelPath;
 use netbelt_machines::mutant;
 
-/// The parts of an event that the tree needs.
+/// The fields of an event that are needed to compute the file tree.
 #[derive(Clone, Debug)]
 pub(super) struct Record {
     pub(super) id: EventId,
@@ -22,19 +22,19 @@ pub(super) struct Record {
     pub(super) status: EventStatus,
 }
 
-/// Shows whether other events have replaced an event. The status changes only in the order of the variants below, so the order in which
-/// events arrive does not matter.
+/// Whether other events have replaced an event. The status only ever advances to a later variant, so the order in which events arrive does
+/// not matter.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EventStatus {
     /// No other event replaces this event.
     Head,
-    /// The event lost a conflict, and a later event replaced the winner. The content of this event stays as a conflict copy.
+    /// This event lost a conflict, so its file stays as a conflict copy, although a later event has replaced the winner.
     ConflictCopy,
     /// A user had this version on the disk, and changed or deleted it.
     Replaced,
 }
 
-/// All events, numbered in the order of their arrival. The tree does not depend on this order.
+/// All events, numbered in the order of their arrival. The resulting file tree does not depend on this order.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Records(Vec<Record>);
 
@@ -77,7 +77,7 @@ impl Records {
         (kind, time, *id)
     }
 
-    /// Returns true if neither event is a tombstone, and their entries are equal apart from permissions and modification times.
+    /// Returns true if neither event is a deletion, and their entries are equal apart from permissions and modification times.
     pub(super) fn are_alike(&self, a: u32, b: u32) -> bool {
         self[a].node.as_ref().zip(self[b].node.as_ref()).is_some_and(|(a, b)| a.entry.is_alike(&b.entry))
     }

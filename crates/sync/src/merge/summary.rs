@@ -7,9 +7,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::id::{Author, DeviceId, EventId};
 use netbelt_machines::wire::{Wire, WireError, take};
 
-/// A sample of the event ids that a peer has, by author. For each branch, the sample contains the last event and the events 1, 2, 4, 8, ...
-/// positions before it. A peer that has an event also has the author's earlier events. The receiver can therefore find the last common
-/// event, or a slightly older one.
+/// A sample of the event ids that a peer has, by author. From each chain of events, it takes the last event and those 1, 2, 4, 8, ...
+/// positions before it. A peer that has an event also has all earlier events of that chain. The receiver can therefore find the last event
+/// that both peers have, or a slightly older one.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
@@ -67,7 +67,7 @@ mod tests {
         }
 
         #[test]
-        fn corrupt_summary_is_rejected_or_encodes_to_same_bytes(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+        fn decoder_accepts_only_canonical_encoding_of_summary(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
             let mut bytes = encoded(&known).to_vec();
             if !bytes.is_empty() {
                 let at = at.index(bytes.len());

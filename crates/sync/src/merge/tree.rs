@@ -1,11 +1,11 @@
 //! The tree of files that results from a set of events, regardless of their order.
 //!
-//! The heads of a path are its events that no other event replaces. The head with the highest rank wins the path. A head with different
-//! content becomes a conflict copy, which is the *same* event under another name. No peer writes an event for the copy, so all peers have
-//! the same copy at once. Editing or deleting the copy replaces the losing event. This resolves the conflict permanently on all peers.
+//! The *heads* of a path are those of its events that no other event replaces. The head with the highest rank wins the path. A losing head
+//! with different content appears under another name, as a conflict copy. No new event is written for that copy, so every peer derives the
+//! same copy by itself. Editing or deleting the copy replaces the losing event, which resolves the conflict on all peers.
 //!
-//! A change of a path replaces all heads of the path, because the user has seen them all. Only the version that the user had *at this path*
-//! disappears. The other heads stay as conflict copies until a user deletes the copies.
+//! A change of a path replaces all heads of the path, because the user has seen them all. However, it removes only the version that the
+//! user had under this name. The other versions stay as conflict copies until a user deletes them.
 //!
 //! A path with children is always a directory. A file with the same path is a conflict copy for as long as the children exist.
 
@@ -20,7 +20,7 @@ use super::id::EventId;
 use super::path::RelPath;
 use super::record::{EventStatus, Records};
 
-/// The entry for a path that has children, but no directory event of its own. The event is missing, or another event replaced it.
+/// The default directory entry for a path that has children, but no current event that describes it as a directory.
 static IMPLICIT_DIRECTORY: Node = Node { entry: Entry::Directory { mode: 0o755 }, copy_of: None };
 
 /// The entry that each path should have, according to the events.
@@ -40,7 +40,7 @@ pub struct Tree {
 /// The state of a path that has events, children or a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PathState {
-    /// The events of this path that are heads or conflict copies.
+    /// Numbers of this path's events that are not yet replaced, or that remain as conflict copies.
     pub(super) live_events: EventNumbers,
     /// Number of direct children in the tree.
     pub(super) children: u32,
@@ -61,8 +61,8 @@ pub(super) enum Occupant {
 pub(super) struct ConflictState {
     /// Events that lost a conflict at another path, and whose conflict copy would have this path.
     pub(super) incoming_copies: BTreeSet<u32>,
-    /// Events that lost a conflict at this path, each with the path of its conflict copy. Includes the `incoming_copies` that must move to
-    /// a longer name.
+    /// Events that lost a conflict at this path, each with the path of its conflict copy. Also lists the `incoming_copies` that need a
+    /// longer name because this path is taken.
     pub(super) outgoing_copies: BTreeSet<(u32, RelPath)>,
     /// Events of this path whose conflict copies a user has edited or deleted.
     pub(super) resolved_events: BTreeSet<u32>,
@@ -73,11 +73,11 @@ impl Tree {
         self.node(self.path_states.get(path)?)
     }
 
-    /// Returns the events that the next change of `path` replaces, sorted by id. The result includes tombstones.
+    /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.path_states.get(path) else { return Vec::new() };
-        // A file becomes a conflict copy if its path has children. A change of that implicit directory must not replace the event of the
-        // file.
+        // If the path is a directory only because it has children, any file event of the path is shown as a conflict copy. A change of the
+        // directory must not replace that event.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.status == EventStatus::Head

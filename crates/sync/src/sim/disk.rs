@@ -21,8 +21,8 @@ const BLOCK: usize = 4096;
 /// The device number of a mounted file system. The disk itself is device 1.
 const MOUNTED: u64 = 2;
 
-/// A handle for a simulated disk, held by either the peer or a user. All handles share the same files, but injected errors affect only the
-/// peer.
+/// A handle for a simulated disk, held by either the sync engine (the peer) or a simulated user. All handles share the same files, but
+/// injected errors affect only the peer.
 #[derive(Debug)]
 pub struct SimDisk {
     state: Rc<RefCell<State>>,
@@ -59,12 +59,12 @@ impl SimDisk {
         Self { state: Rc::new(RefCell::new(state)), is_peer: true }
     }
 
-    /// Returns a handle for a user or a checker. Injected errors do not affect this handle.
+    /// Returns a handle for a simulated user or a test assertion. Injected errors do not affect this handle.
     pub fn editor(&self) -> Self {
         Self { state: Rc::clone(&self.state), is_peer: false }
     }
 
-    /// Returns another handle for the peer, for example for a restart.
+    /// Returns another handle for the sync engine, for example to restart it.
     pub fn peer(&self) -> Self {
         Self { state: Rc::clone(&self.state), is_peer: true }
     }
@@ -125,14 +125,14 @@ impl SimDisk {
         self.state.borrow_mut().calls_left = None;
     }
 
-    /// Schedules a save by a user, which happens after the peer has made `calls` more disk calls. If the file does not exist at that point,
-    /// the save is retried before each later call.
+    /// Schedules a user's write to `path`, which happens after the sync engine has made `calls` more disk calls. If the file does not exist
+    /// at that point, the write is retried before each later call.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
     }
 
-    /// If the scheduled save has happened, clears it and returns the content that it overwrote.
+    /// Returns the bytes that the write from `save_after` overwrote, and clears that write. Returns `None` if it has not happened.
     pub fn saved_over(&self) -> Option<Vec<u8>> {
         self.state.borrow_mut().scheduled_save.take_if(|visit| visit.old_content.is_some())?.old_content
     }
@@ -142,7 +142,7 @@ impl SimDisk {
         self.state.borrow().spelled(path)
     }
 
-    /// Returns true if `path` cannot be created because an entry has the same name in another spelling.
+    /// Returns true if `path` cannot be created because an existing name differs from it only in case or Unicode form.
     pub fn is_taken(&self, path: &RelPath) -> bool {
         self.spelled(path) != *path
     }
@@ -193,7 +193,7 @@ impl SimDisk {
         state.inodes = backup.0.copied(state.now);
     }
 
-    /// Ends all faults, and cancels any scheduled save.
+    /// Removes all injected faults, and cancels any write that `save_after` has scheduled.
     pub fn heal(&self) {
         let mut state = self.state.borrow_mut();
         (state.space, state.calls_left, state.scheduled_save) = (1 << 50, None, None);
@@ -209,7 +209,7 @@ impl SimDisk {
         state.space = (state.space + before).saturating_sub(state.inodes.allocated_bytes());
     }
 
-    /// Starts a disk call that accesses `paths`. For the peer, first runs any scheduled save and returns any injected error.
+    /// Starts a disk call that accesses `paths`. If the sync engine calls, first runs any due user write and returns any injected error.
     fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
         let mut state = self.state.borrow_mut();
         if self.is_peer {
@@ -472,7 +472,7 @@ mod tests {
     }
 
     #[test]
-    fn full_disk_writes_partially_and_removal_frees_space() {
+    fn write_is_partial_if_disk_fills_up() {
         let disk = SimDisk::new(Quirks::default());
         disk.set_space(10);
         let file = disk.create(&path("file")).unwrap();
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn stop_after_fails_calls_of_peer_but_not_of_editor() {
+    fn simulated_kill_blocks_only_disk_calls_of_peer() {
         let disk = SimDisk::new(Quirks::default());
         disk.stop_after(1);
         disk.make_directory(&path("a"), 0o755).unwrap();
@@ -497,7 +497,7 @@ mod tests {
     }
 
     #[test]
-    fn injected_error_affects_its_path_until_cleared() {
+    fn injected_error_persists_until_cleared() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&path("a"), 0o755).unwrap();
         disk.set_error(path("a"), Some(Errno::STALE));
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn quirks_fold_case_and_normalise_names() {
+    fn disk_can_simulate_case_folding_and_normalisation() {
         let folding = SimDisk::new(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() });
         drop(folding.create(&path("Makefile")).unwrap());
         assert_eq!(folding.create(&path("makefile")).unwrap_err().kind(), io::ErrorKind::AlreadyExists);

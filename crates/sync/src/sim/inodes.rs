@@ -14,7 +14,7 @@ use crate::merge::WallTime;
 
 pub(super) const ROOT: u64 = 1;
 
-/// The entries of a directory. Maps the lookup key of each name to its spelling and its inode number.
+/// The entries of a directory. Maps each name, in the form used for lookups, to the name as stored and its inode number.
 pub(super) type Names = BTreeMap<Box<[u8]>, (Box<[u8]>, u64)>;
 
 #[derive(Clone, Debug)]
@@ -40,7 +40,7 @@ pub(super) struct Inode {
 /// A change of a directory entry: the directory, the lookup key, and the new spelling and inode (`None` for a removal).
 type Change = (u64, Box<[u8]>, Option<(Box<[u8]>, u64)>);
 
-/// An atomic group of changes to directory entries that is not yet synced.
+/// A group of directory entry changes that is applied atomically and is not durable yet.
 #[derive(Clone, Debug)]
 struct Transaction {
     changes: Vec<Change>,
@@ -144,7 +144,7 @@ impl Inodes {
         }
     }
 
-    /// Makes the entries of a directory durable, together with the earlier transactions on which they depend.
+    /// Makes the entries of a directory durable, together with any earlier changes of other directories on which they depend.
     pub(super) fn sync_names(&mut self, directory: u64) {
         let (mut names, mut directories, mut all) = (BTreeSet::new(), BTreeSet::from([directory]), false);
         let mut kept = Vec::new();
@@ -203,8 +203,8 @@ impl Inodes {
         self.all.retain(|inode, _| reached.contains(inode));
     }
 
-    /// Discards some unsynced transactions, in one of two modes. The first mode keeps all transactions up to a random point, as most file
-    /// systems do. The second mode keeps a random subset in which no transaction depends on a lost one.
+    /// Discards some unsynced directory changes, in one of two modes. The first mode keeps all changes up to a random point, as most file
+    /// systems do. The second mode keeps a random subset, but no change that depends on a lost one.
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
         let steps = std::mem::take(&mut self.unsynced);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));
@@ -331,7 +331,7 @@ mod tests {
     }
 
     #[test]
-    fn unsynced_file_can_end_up_old_empty_zeroed_or_partial() {
+    fn power_failure_can_corrupt_unsynced_file() {
         let work = |disk: &SimDisk| {
             let file = disk.create(&path("file")).unwrap();
             disk.write_at(&file, b"old!", 0).unwrap();
@@ -382,7 +382,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn power_failure_during_renames_loses_no_synced_file(
+        fn synced_files_survive_power_failure_during_renames(
             before in proptest::collection::vec(call(), 1..40),
             renames in proptest::collection::vec(call(), 1..100),
             seed: u64,

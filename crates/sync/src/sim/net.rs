@@ -1,4 +1,4 @@
-//! A simulated network of engines that exchange messages in virtual time. Each engine has its own simulated disk.
+//! A simulated network of sync engines that exchange messages in virtual time. Each engine has its own simulated disk.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -20,7 +20,7 @@ use netbelt_machines::sim::trace::{Flight, Keep, Loss, Trace, What};
 const WALL_EPOCH: i64 = 1_800_000_000_000_000_000;
 /// The maximum number of steps at the same virtual time. More steps count as a livelock.
 const LIVELOCK_STEPS: u64 = 20_000;
-/// The log size at which an engine compresses its log, in bytes. This is about ten events.
+/// The size in bytes at which an engine compresses its event log. This is about ten events.
 const PACK_THRESHOLD: u64 = 4 << 10;
 /// The maximum number of messages that a peer sends to another peer in one step.
 const MAX_MESSAGES_PER_STEP: usize = 20;
@@ -54,7 +54,7 @@ pub struct Peer {
     /// The peer is paused until this time.
     pub sleeps_until: Duration,
     pub incarnation: u64,
-    /// Time at which the engine next has work.
+    /// The next time at which the engine has work to do.
     next_at: Option<Duration>,
 }
 
@@ -142,7 +142,7 @@ impl Net {
         }
     }
 
-    /// Starts a peer that is down, and kills it after `calls` disk calls. A small number kills the peer during its start.
+    /// Starts a peer that is down, and kills it after `calls` disk calls. With a small `calls`, the kill happens during start-up.
     #[cfg(test)]
     pub(crate) fn start_and_kill_after(&mut self, peer: usize, calls: u64) {
         self.peers[peer].disk.stop_after(calls);
@@ -260,14 +260,14 @@ impl Net {
         true
     }
 
-    /// Returns the paths that an engine cannot install yet, usually because no peer has their content.
+    /// Returns the paths that an engine cannot write to its disk yet, usually because no peer has their content.
     #[cfg(test)]
     pub(crate) fn waiting(&self) -> Vec<String> {
         let engines = self.peers.iter().filter_map(|peer| peer.engine.as_ref());
         engines.flat_map(Engine::waiting).map(ToString::to_string).collect()
     }
 
-    /// Returns true if the peer has sent a change since its notices were last cleared.
+    /// Returns true if the peer has reported sending a change since its `told` list was last cleared.
     pub fn has_published(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }
@@ -458,7 +458,7 @@ impl Peer {
     }
 }
 
-/// Returns a content as text. A content of more than 100 bytes is represented by its size and hash.
+/// Returns file content as text. Content of more than 100 bytes is represented by its size and hash.
 pub(super) fn text_of(bytes: &[u8]) -> String {
     if bytes.len() > 100 {
         format!("{} bytes, {}", bytes.len(), &blake3::hash(bytes).to_hex()[..16])

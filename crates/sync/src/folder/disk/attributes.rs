@@ -1,4 +1,4 @@
-//! Copies the file attributes that are not synchronised from the old version of a file to the new version.
+//! Preserves a file's owner, access control list and extended attributes when a new version replaces the file.
 
 use std::fs::File;
 use std::os::unix::fs::MetadataExt;

@@ -147,7 +147,7 @@ impl Disk {
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
             return self.remove_file(from);
         }
-        // Use `stat` instead of `find`, because the rename would also overwrite a file whose name has another spelling.
+        // Use `stat`, not `find`: on a case-insensitive file system, the rename would also overwrite a name that differs in case.
         match self.stat(to) {
             Err(error) if is_absent(&error) => self.rename_over(from, to),
             there => there.and(Err(Errno::EXIST.into())),
@@ -275,7 +275,7 @@ impl FileSystem for Disk {
     }
 
     fn have_writers(&self, files: &[File]) -> Vec<bool> {
-        writers::have_writers(files).unwrap_or_else(|_| vec![true; files.len()]) // if unknown, keep the files as if they were open
+        writers::have_writers(files).unwrap_or_else(|_| vec![true; files.len()]) // on error, assume that all files are open
     }
 
     fn next_data(&self, file: &File, offset: u64) -> io::Result<Option<Range<u64>>> {

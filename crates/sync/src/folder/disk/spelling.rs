@@ -16,10 +16,9 @@ type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
 /// Caches directory listings, and whether the file system ignores the case of names.
 #[derive(Debug, Default)]
 pub(super) struct Spelling {
-    /// True if the file system ignores case or the Unicode form of names. Unknown until `.sync/tmp` exists.
+    /// True if the file system ignores case or Unicode normalisation in names. Unset until `.sync/tmp` exists and can be probed.
     ignores_case: OnceLock<bool>,
-    /// The directory listings that were read since the engine last cleared this cache. Without the cache, each lookup would read a whole
-    /// directory.
+    /// Cached directory listings, kept until `forget_names` is called. Without this cache, each lookup would read a whole directory.
     names: Mutex<Names>,
 }
 
@@ -50,7 +49,7 @@ impl Spelling {
         }
     }
 
-    /// Returns true if each component of `path` has exactly this spelling on the disk. `read` lists a directory.
+    /// Returns true if each component of `path` matches the name on the disk exactly, including case. `read` lists a directory.
     pub(super) fn is_exact<F: FileSystem>(
         &self,
         disk: &F,

@@ -11,7 +11,7 @@ fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
-/// A temporary `root` directory, and a sibling directory `outside` that the disk must never access.
+/// A temporary `root` directory, and a sibling directory `outside` that the code under test must never access.
 struct Fixture {
     _all: TempDir,
     root: PathBuf,
@@ -30,7 +30,7 @@ impl Fixture {
         Self { _all: all, root, outside }
     }
 
-    /// Returns two disks for the root: one with `openat2`, and one without it.
+    /// Opens the root directory twice: once with `openat2`, and once with the fallback for old kernels.
     fn disks(&self) -> [Disk; 2] {
         let disk = Disk::open(&self.root).unwrap();
         assert!(disk.has_openat2, "this system has no openat2");
@@ -82,7 +82,7 @@ fn symlinks_are_not_followed_in_any_path_component() {
 }
 
 #[test]
-fn directory_moved_out_of_root_is_not_modified() {
+fn directory_is_not_modified_after_it_leaves_root() {
     let place = Fixture::new();
     for (number, disk) in place.disks().into_iter().enumerate() {
         drop(disk.create(&path("a/b/one")).unwrap());
@@ -96,7 +96,7 @@ fn directory_moved_out_of_root_is_not_modified() {
 }
 
 #[test]
-fn renamed_private_directory_is_found_under_new_name() {
+fn directory_cache_is_invalidated_by_rename() {
     let place = Fixture::new();
     for disk in place.disks() {
         let (old, new) = (RelPath::private("tmp/1"), RelPath::private("tmp/2"));
@@ -135,7 +135,7 @@ fn paths_longer_than_path_max_are_supported() {
 }
 
 #[test]
-fn open_rejects_special_files_without_blocking() {
+fn opening_special_file_fails_without_blocking() {
     let place = Fixture::new();
     fs::mkfifoat(fs::CWD, place.root.join("fifo"), Mode::RWXU).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(place.root.join("socket")).unwrap();
@@ -166,7 +166,7 @@ fn permission_error_is_not_treated_as_missing_file() {
 }
 
 #[test]
-fn write_into_read_only_directory_restores_its_mode() {
+fn read_only_directory_keeps_its_mode_after_write() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     std::fs::set_permissions(place.root.join("a/b"), PermissionsExt::from_mode(0o2555)).unwrap();
@@ -197,7 +197,7 @@ fn setuid_and_setgid_bits_are_cleared_on_files() {
 }
 
 #[test]
-fn new_version_keeps_owner_and_attributes() {
+fn new_file_version_inherits_owner_and_attributes() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let (old, new) = (File::open(place.root.join("file")).unwrap(), disk.create(&path("new")).unwrap());
@@ -229,7 +229,7 @@ fn new_version_keeps_owner_and_attributes() {
 }
 
 #[test]
-fn rename_fallback_never_overwrites_target() {
+fn fallback_for_rename_never_overwrites_target() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     for (from, to, done) in [("file", "a", false), ("a/b", "file", false), ("file", "new", true), ("a/b", "c", true)] {
@@ -244,7 +244,7 @@ fn rename_fallback_never_overwrites_target() {
 }
 
 #[test]
-fn sparse_file_is_read_without_holes_and_copied_exactly() {
+fn sparse_file_is_copied_exactly() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     let file = disk.create(&path("holes")).unwrap();

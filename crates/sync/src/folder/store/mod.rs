@@ -1,4 +1,4 @@
-//! The store, which keeps the old versions of files and the manifests of large contents.
+//! The store, which keeps the old versions of files and the chunk lists (manifests) of large files.
 //!
 //! The store has three directories in `.sync`:
 //!
@@ -10,12 +10,11 @@
 //! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
 //! always kept whole, because the program may continue to write.
 //!
-//! Each item in the store is at least as new as every version that needs it. Removing the oldest items first therefore never breaks a newer
+//! A stored chunk or file is never older than any version that needs it. Removing the oldest items first therefore never breaks a newer
 //! version.
 //!
-//! Two replaced or deleted files can have the same content, and programs may still have both open. The second file must therefore not
-//! overwrite the first in the store. Instead, the first file gets a number after its name. This duplicate stays until no program has it
-//! open.
+//! Two replaced or deleted files can have the same content, and programs may still write to both. Neither may overwrite the other in the
+//! store. The earlier file is therefore renamed with a numeric suffix. This *duplicate* stays until no program has it open.
 //!
 //! All data that is read from the store is verified against its id. Damaged data counts as missing.
 
@@ -38,18 +37,18 @@ pub(super) const MANIFESTS: &str = "manifests";
 
 /// The tolerance for modification times, in nanoseconds. Some file systems round them by up to two seconds.
 const MTIME_TOLERANCE: i64 = 2_000_000_000;
-/// The maximum number of duplicates that one call checks, so that other work is not delayed.
+/// The maximum number of duplicate files that one call of `remove_twins` checks, so that other work is not delayed.
 const DUPLICATES_PER_CALL: usize = 100;
 
 #[derive(Debug, Default)]
 pub struct Store {
     /// Files in the store that have the same content as another file in the store.
     duplicates: BTreeSet<RelPath>,
-    /// The highest number in the name of a duplicate.
+    /// The highest numeric suffix given to a duplicate file so far.
     last_duplicate_number: u64,
-    /// The last duplicate that the current pass has checked, or `None` if the next call starts a new pass.
+    /// The duplicate file after which `remove_twins` continues, or `None` to start from the beginning.
     duplicate_cursor: Option<RelPath>,
-    /// The byte range of each chunk in each whole file of the store.
+    /// Maps a chunk and a stored file that contains it to the chunk's byte range in that file.
     chunks: BTreeMap<(ChunkId, ContentId), Range<u64>>,
 }
 
@@ -94,7 +93,7 @@ impl Store {
                     store.index(content, &manifest);
                     continue;
                 }
-                // The manifest was lost in a power failure, or a program has written to the old file.
+                // Rebuild the missing chunk list. It was lost in a power failure, or a program has modified the stored file.
                 let path = item_path(FILES, content);
                 let manifest = hash(disk, &path, stat.size)?;
                 store.put_manifest(disk, &manifest)?;
@@ -122,9 +121,9 @@ impl Store {
         self.chunks.extend(manifest.ranges().map(|(chunk, range)| ((chunk, content), range)));
     }
 
-    /// Returns the manifest of a content of more than 64 KiB, or `None` if the manifest is missing or damaged.
+    /// Returns the chunk list of a file version of more than 64 KiB, or `None` if the list is missing or damaged.
     pub fn manifest<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Manifest>> {
-        // The content id does not cover the chunk lengths, so a checksum detects lengths that a power failure has damaged.
+        // A separate checksum detects damaged chunk lengths, because the content id covers only the chunk ids.
         let whole = |mut bytes: Vec<u8>| {
             let sum = bytes.split_off(bytes.len().checked_sub(4)?);
             (crc32c::crc32c(&bytes).to_be_bytes() == *sum).then_some(bytes)
@@ -134,7 +133,7 @@ impl Store {
         Ok(manifest.filter(|manifest| manifest.content() == content))
     }
 
-    /// Stores a manifest, if its content has more than 64 KiB.
+    /// Stores the chunk list of a file version. Does nothing for a file of up to 64 KiB.
     pub fn put_manifest<F: FileSystem>(&self, disk: &F, manifest: &Manifest) -> io::Result<()> {
         let content = manifest.content();
         if manifest.size() <= WHOLE || self.manifest(disk, content)?.is_some() {
@@ -162,7 +161,7 @@ impl Store {
         Ok(None)
     }
 
-    /// Returns the verified bytes of a content that has a single chunk. This includes all contents of up to 64 KiB.
+    /// Returns the verified bytes of a file version that has a single chunk, as every file of up to 64 KiB does.
     pub fn read_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Vec<u8>>> {
         let bytes = read(disk, &item_path(CHUNKS, content))?;
         Ok(bytes.filter(|bytes| match bytes.as_slice() {
@@ -176,7 +175,7 @@ impl Store {
         Ok(self.files_with(chunk).next().is_some() || disk.find(&item_path(CHUNKS, content_of(chunk)))?.is_some())
     }
 
-    /// Returns true if the store has all chunks of the content. Does not verify their hashes.
+    /// Returns true if the store has all chunks of this file version. Does not verify their hashes.
     pub fn has_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<bool> {
         if disk.find(&item_path(CHUNKS, content))?.is_some() {
             return Ok(true);
@@ -191,7 +190,7 @@ impl Store {
     }
 
     /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` describe the file as it was last seen.
-    /// `newer` is the content that replaced the file.
+    /// `newer` is the content id of the version that replaced it.
     ///
     /// Returns true if a program has written to the file since it was last seen. The caller must then call [`Self::rename_written`].
     ///
@@ -257,8 +256,8 @@ impl Store {
         Ok(is_stored)
     }
 
-    /// Returns the store path for a content, and makes sure that the path is unused. An existing file is renamed to a duplicate, not
-    /// overwritten, because a program may have it open or it may be damaged.
+    /// Returns the store path for `content`, and frees that path if necessary. An existing file gets a numeric suffix instead of being
+    /// overwritten, because a program may still have it open.
     fn free_item_path<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
         let first = item_path(kind, content);
         if disk.find(&first)?.is_some() {
@@ -270,8 +269,8 @@ impl Store {
         Ok(first)
     }
 
-    /// Returns the contents of old files whose modification time matches none of the known `times`. A program may have written to these
-    /// files after they were replaced (see [`Self::rename_written`]).
+    /// Returns the content ids of stored files that a program may have modified after they were replaced. These are the files whose
+    /// modification time is not in `times` (see [`Self::rename_written`]).
     pub fn perhaps_written<F: FileSystem>(
         &self,
         disk: &F,
@@ -295,13 +294,13 @@ impl Store {
         Ok(written)
     }
 
-    /// Returns true if the store has duplicates for [`Self::remove_twins`] to check.
+    /// Returns true if the store has duplicate files for [`Self::remove_twins`] to check.
     pub fn has_twins(&self) -> bool {
         !self.duplicates.is_empty()
     }
 
-    /// Checks the next duplicates (twins), and removes those that are closed and redundant. Returns the contents of the duplicates that a
-    /// program has modified (see [`Self::rename_written`]), and whether more duplicates remain to be checked.
+    /// Checks the next group of duplicate files, and removes those that are unmodified and no longer open. Returns the content ids of the
+    /// modified ones (see [`Self::rename_written`]), and true if more remain to be checked.
     pub fn remove_twins<F: FileSystem>(&mut self, disk: &F) -> io::Result<(Vec<ContentId>, bool)> {
         let after = self.duplicate_cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let some: Vec<_> =
@@ -347,8 +346,8 @@ impl Store {
         Ok((written, self.duplicate_cursor.is_some()))
     }
 
-    /// Handles writes by a program to an old file after the file was replaced or deleted. Renames each modified file of `content`,
-    /// including duplicates, to its new content id, and makes it durable.
+    /// Checks whether a program has modified a file that is stored under the id `content`, or one of its duplicates. Renames each modified
+    /// file to its new content id, and makes it durable.
     ///
     /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open, because the watcher reports them
     /// when they are closed.
@@ -407,7 +406,7 @@ impl Store {
         sync(disk, &copied)
     }
 
-    /// Removes contents permanently, except for the chunks that other contents share.
+    /// Removes these file versions permanently, except for chunks that other versions also use.
     pub fn forget<F: FileSystem>(&mut self, disk: &F, contents: &BTreeSet<ContentId>) -> io::Result<()> {
         let (mut lost, mut others) = (contents.clone(), BTreeSet::new());
         for directory in directories(MANIFESTS) {
@@ -454,7 +453,7 @@ impl Store {
     }
 }
 
-/// Parses the content id from the name of a file in the store. Ignores the number after the name of a duplicate.
+/// Parses the content id from the name of a stored file. Ignores the numeric suffix of a duplicate file.
 pub(super) fn content_in(name: &[u8]) -> Option<ContentId> {
     str::from_utf8(name).ok()?.split('.').next()?.parse().ok()
 }
@@ -465,7 +464,7 @@ pub(super) fn contents_in<F: FileSystem>(disk: &F, directory: &RelPath) -> io::R
     Ok(all.filter_map(|(name, stat)| Some((std::str::from_utf8(&name).ok()?.parse().ok()?, stat))).collect())
 }
 
-/// Moves a file into the store. Copies a file that has other hard links, because a write through those links would change the old version.
+/// Moves a file into the store. A file with other hard links is copied instead, because a write through them would alter the stored data.
 fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -> io::Result<()> {
     if stat.links == 1 {
         return disk.rename_over(from, to);

@@ -7,7 +7,7 @@ use crate::folder::{Disk, Hasher, Inventory};
 use crate::merge::WallTime;
 use crate::sim::disk::{Quirks, SimDisk};
 
-/// A simulated disk with a store and one file. New versions replace the file in the same way as the engine does.
+/// A simulated disk with one user file and a store for its old versions. The file is replaced in the same way as in `sync-peer`.
 struct Fixture {
     disk: SimDisk,
     store: Store,
@@ -141,7 +141,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(64))]
 
     #[test]
-    fn all_versions_are_restorable_and_oldest_expire_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
+    fn garbage_collection_removes_oldest_versions_first(versions in versions(), share in 0..100u64, is_deleted: bool) {
         let mut place = Fixture::new();
         versions.iter().for_each(|version| place.replace(&version.0));
         if is_deleted {
@@ -162,7 +162,7 @@ proptest! {
             place.store.remove(&place.disk, item).unwrap();
         }
         prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
-        // Version 0 entered the store at time 2.
+        // The test clock was at 2 when the first version was stored, so the versions are numbered from 2.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0), "{became_old}");
@@ -198,7 +198,7 @@ proptest! {
 }
 
 #[test]
-fn small_edits_of_large_file_store_only_changed_chunks() {
+fn store_keeps_only_changed_chunks_after_small_edit() {
     let mut place = Fixture::new();
     let mut bytes = random("large", 8 << 20);
     for number in 0..50 {
@@ -209,7 +209,7 @@ fn small_edits_of_large_file_store_only_changed_chunks() {
 }
 
 #[test]
-fn damaged_content_counts_as_missing_until_stored_again() {
+fn damaged_version_is_treated_as_missing() {
     let mut place = Fixture::new();
     let (small, large) = (b"small".to_vec(), random("large", 100_000));
     for version in [&small, &large, &small] {
@@ -233,7 +233,7 @@ fn damaged_content_counts_as_missing_until_stored_again() {
 }
 
 #[test]
-fn forget_removes_content_but_keeps_shared_chunks() {
+fn removing_version_keeps_chunks_of_other_versions() {
     let mut place = Fixture::new();
     let secret = random("secret", 400_000);
     let other = [&secret[..200_000], &random("other", 200_000)].concat();
@@ -250,8 +250,8 @@ fn forget_removes_content_but_keeps_shared_chunks() {
     }
 }
 
-/// A program writes to the old file just before it enters the store. Storing only the chunks that the new version lacks would lose this
-/// write.
+/// A program writes to a replaced file just before the file moves into the store. The store must then keep the whole file, because storing
+/// only the chunks that differ from the new version would lose this write.
 #[test]
 fn late_write_to_replaced_file_is_not_lost() {
     for (before, after) in [(random("a", 300_000), random("a", 300_010)), (b"a".to_vec(), b"ab".to_vec())] {
@@ -288,7 +288,7 @@ fn hard_linked_file_is_copied_into_store() {
 }
 
 #[test]
-fn needed_content_is_kept_regardless_of_age_and_size() {
+fn garbage_collection_never_removes_needed_version() {
     let mut place = Fixture::new();
     let (needed, live) = (random("needed", 300_000), random("live", 300_000));
     for version in [&needed, &b"old".to_vec(), &random("old", 300_000), &live] {

@@ -1,4 +1,4 @@
-//! Tests of the format and size of the log, and of reading a truncated or damaged log.
+//! Tests of the event log: its format, its size, and reading it after truncation or damage.
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
@@ -106,7 +106,7 @@ fn event_takes_less_than_600_bytes_on_average() {
 }
 
 #[test]
-fn unknown_fields_are_ignored_but_change_event_id() {
+fn event_is_parsed_despite_unknown_fields() {
     let (text, batches) = log();
     let text = String::from_utf8(text).unwrap();
     let line = text.lines().next().unwrap();
@@ -122,7 +122,7 @@ fn unknown_fields_are_ignored_but_change_event_id() {
 fn malformed_batch_is_rejected_with_line_number() {
     let (text, _) = log();
     let lines: Vec<_> = str::from_utf8(&text).unwrap().lines().collect();
-    let two = lines[2..5].join("\n") + "\n"; // two events and their seal
+    let two = lines[2..5].join("\n") + "\n"; // two events and their signature line
     assert!(Batch::read(two.as_bytes()).is_ok());
     for (from, to, line, why) in [
         (r#""seq":2"#, r#""seq":0"#, 1, "seq must be 1 in the first event"),
@@ -176,7 +176,7 @@ fn truncated_log_is_readable_up_to_last_complete_batch() {
 }
 
 #[test]
-fn reading_stops_at_damaged_line_in_middle_of_log() {
+fn log_reader_reports_position_of_damaged_line() {
     let (log, _) = log();
     let starts: Vec<_> =
         [0].into_iter().chain(log.iter().zip(1..).filter(|(byte, _)| **byte == b'\n').map(|(_, next)| next)).collect();
@@ -227,7 +227,7 @@ fn any_change() -> impl Strategy<Value = Change> {
 
 proptest! {
     #[test]
-    fn every_change_round_trips_through_log(changes in vec(any_change(), 1..5), time: i64) {
+    fn random_changes_round_trip_through_event_log(changes in vec(any_change(), 1..5), time: i64) {
         let (batch, text) = Batch::write(&key(), myself(), None, WallTime(time), changes.clone());
         let read = Batch::read(&text).unwrap();
         prop_assert_eq!(read.events.iter().map(|event| event.change.clone()).collect::<Vec<_>>(), changes);

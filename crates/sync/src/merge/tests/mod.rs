@@ -19,7 +19,7 @@ fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
-/// Returns a file entry with the modification time `time`. The byte `content` fills its content id.
+/// Returns a file entry with the modification time `time`. Its content id is the byte `content`, repeated.
 fn file(content: u8, time: i64) -> Entry {
     Entry::File { content: ContentId([content; 32]), size: content.into(), mode: 0o644, mtime: WallTime(time) }
 }
@@ -31,7 +31,7 @@ fn author(device: u8) -> Author {
     Author { device: DeviceId([device; 32]), incarnation: 1 }
 }
 
-/// Returns the entry, heads and explanation of each path in `paths` or in the tree, so that tests can compare trees.
+/// Returns a comparable description of `tree`: the entry, current events and explanation of each of its paths, and of `paths`.
 fn view(tree: &Tree, paths: &[RelPath]) -> Vec<(RelPath, Option<Node>, Vec<EventId>, Why)> {
     let paths = paths.iter().chain(tree.iter().map(|(path, _)| path)).cloned();
     let paths: std::collections::BTreeSet<_> = paths.collect();

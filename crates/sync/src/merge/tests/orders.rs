@@ -1,6 +1,5 @@
 //! Checks exhaustively that the tree does not depend on the order of events. The test covers all short sequences of edits by three peers on
-//! two paths. Each author may know any subset of the earlier edits. An author that lacks its own last edit represents a restored directory,
-//! and forks its chain.
+//! two paths. Each peer may know any subset of the earlier edits. A peer may even lack its own last edit, as after a restore from a backup.
 
 use std::collections::BTreeMap;
 
@@ -12,7 +11,7 @@ fn edits() -> usize {
     if is_long() { 5 } else { 4 }
 }
 
-/// The content of each edit. Some contents repeat. The `TIMES` of the edits are deliberately not in causal order.
+/// The file content that each edit writes. Some values repeat, and `TIMES` is deliberately not in ascending order.
 const CONTENTS: [u8; 5] = [1, 2, 3, 2, 1];
 const TIMES: [i64; 5] = [30, 10, 40, 20, 30];
 
@@ -116,7 +115,7 @@ impl Scope {
 }
 
 #[test]
-fn short_histories_give_same_tree_in_every_order() {
+fn merge_result_does_not_depend_on_event_order() {
     for paths in [["a", "b"], ["a", "a/b"]] {
         let histories = BTreeMap::from([(0, History::new())]);
         let mut scope = Scope { paths: paths.map(path), batches: Vec::new(), histories, explored_count: 0 };

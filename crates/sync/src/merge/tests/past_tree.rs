@@ -5,7 +5,7 @@ use super::peer::{Peer, converge};
 use super::{author, file, path, view};
 
 #[test]
-fn past_tree_equals_tree_at_that_time() {
+fn history_reconstructs_tree_for_any_earlier_time() {
     let mut peers: Vec<_> = (1..=2).map(|device| Peer::new(author(device))).collect();
     let all = ["a", "b", "d", "d/a"].map(path);
     let mut seen: Vec<(WallTime, History)> = Vec::new();
@@ -38,7 +38,7 @@ fn past_tree_equals_tree_at_that_time() {
 }
 
 #[test]
-fn past_tree_includes_dependencies_despite_clock_skew() {
+fn earlier_tree_is_reconstructed_despite_clock_skew() {
     let mut peers: Vec<_> = (1..=2).map(|device| Peer::new(author(device))).collect();
     peers[0].publish(100, vec![(path("a"), Some(file(1, 1)))]); // the clock of peer 0 is far ahead
     converge(&mut peers);

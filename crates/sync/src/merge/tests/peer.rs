@@ -11,7 +11,7 @@ pub(super) type Files = BTreeMap<RelPath, OnDisk>;
 pub(super) struct Peer {
     pub(super) author: Author,
     pub(super) history: History,
-    /// The batches, indexed by batch number.
+    /// The stored batches of events, in the order of their arrival.
     pub(super) log: Vec<Batch>,
     pub(super) disk: Files,
     /// Paths at which the disk may still differ from the tree.
@@ -37,7 +37,7 @@ impl Peer {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
                 Some(on_disk) => on_disk.base.clone(),
-                // A new file replaces known tombstones. It does not replace a version that is in the tree but not yet installed.
+                // A new file replaces known delete events. It does not replace a peer's version that has not reached this disk yet.
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };
@@ -69,13 +69,13 @@ impl Peer {
         }
     }
 
-    /// Returns each path on the disk with the first byte of its content id. Only files have this byte.
+    /// Returns each path on the disk with the first byte of its content id, or with `None` if it is not a file.
     pub(super) fn files(&self) -> Vec<(String, Option<u8>)> {
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(content.0[0]) } else { None };
         self.disk.iter().map(|(path, on_disk)| (path.to_string(), content(&on_disk.entry))).collect()
     }
 
-    /// Runs at most `limit` steps of the plan, and returns these steps.
+    /// Plans the steps that bring the disk up to date, runs at most `limit` of them, and returns those.
     pub(super) fn install(&mut self, limit: usize) -> Vec<Step> {
         let mut steps = plan(self.history.tree(), &self.disk, &self.dirty);
         if steps.len() <= limit {

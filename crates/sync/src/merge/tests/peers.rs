@@ -27,7 +27,7 @@ enum Action {
     Swap { a: usize, b: usize },
     /// Receives at most `limit` batches from another peer.
     Receive { from: usize, limit: usize },
-    /// Runs at most `limit` steps of the plan.
+    /// Runs at most `limit` of the steps that bring the disk up to date.
     Install { limit: usize },
 }
 
@@ -45,7 +45,7 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Returns a file entry. Pairs of contents share the prefix of their ids, so that the names of their conflict copies collide.
+/// Returns a file entry. Every two `content` values share an id prefix, so that the names of their conflict copies collide.
 fn version(content: u8, time: i64) -> Entry {
     let mut id = [content; 32];
     id[..8].fill(content / 2);
@@ -132,7 +132,7 @@ impl World {
     }
 }
 
-/// Checks that each version is in the tree exactly once, until a user who has this version replaces it.
+/// Checks that each file version appears in the tree exactly once, unless a user who had that version changed or deleted it.
 fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
     let peer = &world.peers[0];
     let tree = peer.history.tree();
@@ -169,7 +169,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 100_000 } else { 300 }))]
 
     #[test]
-    fn peers_converge_without_data_loss_after_random_actions(
+    fn peers_converge_without_data_loss_after_random_edits(
         actions in proptest::collection::vec((0usize..3, any_action()), 1..60),
         clocks: [i8; 3],
         mut order: u64,

@@ -32,7 +32,7 @@ fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
 }
 
 #[test]
-fn newer_edit_wins_and_older_edit_becomes_conflict_copy() {
+fn older_of_two_concurrent_edits_becomes_conflict_copy() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
@@ -46,7 +46,7 @@ fn newer_edit_wins_and_older_edit_becomes_conflict_copy() {
 }
 
 #[test]
-fn conflict_uses_earlier_of_mtime_and_event_time() {
+fn future_mtime_does_not_win_conflict() {
     let mut peers = peers(3, "a");
     peers[0].publish(20, vec![(path("a"), Some(file(2, 5)))]); // a late event for a file with an old mtime
     peers[1].publish(10, vec![(path("a"), Some(file(3, 1000)))]);
@@ -66,7 +66,7 @@ fn edit_wins_over_concurrent_delete() {
 }
 
 #[test]
-fn conflict_copy_survives_edit_and_deletion_of_original() {
+fn conflict_copy_stays_if_original_is_edited_or_deleted() {
     let mut peers = peers(2, "a");
     edit(&mut peers[0], "a", 2, 10);
     edit(&mut peers[1], "a", 3, 11);
@@ -83,7 +83,7 @@ fn conflict_copy_survives_edit_and_deletion_of_original() {
 }
 
 #[test]
-fn deleted_conflict_copy_returns_after_new_conflict() {
+fn conflict_copy_is_created_again_if_conflict_repeats() {
     let mut peers = peers(2, "a");
     let copy = "a.sync-conflict-02020202-0101010";
     for time in [10, 20] {
@@ -96,7 +96,7 @@ fn deleted_conflict_copy_returns_after_new_conflict() {
 }
 
 #[test]
-fn copy_of_conflict_copy_is_named_after_original() {
+fn file_name_never_gets_two_conflict_suffixes() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
@@ -117,7 +117,7 @@ fn conflict_copy_does_not_overwrite_user_file_of_same_name() {
     all_have(&mut peers, &[("a", 3), (copy, 9), (longer, 2)]);
     delete(&mut peers[0], copy, 12);
     all_have(&mut peers, &[("a", 3), (copy, 2)]);
-    // If the user file also has the content of the conflict copy, the two merge into one file.
+    // If the user's file has both the name and the content of the conflict copy, only one file remains.
     delete(&mut peers[0], copy, 13);
     edit(&mut peers[1], "a", 2, 14);
     converge(&mut peers);
@@ -130,7 +130,7 @@ fn conflict_copy_does_not_overwrite_user_file_of_same_name() {
 }
 
 #[test]
-fn each_distinct_losing_content_gets_one_conflict_copy() {
+fn identical_edits_share_one_conflict_copy() {
     let mut peers = peers(4, "a");
     for (peer, content) in [2, 2, 3, 3].into_iter().enumerate() {
         edit(&mut peers[peer], "a", content, 10 + peer as i64);
@@ -153,7 +153,7 @@ fn each_distinct_losing_content_gets_one_conflict_copy() {
 }
 
 #[test]
-fn file_is_conflict_copy_while_directory_needs_its_path() {
+fn file_becomes_conflict_copy_if_directory_has_its_name() {
     let copy = "a.sync-conflict-02020202-0101010";
     for is_deleted in [false, true] {
         let mut peers = peers(2, "a/b");
@@ -179,7 +179,7 @@ fn file_is_conflict_copy_while_directory_needs_its_path() {
 }
 
 #[test]
-fn explicit_empty_directory_wins_over_file() {
+fn empty_directory_wins_conflict_with_file() {
     let mut peers = peers(2, "b");
     peers[0].publish(10, vec![(path("a"), Some(DIRECTORY))]);
     peers[1].publish(11, vec![(path("a"), Some(file(2, 11)))]);
@@ -191,7 +191,7 @@ fn explicit_empty_directory_wins_over_file() {
 }
 
 #[test]
-fn copy_name_keeps_extension_and_valid_utf8() {
+fn conflict_copy_keeps_file_extension() {
     let long = "ä".repeat(125);
     let short = format!("{}.sync-conflict-02020202-0101010", "ä".repeat(110));
     for (name, copy) in [
@@ -248,7 +248,7 @@ fn event_with_missing_dependency_is_rejected() {
 }
 
 #[test]
-fn restore_is_detected_and_fork_keeps_both_branches() {
+fn no_edit_is_lost_if_restored_peer_forks_its_history() {
     let mut a = Peer::new(author(1));
     for time in 0..20 {
         a.publish(time, vec![(path("a"), Some(file(time as u8 + 1, time)))]);
@@ -260,7 +260,7 @@ fn restore_is_detected_and_fork_keeps_both_branches() {
     assert!(restored.history.lacks(&b.history.known(), restored.author));
     assert!(!b.history.lacks(&restored.history.known(), restored.author));
 
-    // The restored peer skips this check, and writes more events as the same author.
+    // The restored peer ignores that it lacks some of its own events, and writes more events under the same author id.
     let fork = restored.publish(31, vec![(path("a"), Some(file(31, 31)))]);
     let more = restored.publish(32, vec![(path("b"), Some(file(32, 32)))]);
     assert_eq!(b.receive(fork), Ok(Added { new: 1, forked: true }));

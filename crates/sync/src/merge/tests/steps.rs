@@ -1,4 +1,4 @@
-//! Tests of the planner. The plans run on an in-memory disk that rejects the same operations as a real disk.
+//! Tests of the planning of disk updates. The steps run on an in-memory disk that rejects the same operations as a real disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -63,7 +63,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(if is_long() { 200_000 } else { 2000 }))]
 
     #[test]
-    fn disk_converges_to_tree_despite_interrupted_plans(
+    fn disk_reaches_target_state_despite_interruptions(
         have in directory(),
         want in directory(),
         stops in vec(0usize..12, 0..4),
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn plan_never_overwrites_concurrent_write_by_user(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
+    fn disk_update_never_overwrites_concurrent_user_edit(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
         let history = tree(&want);
         let (seen, mut disk) = (on_disk(&have), on_disk(&have));
         let places = if is_new { &want } else { &have };
@@ -119,8 +119,8 @@ proptest! {
     }
 }
 
-/// Plans the renaming of `count` files, whose old and new names come from `files`. Returns the number of renames and the number of file
-/// installs.
+/// Plans the renaming of `count` files, whose old and new names come from `files`. Returns how many files the plan renames, and how many it
+/// writes anew.
 fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
     let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
     let add = |entries: &mut BTreeMap<_, _>, name: &str, entry: &Entry| {
@@ -149,7 +149,7 @@ fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: 
 }
 
 #[test]
-fn directory_rename_moves_files_without_copying() {
+fn files_are_not_copied_when_directory_is_renamed() {
     let ten_thousand = |file| (format!("old/{}/{file}", file % 7), Some(format!("new/{}/{file}", file % 7)));
     assert_eq!(count_rename_steps(ten_thousand, 10_000), (10_000, 0));
     // Rotation: day.0 becomes day.1, and so on. The last directory is deleted.
@@ -162,7 +162,7 @@ fn directory_rename_moves_files_without_copying() {
 }
 
 #[test]
-fn old_file_stays_until_its_replacement_is_installed() {
+fn old_file_stays_until_its_replacement_is_written() {
     let have = BTreeMap::from([(path("a"), file(1, 1)), (path("b"), file(2, 1))]);
     let want = BTreeMap::from([(path("a"), file(3, 1)), (path("b"), file(2, 1)), (path("c"), file(1, 1))]);
     let (history, disk) = (tree(&want), on_disk(&have));
