@@ -17,18 +17,16 @@ use crate::common::WAIT_TIMEOUT;
 #[derive(Default)]
 struct Page {
     path: &'static str,
-    /// Patterns for output that varies between runs on this page only, in the format of [`VARIES`].
+    /// Regular expressions for the parts of this page's output that differ between test runs. They are used in addition to [`VARIES`].
     varies: &'static [&'static str],
     /// Shell commands that run before the first command of the page.
     before: &'static str,
-    /// Pairs of a command suffix and hidden shell commands. The hidden commands run after each page command that ends with the suffix. They
-    /// wait, or perform steps from another terminal or page. If this list is not empty, the real output may have more lines than the page
-    /// shows.
+    /// Extra shell commands that the page does not show, as pairs `(suffix, commands)`. The extra commands run after each page command that
+    /// ends with `suffix`, for example to wait for a server. If there are any, the real output may have more lines than the page shows.
     after: &'static [(&'static str, &'static str)],
 }
 
-/// Start of every transcript script. It sets up a network without other hosts, and defines helper functions, for example to wait for a
-/// server.
+/// Shell code that runs before the commands of every page. It sets up an isolated network and defines helper functions.
 const PRELUDE: &str = r#"
 ip link set lo up
 ip link add eth0 type veth peer name eth1 && ip address add 192.168.1.1/24 dev eth0 && ip link set eth0 up && ip link set eth1 up
@@ -94,8 +92,7 @@ const VARIES: &[&str] = &[
     r": ([0-9.]+) hours a second, ([0-9]+) times real time, ([0-9]+) at a time",
 ];
 
-/// Matches a row of `raft-ctl status` up to the key count. These columns vary, because an extra election changes the leader, term and
-/// index.
+/// Matches the columns of `raft-ctl status` that can differ between test runs. An extra election changes the leader, term and log index.
 const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
 /// Compiles the patterns of one page together with those in [`VARIES`].
@@ -121,7 +118,8 @@ fn groups(found: &Captures<'_>) -> Vec<Range<usize>> {
     found.iter().skip(1).flatten().map(|group| group.range()).collect()
 }
 
-/// Returns the normalised lines that the page shows for a step. Joins wrapped lines if the joined line occurs in `printed`.
+/// Returns the output that the page shows for one command, as normalised lines. The page may wrap a long line, so adjacent lines are joined
+/// if the result occurs in the real output `printed`.
 fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
     let mut shapes = Vec::new();
     let mut lines = step.shown.as_slice();
@@ -155,7 +153,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     let mut ends_by_itself = false;
     for Step { command, shown } in steps {
         if let Some(file) = command.strip_prefix("cat ") {
-            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // the user is expected to create this file
+            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // the page shows the file with `cat`, and expects the reader to create it
         }
         if is_left_out(command) {
             continue;
@@ -181,7 +179,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     script + "kill $(jobs -p) 2>/dev/null; wait\n"
 }
 
-/// Returns true if the command is skipped, because it needs a concurrent manual step or has a separate test.
+/// Returns true if this test must skip the command, because the command needs a manual step in parallel or has its own test.
 fn is_left_out(command: &str) -> bool {
     command.contains("meanwhile") || command == "./scripts/raft-disaster.sh"
 }
@@ -237,7 +235,7 @@ fn runs_as_written(page: &Page) {
 }
 
 #[test]
-fn wrong_number_in_a_page_is_reported() {
+fn comparison_detects_wrong_number_in_documentation() {
     let page = steps("    $ netsim raft --seeds 0..200\n    3022 leaders in 0.9 s\n");
     let differences = |printed| differences(&page, printed, &compile_patterns(&[]));
     assert_eq!(differences("3022 leaders in 1.4 s\n"), (vec![], vec![]));
@@ -283,7 +281,7 @@ fn tcp_echo_page_matches_real_output() {
 
 #[test]
 fn sync_peer_page_matches_real_output() {
-    // Event IDs vary. The stored sizes vary too, because they depend on how many versions a slow peer has seen.
+    // Event IDs vary. The byte counts vary too, because a slow peer may skip some versions of a file.
     let varies = &[r"\b([0-9a-f]{8})\b", "([0-9]+) bytes of log, ([0-9]+) of old", "([0-9]+) bytes of history"];
     runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
 }
@@ -362,7 +360,7 @@ fn raft_ctl_page_matches_real_output() {
     ];
     let varies = &[
         TABLE,
-        // The number of writes by `bench` and by the hidden commands depends on the machine's speed.
+        // The number of writes depends on the machine's speed, both for `raft-ctl bench` and for the extra commands in `after`.
         "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
         "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
     ];

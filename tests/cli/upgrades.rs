@@ -34,8 +34,7 @@ impl StoppedNode {
         Self { root, dir, files }
     }
 
-    /// Applies `forge` to `file`, and asserts that the node rejects the file as written by a newer version. Then restores the original
-    /// files.
+    /// Changes `file` with `forge`, and asserts that the node fails with the error "written by a newer version". Then undoes the change.
     #[track_caller]
     fn assert_rejects(&self, file: &str, forge: impl FnOnce(&Path)) {
         let file = self.dir.join(file);
@@ -70,7 +69,7 @@ fn encoded(record: &Record) -> Vec<u8> {
 }
 
 #[test]
-fn file_from_newer_version_is_reported_as_newer_not_damaged() {
+fn node_explains_that_file_is_from_newer_version() {
     let stopped = StoppedNode::new();
     let first = "log/00000000000000000001.log";
     for file in ["netbelt.json", "peers.json", "starts.json"] {
@@ -113,7 +112,7 @@ fn file_from_newer_version_is_reported_as_newer_not_damaged() {
 }
 
 #[test]
-fn renamed_log_file_is_not_reported_as_newer() {
+fn misnamed_log_file_is_not_mistaken_for_newer_format() {
     let stopped = StoppedNode::new();
     fs::write(stopped.dir.join("log/old.log"), "").unwrap();
     let result = run(node_in(stopped.root.path(), "n1")).expect(6).expect_stderr(&["old.log", "give it its name back"]);

@@ -21,7 +21,7 @@ fn ctl(arguments: &[&str]) -> ProcessResult {
     run(command)
 }
 
-/// Returns a command and the name for every netbelt tool.
+/// Returns every netbelt tool as a pair of its `Command` and its name.
 fn every_tool() -> Vec<(Command, String)> {
     let tools = [
         raft_node(),
@@ -101,7 +101,7 @@ fn every_tool_writes_its_completions_and_man_pages() {
 }
 
 #[test]
-fn unknown_option_error_names_option_and_suggests_help() {
+fn error_for_unknown_option_suggests_help() {
     for result in [node(&["--frob"]), ctl(&["--frob", "status"])] {
         let result = result.expect(2).expect_stderr(&["--frob", "--help"]);
         assert_eq!(result.stdout, "");
@@ -166,8 +166,8 @@ fn invalid_durations_are_rejected_with_reason() {
 }
 
 #[test]
-fn usage_error_with_json_is_also_printed_as_event() {
-    // The argument parser detects the first error. Later validation detects the second error.
+fn usage_error_is_also_printed_as_event_in_json_mode() {
+    // clap rejects the first value, which has no unit. The node's own validation rejects the second value.
     for (arguments, word) in [(["--json", "--heartbeat", "50"], "'50'"), (["--json", "--heartbeat", "1s"], "heartbeat")]
     {
         let event = node(&arguments).expect(2).expect_stderr(&[word]).json();
@@ -192,7 +192,7 @@ fn non_loopback_address_requires_insecure_flag() {
 }
 
 #[test]
-fn port_in_use_is_reported_and_no_directory_is_created() {
+fn node_creates_no_data_directory_if_port_is_in_use() {
     let dir = tempfile::tempdir().unwrap();
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
@@ -225,7 +225,7 @@ fn raft_ctl_accepts_options_before_or_after_subcommand() {
 }
 
 #[test]
-fn bare_port_or_port_option_gets_hint_with_correct_syntax() {
+fn error_shows_address_syntax_if_only_port_is_given() {
     let cases: [(fn() -> _, &[_], _); 10] = [
         (tcp_echo, &["serve", "7000"], "write --listen 127.0.0.1:7000"),
         (tcp_echo, &["serve", "0.0.0.0", "7005"], "write --listen 0.0.0.0:7005"),
@@ -246,7 +246,7 @@ fn bare_port_or_port_option_gets_hint_with_correct_syntax() {
 }
 
 #[test]
-fn raft_ctl_put_sets_a_key_as_in_etcdctl() {
+fn raft_ctl_accepts_put_as_alias_for_set() {
     let dir = tempfile::tempdir().unwrap();
     let node = TestNode::alone(dir.path());
     ctl(&["--nodes", &node.addr.to_string(), "put", "a", "1"]).expect(0);

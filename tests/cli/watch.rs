@@ -50,7 +50,7 @@ impl Stream {
 }
 
 #[test]
-fn watch_sends_each_change_with_version_as_id() {
+fn watch_uses_version_of_change_as_event_id() {
     let (node, _dir) = alone();
     node.set("before", "0");
     let mut stream = Stream::open(&node, "/watch", "");
@@ -66,7 +66,7 @@ fn watch_sends_each_change_with_version_as_id() {
 }
 
 #[test]
-fn watch_resumes_after_last_id_and_filters_by_prefix() {
+fn watch_resumes_after_last_event_id() {
     let (node, _dir) = alone();
     for key in ["a/1", "b/1", "a/2", "b/2", "a/3"] {
         node.set(key, "v");
@@ -85,7 +85,7 @@ fn watch_resumes_after_last_id_and_filters_by_prefix() {
 }
 
 #[test]
-fn invalid_version_gets_400_and_wrong_method_gets_405() {
+fn invalid_watch_request_is_rejected() {
     let (node, _dir) = alone();
     assert!(node.get("/watch?after=x").expect(400).error().contains("a version"));
     node.get("/watch?limit=1").expect(400);
@@ -95,7 +95,7 @@ fn invalid_version_gets_400_and_wrong_method_gets_405() {
 }
 
 #[test]
-fn watch_from_expired_version_gets_gone_event() {
+fn watch_fails_if_requested_changes_are_no_longer_stored() {
     let (node, _dir) = alone();
     let value = "v".repeat(1 << 20);
     for number in 0..34 {
@@ -116,7 +116,7 @@ fn watch_from_expired_version_gets_gone_event() {
     assert!(kept.stdout.contains(&format!(r#""version":{oldest}"#)), "what is kept is told");
 }
 
-/// Returns `(true, version)` for a change event, or `(false, oldest stored version)` for a `gone` event.
+/// Returns `(true, version)` for a change. Returns `(false, oldest stored version)` for the event `gone`, which reports discarded changes.
 fn read_change(lines: &[String]) -> (bool, u64) {
     let data: Value = serde_json::from_str(lines.last().unwrap().strip_prefix("data: ").unwrap()).unwrap();
     match data["oldest"].as_u64() {
@@ -125,10 +125,10 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// A browser's EventSource reconnects whenever a stream ends, so it would get the `gone` event forever. Status 204 stops the reconnects, as
-/// the WHATWG HTML standard specifies.
+/// The event `gone` ends a stream whose changes were discarded. A browser's EventSource would then reconnect forever, unless it gets status
+/// 204 (see the WHATWG HTML standard).
 #[test]
-fn reconnect_after_gone_event_gets_204() {
+fn browser_is_told_not_to_reconnect_after_watch_expires() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     let response = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
@@ -138,7 +138,7 @@ fn reconnect_after_gone_event_gets_204() {
     assert_eq!(Stream::open(&node, "/watch", "").next(), ["id: 0"]);
 }
 
-/// Version of the last change in [`missed_changes`].
+/// Number of writes that [`missed_changes`] makes, and therefore the version of its last write.
 const LATEST: u64 = 140;
 
 /// Makes [`LATEST`] changes while a fast watcher reads every event and a slow watcher reads nothing.
@@ -165,11 +165,11 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
             continue;
         }
         node.set("k", &small);
-        // Skip messages that contain only an ID. They mean that keys outside the prefix have changed.
+        // Skip events that contain only an ID. The node sends them when a key outside the watched prefix changes.
         let change = std::iter::repeat_with(|| fast.next()).find(|message| message.len() > 1).unwrap();
         assert_eq!(read_change(&change), (true, version), "it does not wait for the slow one");
     }
-    // The slow watcher must receive consecutive versions up to the `gone` event.
+    // The slow watcher must receive versions without gaps, and then the event `gone`, which reports that the next versions were discarded.
     let mut last = 0;
     let oldest = loop {
         let message = match slow.try_next() {
@@ -192,7 +192,7 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
 }
 
 #[test]
-fn slow_watcher_gets_gone_event_and_can_resume_from_oldest() {
+fn slow_watcher_can_resume_from_oldest_stored_version() {
     let attempts = std::iter::repeat_with(missed_changes).take(3);
     let (node, _dir, fast, last, oldest) = attempts.flatten().next().expect("a watcher that is not disconnected");
     let mut late = Stream::open(&node, "/watch", &format!("Last-Event-ID: {last}\r\n"));
@@ -209,7 +209,7 @@ fn slow_watcher_gets_gone_event_and_can_resume_from_oldest() {
 }
 
 #[test]
-fn watcher_stalled_within_large_event_is_disconnected() {
+fn watcher_is_disconnected_if_it_stops_reading_mid_event() {
     let (node, _dir) = alone();
     let mut slow = Stream::open(&node, "/watch", "");
     assert_eq!(slow.next(), ["id: 0"]);
@@ -223,9 +223,9 @@ fn watcher_stalled_within_large_event_is_disconnected() {
     run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
 }
 
-/// The node must check for space before it builds a page of events for a watcher. Otherwise, 400 watchers and one large value need 2.5 GB.
+/// The node must encode events for a watcher only if it has buffer space for them. Otherwise, 400 watchers and one large value need 2.5 GB.
 #[test]
-fn stalled_watchers_use_little_memory_and_block_no_requests() {
+fn stalled_watchers_use_little_memory() {
     let (node, _dir) = alone();
     let stalled: Vec<_> = (0..400).map(|_| Stream::open(&node, "/watch", "")).collect();
     let before = node.peak_memory();
@@ -257,8 +257,8 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// A commit must not wake every watcher. Waking 1,000 watchers would cut the write rate to 2 %, or to a third if no watched prefix matches
-/// the written key.
+/// A write must not wake the task of every watcher. With 1,000 watchers, that would cut the write rate to 2 %. Even watchers of other keys
+/// would cut it to a third.
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();
@@ -293,7 +293,7 @@ fn write_rate_stays_high_with_1000_watchers() {
 }
 
 #[test]
-fn watchers_are_limited_and_disconnect_frees_a_slot() {
+fn node_limits_number_of_watchers() {
     let (node, _dir) = alone();
     let mut streams: Vec<_> = (0..1000).map(|_| Stream::open(&node, "/watch", "")).collect();
     let refused = node.get("/watch").expect(503);
@@ -306,9 +306,9 @@ fn watchers_are_limited_and_disconnect_frees_a_slot() {
     });
 }
 
-/// The node must free the slot of a disconnected watcher at once, not at the next event or keep-alive.
+/// The number of watchers is limited, so the node must remove a disconnected watcher at once, not at the next event or keep-alive.
 #[test]
-fn watcher_disconnect_is_detected_before_next_event() {
+fn node_detects_watcher_disconnect_immediately() {
     let (node, _dir) = alone();
     let mut leaves = Stream::open(&node, "/watch", "");
     assert_eq!(leaves.next(), ["id: 0"]);
@@ -333,7 +333,7 @@ fn ctl(node: &TestNode, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
+fn raft_ctl_watch_prints_changes_until_sigint() {
     let (node, _dir) = alone();
     node.set("user/1", "ada");
     node.set("colour", "green");
@@ -353,7 +353,7 @@ fn raft_ctl_watch_prints_changes_and_summary_on_sigint() {
 }
 
 #[test]
-fn idle_raft_ctl_watch_exits_when_stdout_is_closed() {
+fn raft_ctl_watch_exits_when_stdout_is_closed() {
     let (node, _dir) = alone();
     node.set("k", "v");
     let mut watch = Process::start_with_read_mode(ctl(&node, &["watch", "--after", "0"]), ReadMode::OneLine);
@@ -362,7 +362,7 @@ fn idle_raft_ctl_watch_exits_when_stdout_is_closed() {
 }
 
 #[test]
-fn unreachable_watch_exits_3_and_shutdown_closes_watchers() {
+fn node_closes_watch_streams_at_shutdown() {
     let mut command = raft_ctl();
     run({
         command.args(["--nodes", "127.0.0.1:1", "--timeout", "300ms", "watch"]);

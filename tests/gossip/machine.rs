@@ -19,19 +19,19 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 /// Interval between two gossip rounds of a node.
 const PERIOD: RangeInclusive<Duration> = Duration::from_millis(80)..=Duration::from_millis(120);
 
-/// The gossip machine without bugs. `R` is its record type: `NoRecord` without a disk, or `Largest` with a disk.
+/// The gossip state machine without injected bugs. `R` is the type stored on disk: `Largest`, or `NoRecord` if the node has no disk.
 pub(crate) type Gossip<R = NoRecord> = GossipNode<NO_BUG, R>;
 
 /// Value of the `BUG` parameter for a correct node. The other values inject bugs, to prove that the checker can fail.
 pub(crate) const NO_BUG: u8 = 0;
 /// Bug: the node discards its number when it receives a smaller number.
 pub(crate) const BUG_FORGETS: u8 = 1;
-/// Bug: the node sends a number that no application requested.
+/// Bug: the node sends a number that it was never given.
 pub(crate) const BUG_INVENTS: u8 = 2;
 /// Bug: the node sends no messages.
 pub(crate) const BUG_SENDS_NOTHING: u8 = 3;
 
-/// The gossip machine. `BUG` selects the bug to inject, if any.
+/// The state machine of one gossip node. `BUG` selects the bug to inject, if any.
 #[derive(Clone, Debug)]
 pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     others: Vec<SocketAddr>,
@@ -40,7 +40,7 @@ pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     record: PhantomData<R>,
 }
 
-/// A record type for the machine. `of` returns the record to persist for a new number, or `None` if the node has no disk.
+/// The data that a node stores on disk. The method `of` returns the record for a new number, or `None` if the node has no disk.
 pub(crate) trait GossipRecord: Clone + Debug {
     fn of(largest: u64) -> Option<Self>;
 }

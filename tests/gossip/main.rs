@@ -1,5 +1,5 @@
-//! An example gossip protocol that shows how to add a protocol to netbelt. It has a machine, a simulation scenario with a checker, and
-//! tests over real UDP and over TCP with a disk. It uses no Raft code.
+//! An example gossip protocol that shows how to add a protocol to netbelt. It has a state machine, a simulation, and tests over real UDP
+//! and TCP. It uses no Raft code.
 
 mod machine;
 mod simulation;
@@ -17,7 +17,7 @@ use netbelt::protocol::{Input, Time};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
-fn node_responds_to_smaller_number_with_its_own() {
+fn node_replies_with_own_number_if_it_is_larger() {
     let other = SocketAddr::from(([10, 0, 0, 2], 1));
     let mut host = Host::new(Gossip::new([other], 1), 1);
     host.step(Time::ZERO, Input::Requested(Raise(7)));

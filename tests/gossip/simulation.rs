@@ -1,4 +1,4 @@
-//! Simulation of the gossip machine: the workload, the invariants, and a test that the checker detects injected bugs.
+//! Simulates the gossip protocol under faults and checks its invariants. Also tests that these checks detect injected bugs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -148,8 +148,8 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.largest_at_heal = world.machines().map(GossipNode::largest).max().unwrap_or_default();
     }
 
-    /// All nodes are running at this point. They may agree on a number above `largest_at_heal`, because such a number may have been in
-    /// flight when the faults ended.
+    /// Returns true if all nodes have the same number, and that number is at least `largest_at_heal`. It can be larger, because a larger
+    /// number may have been in flight when the faults ended.
     fn has_recovered(&self, world: &World<GossipNode<BUG>>) -> bool {
         let numbers: BTreeSet<_> = world.machines().map(GossipNode::largest).collect();
         numbers.len() == 1 && numbers.first() >= Some(&self.largest_at_heal)
@@ -170,7 +170,7 @@ fn plan() -> Plan {
 }
 
 #[test]
-fn gossip_keeps_properties_under_faults_and_converges() {
+fn nodes_converge_despite_random_faults() {
     const SEEDS: u64 = 300;
     let (mut total, mut crashes, mut seeds) = (Figures::default(), 0, 0);
     let threads = NonZeroUsize::new(2).unwrap();
@@ -187,7 +187,7 @@ fn gossip_keeps_properties_under_faults_and_converges() {
 }
 
 #[test]
-fn traces_are_equal_only_for_same_seed() {
+fn same_seed_gives_same_trace() {
     let hash = |seed| run::<Rumours<NO_BUG>>(seed, &plan()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
     for seed in 0..20 {
         assert_eq!(hash(seed), hash(seed), "seed {seed}");
@@ -235,7 +235,7 @@ fn message_to_unused_address_is_lost() {
         _ => None,
     });
     let [own, later] = started.collect::<Vec<_>>()[..] else { panic!("{trace:?}") };
-    let unused = 5 - later; // the two peers are numbered 2 and 3, in order of first appearance
+    let unused = 5 - later; // the trace numbers the two peers 2 and 3, in either order
     let count = |which: &dyn Fn(&What) -> bool| trace.iter().filter(|moment| which(&moment.what)).count();
     let lost = |node| count(&|what| matches!(what, What::Lost(f, Loss::Down) if (f.from, f.to) == (own, node)));
     let delivered = |node| count(&|what| matches!(what, What::Delivered(f) if f.to == node));

@@ -107,7 +107,7 @@ async fn wait_for_disk_threads() {
 }
 
 #[tokio::test]
-async fn killed_node_recovers_number_and_sends_it_to_wiped_node() {
+async fn node_recovers_its_number_from_disk_after_crash() {
     let dirs = [(); 3].map(|()| tempfile::tempdir().unwrap());
     let listeners = [(); 3].map(|()| bind((Ipv4Addr::LOCALHOST, 0).into()));
     let addrs = listeners.each_ref().map(|listener| listener.local_addr().unwrap());

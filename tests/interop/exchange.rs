@@ -49,27 +49,27 @@ fn guests_of(program: Program) {
 }
 
 #[test]
-fn tools_exchange_items_with_mainline_network() {
+fn tools_work_in_network_of_mainline_nodes() {
     guests_of(Program::Mainline);
 }
 
 #[test]
-fn tools_exchange_items_with_libtorrent_network() {
+fn tools_work_in_network_of_libtorrent_nodes() {
     guests_of(Program::Libtorrent);
 }
 
 #[test]
-fn tools_exchange_items_with_bittorrent_dht_network() {
+fn tools_work_in_network_of_bittorrent_dht_nodes() {
     guests_of(Program::BittorrentDht);
 }
 
 #[test]
-fn each_program_finds_items_of_all_others_in_mixed_network() {
+fn all_implementations_find_each_others_items() {
     let mut first = Program::Netbelt.start(&[]).unwrap();
     let mut writers = start_all(&Program::ALL, &[first.addr()]);
     let mut readers = start_all(&Program::ALL, &[first.addr()]);
-    // Store in parallel, because some queries have to time out. `mainline` drops the queries of libtorrent and bittorrent-dht, whose
-    // transaction ids have two bytes.
+    // Store in parallel, because each writer may wait for timeouts. The `mainline` crate ignores queries from libtorrent and
+    // bittorrent-dht, because their transaction ids have only two bytes.
     let stored: Vec<_> = thread::scope(|scope| {
         let store =
             |(program, node): &mut (Program, Box<dyn Node>)| store(&format!("{program:?}"), &["salted"], &mut **node);

@@ -299,7 +299,7 @@ fn load(port: u16, pid: &str, seconds: f64, mut write: impl FnMut(u64, &mut Vec<
 /// Generates puts of signed items. Each put has a higher sequence number than the stored item.
 struct Puts {
     key: SigningKey,
-    /// A token for each salt.
+    /// The node's write token for each item. The items differ only in their salt.
     tokens: Vec<Vec<u8>>,
 }
 

@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use crate::process::{Process, hex};
 use crate::program::{Node, Owned};
 
-/// Runs `dht-put` and `dht-get` with `entrance` as their bootstrap node.
+/// A DHT client that runs `dht-put` and `dht-get`. `entrance` is the address of their bootstrap node.
 pub(crate) struct Netbelt {
     entrance: SocketAddr,
     dir: TempDir,
@@ -37,7 +37,7 @@ impl Netbelt {
         Self { _node: Some(process), ..Self::guest(addr) }
     }
 
-    /// Uses the existing node at `entrance`, and starts no `dht-node`.
+    /// Creates a client that bootstraps from the existing node at `entrance`. Starts no `dht-node`.
     pub(crate) fn guest(entrance: SocketAddr) -> Self {
         Self { entrance, dir: TempDir::new().unwrap(), _node: None }
     }

@@ -10,7 +10,7 @@ use crate::mainline::Mainline;
 use crate::netbelt::Netbelt;
 use crate::process::Foreign;
 
-/// Timeout for every operation. It is long because some programs wait 15 s for a node that has exited.
+/// Timeout for every operation. It is long because some implementations wait 15 s for a response from a node that has exited.
 pub(crate) const PATIENCE: Duration = Duration::from_secs(40);
 
 /// An implementation of the Mainline DHT.

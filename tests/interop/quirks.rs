@@ -16,8 +16,8 @@ use crate::raw::{Dict, Raw, ask, at, bytes, contact, decode, dict, inner};
 
 const ID: [u8; 20] = [7; 20];
 
-/// Checks that `program` stores a large value that is split into an index item and chunk items. Every item must be a byte string (for
-/// `mainline`), be shorter than 1,000 bytes (for `bittorrent-dht`), and use its own token (for libtorrent).
+/// Checks that nodes of `program` accept a large value, which `dht-put` splits into several items. `mainline` requires each item to be a
+/// byte string. `bittorrent-dht` requires less than 1,000 bytes per item. libtorrent requires a separate write token for each item.
 fn takes_a_value_of_several_items(program: Program) {
     let Some(nodes) = program.network(3) else { return };
     let value: String = (0..1500).map(|number| format!("{number} ")).collect();
@@ -44,7 +44,7 @@ fn bittorrent_dht_stores_chunked_value() {
 
 /// By default, libtorrent bans an address for five minutes after 50 datagrams within ten seconds.
 #[test]
-fn libtorrent_does_not_ban_a_large_put() {
+fn large_put_does_not_trigger_libtorrent_rate_limit() {
     let Some(node) = Foreign::strict_libtorrent() else { return };
     let value: String = (0..6000).map(|number| format!("{number} ")).collect();
     let tools = Netbelt::guest(node.addr());
@@ -60,7 +60,7 @@ fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
     Some(("r", Value::Dict(said)))
 }
 
-/// `mainline` drops messages whose fields are missing or have other lengths.
+/// The `mainline` crate drops a message if a field is missing or has an unexpected length.
 #[test]
 fn messages_have_field_lengths_that_mainline_requires() {
     let has_value = AtomicBool::new(false);
@@ -96,9 +96,10 @@ fn messages_have_field_lengths_that_mainline_requires() {
 
 /// libtorrent ignores a put whose sequence number equals that of the stored item.
 #[test]
-fn dht_put_uses_higher_seq_than_stored_item() {
+fn dht_put_uses_higher_sequence_number_than_stored_item() {
     let Some(nodes) = Program::Libtorrent.network(1) else { return };
-    // pkarr uses microseconds as sequence numbers, so they are far higher than netbelt's, which are milliseconds.
+    // pkarr, another DHT client, uses the time in microseconds as its sequence number. netbelt uses milliseconds, which gives far lower
+    // numbers.
     let owned = Owned { key: [9; 32].into(), salt: String::new() };
     let mut mainline = Program::Mainline.start(&[nodes[0].addr()]).unwrap();
     let ahead = 1 << 52;
@@ -111,7 +112,7 @@ fn dht_put_uses_higher_seq_than_stored_item() {
 
 /// `bittorrent-dht` omits `nodes` from a response that contains a value.
 #[test]
-fn lookup_continues_after_value_response_without_nodes() {
+fn lookup_continues_if_response_has_value_but_no_nodes() {
     let owned = Owned { key: [8; 32].into(), salt: String::new() };
     let old = MutableItem::new(owned.key.clone(), b"old", 1, None);
     let has_old = Raw::start(move |method, args| match method {
@@ -135,7 +136,7 @@ fn lookup_continues_after_value_response_without_nodes() {
     assert_eq!(found["value"].as_str(), Some("new"));
 }
 
-/// Starts a mock node that ignores `get` and `put`, and responds to all other queries with the contact of `other`.
+/// Starts a mock node that ignores `get` and `put` queries. It responds to all other queries with the id and address of the node `other`.
 fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
     Raw::start(move |method, _| match method {
         b"get" | b"put" => None,
@@ -145,7 +146,7 @@ fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
 
 /// Transmission, rqbit and aria2 do not respond to `get`.
 #[test]
-fn node_that_ignores_get_is_still_used_for_routing() {
+fn lookup_can_route_through_node_that_ignores_get_queries() {
     let node = Netbelt::start(&[]);
     let id = decode(&ask(node.addr(), b"ping", "ping", dict([("id", bytes(ID))])));
     let id = at(inner(&id, "r"), "id").unwrap().try_into().unwrap();
@@ -155,17 +156,17 @@ fn node_that_ignores_get_is_still_used_for_routing() {
     assert_eq!(got["value"].as_str(), Some("behind"));
 }
 
-/// anacrolix does not respond to a put with an unknown token.
+/// The anacrolix DHT implementation does not respond to a put with an unknown token.
 #[test]
-fn put_without_response_is_reported_as_unanswered() {
+fn dht_put_reports_that_node_did_not_respond() {
     let raw = Raw::start(|method, args| if method == b"put" { None } else { stores(method, args) });
     let failure = Netbelt::guest(raw.addr).call("dht-put", &["--immutable", "hello", "--timeout", "5s"]).unwrap_err();
     assert!(failure.contains("did not answer"), "{failure}");
 }
 
-/// anacrolix rejects an immutable put without `seq`. netbelt cannot add `seq`, because `mainline` rejects an immutable put that has it.
+/// The anacrolix DHT implementation requires the field `seq` in an immutable put, but `mainline` forbids it. netbelt omits the field.
 #[test]
-fn immutable_put_succeeds_although_one_node_requires_seq() {
+fn immutable_put_succeeds_even_if_one_node_rejects_it() {
     let raw = Raw::start(|method, args| match method {
         b"put" if !args.contains_key(&b"seq"[..]) => Some(("e", Value::List(vec![Value::Int(203), bytes("no seq")]))),
         _ => stores(method, args),

@@ -36,7 +36,7 @@ impl<'a> Crate<'a> {
         match import {
             Some(import) if depth < 9 && import.path[0] == "crate" => {
                 let (module, left) = self.defining_module(&import.path, depth + 1)?;
-                // An imported module consumes its segment of the path. The name of an imported item stays in the rest of the path.
+                // If the imported name is a module, remove it from the rest of the path. If it is an item within a module, keep it.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,
@@ -113,7 +113,7 @@ impl<'a> Crate<'a> {
 /// A group of files that depend on each other.
 pub(crate) struct Cycle<'a> {
     pub(crate) files: Vec<&'a Path>,
-    /// One line of text for each dependency within the group, which lists the items used.
+    /// One line of text for each dependency within the group. Each line lists the items used.
     lines: Vec<String>,
 }
 
@@ -161,7 +161,7 @@ fn cycle_of_two_files_is_reported_with_line_numbers() {
 }
 
 #[test]
-fn parent_child_cycle_is_allowed_only_for_impl_of_parent_type() {
+fn child_module_may_add_methods_to_type_of_parent() {
     let parent = "mod child;\nuse child::Toy;\npub struct Home { toy: Toy }\npub struct Street;";
     let circle = cycles_of(&[("", ""), ("home", parent), ("home::child", "use super::Street;\npub struct Toy;")]);
     assert_eq!(circle.len(), 1, "{circle:?}");
@@ -185,7 +185,7 @@ fn indirect_cycle_through_three_files_is_detected() {
 }
 
 #[test]
-fn comments_strings_tests_and_reexports_cause_no_cycle() {
+fn comments_strings_and_tests_do_not_count_as_dependencies() {
     let files = [
         ("", "mod room; use std::fmt;"),
         ("room", "mod a; pub use a::A; mod b; pub use b::{B, c};\n#[cfg(test)]\nmod tests { use super::a::A; }"),
@@ -196,7 +196,7 @@ fn comments_strings_tests_and_reexports_cause_no_cycle() {
 }
 
 #[test]
-fn ranges_struct_updates_globs_and_macros_can_cause_cycles() {
+fn dependencies_are_found_in_unusual_syntax() {
     let back = "pub const N: u8 = 1;\nfn b() { crate::a::f() }";
     let there = [
         "fn f() { for _ in 0..crate::b::N {} }",

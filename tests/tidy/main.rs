@@ -14,7 +14,8 @@ use source::{File, load_module_tree};
 /// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
 
-/// Paths, and whether their code must be pure: no I/O, clock, entropy or unordered maps. The longest matching path decides.
+/// Source paths, each with a flag that is true if the code must be pure (no I/O, clock, system randomness or unordered maps). If several
+/// paths match a file, the longest one applies.
 const PURE: &[(&str, bool)] = &[
     ("crates/machines/src", true),
     ("crates/machines/src/mutants.rs", false),
@@ -103,7 +104,7 @@ fn files_have_no_dependency_cycles() {
 }
 
 #[test]
-fn pure_code_touches_no_clock_disk_network_or_hash_map() {
+fn pure_modules_use_no_io_clock_or_hash_map() {
     let mut wrong = BTreeSet::new();
     let mut pure = 0;
     for file in library(false).iter().filter(|file| is_pure(file)) {
@@ -123,7 +124,7 @@ fn pure_code_touches_no_clock_disk_network_or_hash_map() {
 }
 
 #[test]
-fn standard_streams_are_used_only_through_stdio() {
+fn standard_streams_are_used_only_through_stdio_module() {
     let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
     let mut wrong = Vec::new();
     for path in files(&root().join("src"), "rs") {
@@ -144,7 +145,7 @@ fn standard_streams_are_used_only_through_stdio() {
 }
 
 #[test]
-fn every_protocol_is_pure() {
+fn every_protocol_is_in_a_module_without_io() {
     let is_protocol = |two: &[source::Token]| two[0].text == "Protocol" && two[1].text == "for";
     let library = library(false);
     let protocols = library.iter().filter(|file| file.tokens.windows(2).any(is_protocol));
@@ -181,7 +182,7 @@ fn every_source_file_is_declared_as_module() {
 }
 
 #[test]
-fn test_script_names_every_test_crate() {
+fn test_script_runs_every_test_crate() {
     let script = fs::read_to_string(root().join("scripts/test.sh")).unwrap();
     let words: BTreeSet<_> = script.split_whitespace().collect();
     let crates = CRATES.iter().flat_map(|folder| fs::read_dir(root().join(folder).join("tests")).into_iter().flatten());
@@ -205,7 +206,7 @@ fn no_file_exceeds_line_limit() {
 }
 
 #[test]
-fn binaries_only_parse_and_call_the_library() {
+fn files_in_src_bin_are_short() {
     for path in files(&root().join("src/bin"), "rs") {
         let lines = fs::read_to_string(&path).unwrap().lines().count();
         assert!(lines <= 99, "{} has {lines} lines", path.display());

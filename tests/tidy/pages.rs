@@ -86,15 +86,14 @@ fn exports(file: &File, name: &str) -> bool {
         || file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport)
 }
 
-/// Returns true if `item` seems to be a member of the type `of`: it occurs in a file that defines the type or has an `impl` for it.
+/// Returns true if `item` is probably a member of the type `of`. Searches only the files that define the type or have an `impl` for it.
 fn has_member(of: &str, item: &str, library: &[File]) -> bool {
     let homes = library.iter().filter(|file| file.defines(of) || file.impl_types().contains(of));
     let is_declaration = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");
     homes.into_iter().any(|file| file.tokens.windows(2).any(is_declaration))
 }
 
-/// Returns true if `path` resolves to a module, to an item that a module defines or re-exports, or to a member of such an item. The longest
-/// possible prefix is treated as modules. The path may start at any module or at a type.
+/// Returns true if the Rust path `path` names an existing module, item or member of an item. The path need not start at the crate root.
 fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool {
     if foreign.contains(path[0]) {
         return true;

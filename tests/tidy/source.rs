@@ -210,7 +210,8 @@ impl File {
             used.iter().filter_map(|(_, named)| Some((named.alias.clone()?, named.path.clone()))).collect();
         let mut names = Vec::new();
         for (inner, mut named) in used.into_iter().chain(code) {
-            // Do not expand an import such as `use std;`, whose alias refers to itself.
+            // Replace an imported name with its full path. Skip the `use` that defines the name, such as `use std;`, which would expand
+            // itself.
             if let Some(path) = aliases.get(&named.path[0])
                 && named.alias.as_ref() != Some(&named.path[0])
             {

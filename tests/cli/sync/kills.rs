@@ -16,7 +16,7 @@ use crate::common::{Server, eventually, sync_peer, wait_for_output, within};
 
 /// Starts `peer` at its address in `addrs`, with the other addresses as its peers. Uses a free port if `addrs` is empty.
 fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
-    // Use a loopback address derived from the process id, so that no other connection takes the port of a killed peer.
+    // Use a loopback address that only this test process uses, so that no other socket can take the port of a killed peer.
     let [_, a, b, c] = std::process::id().to_be_bytes();
     eventually("a peer that starts", || {
         let mut command = sync_peer();
@@ -29,7 +29,7 @@ fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
     })
 }
 
-/// Replaces a file atomically and returns its previous content, so that no concurrent write can go unnoticed.
+/// Replaces a file atomically and returns its previous content. The test therefore knows exactly which content it has overwritten.
 fn replace(root: &Path, temp: &Path, name: &str, text: &str) -> Option<String> {
     fs::write(temp, text).unwrap();
     let path = root.join(name);

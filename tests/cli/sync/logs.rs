@@ -1,4 +1,4 @@
-//! Tests with torn, damaged, restored or copied event logs, and with peers that are connected only through a third peer.
+//! Tests peers whose event log is incomplete, damaged, restored from a backup or copied. Also tests relaying through a third peer.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -17,7 +17,7 @@ fn log_of(root: &Path) -> File {
 }
 
 #[test]
-fn torn_log_is_repaired_and_damaged_log_is_reported() {
+fn peer_recovers_from_incomplete_record_in_event_log() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "1")]);
@@ -26,7 +26,7 @@ fn torn_log_is_repaired_and_damaged_log_is_reported() {
     save(&b, &[("b", "2")]);
     folder.agree_on(&[("a", "1"), ("b", "2")]);
 
-    // Append a torn record that no peer has received.
+    // Append an incomplete record to the event log of peer 1, as a crash during a write would.
     second.process.kill();
     log_of(&b).write_all(br#"{"author":"12"#).unwrap();
     save(&b, &[("a", "3")]);
@@ -34,7 +34,7 @@ fn torn_log_is_repaired_and_damaged_log_is_reported() {
     assert_eq!(second.process.out.event("cut")["event"], "cut");
     folder.agree_on(&[("a", "3"), ("b", "2")]);
 
-    // Truncate a record that peer 0 has already received, so that peer 0 has more of this log than its author.
+    // Cut off the end of peer 1's event log. Peer 0 has already received the last record, so it has an event that peer 1 has lost.
     second.process.kill();
     let log = log_of(&b);
     log.set_len(log.metadata().unwrap().len() - 10).unwrap();
@@ -53,8 +53,8 @@ fn torn_log_is_repaired_and_damaged_log_is_reported() {
 }
 
 #[test]
-fn restoring_old_backup_neither_revives_nor_deletes_files() {
-    // Restore the whole directory, only `.sync`, or only the log.
+fn restoring_old_backup_does_not_undo_later_changes() {
+    // The three cases restore the whole directory, only `.sync`, or only the event log.
     for restored in ["", ".sync", ".sync/events.jsonl"] {
         let folder = Folder::of(2);
         let (a, b, backup) = (folder.dir(0), folder.dir(1), folder.home.path().join("backup"));
@@ -88,7 +88,7 @@ fn restoring_old_backup_neither_revives_nor_deletes_files() {
 }
 
 #[test]
-fn changes_in_copied_directory_and_original_both_sync() {
+fn peer_receives_changes_from_both_copies_of_directory() {
     let mut folder = Folder::of(2);
     let (a, b, clone) = (folder.dir(0), folder.dir(1), folder.dir(2));
     save(&a, &[("a", "1"), ("b", "1"), ("c", "1")]);
@@ -96,7 +96,7 @@ fn changes_in_copied_directory_and_original_both_sync() {
     folder.agree_on(&[("a", "1"), ("b", "1"), ("c", "1")]);
     second.stop();
     copy(&b, &clone);
-    // Run the copy first and then the original. Both use the same key.
+    // Start a peer in the copied directory, and later a peer in the original directory. Both peers have the same private key.
     save(&clone, &[("a", "of the copy")]);
     let mut third = folder.start(2, &[&first]);
     eventually("the copy's change", || match fs::read_to_string(a.join("a")) {

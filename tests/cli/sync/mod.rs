@@ -96,7 +96,7 @@ impl Folder {
         self.agree(&format!("all to have {files:?}"), |tree| texts(tree) == files);
     }
 
-    /// Waits until all directories have the same tree and that tree satisfies the predicate. Returns the tree.
+    /// Waits until all directories have the same contents and `predicate` accepts these contents. Returns the contents.
     #[track_caller]
     fn agree(&self, what: &str, predicate: impl Fn(&BTreeMap<String, String>) -> bool) -> BTreeMap<String, String> {
         eventually(what, || {
@@ -155,7 +155,7 @@ fn tree(root: &Path) -> BTreeMap<String, String> {
 }
 
 #[test]
-fn files_links_and_directories_sync_with_metadata() {
+fn all_file_types_are_synced_with_their_metadata() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     fs::create_dir_all(a.join("d/empty")).unwrap();
@@ -182,7 +182,7 @@ fn files_links_and_directories_sync_with_metadata() {
 }
 
 #[test]
-fn conflicting_offline_edits_keep_both_versions() {
+fn both_versions_are_kept_after_conflicting_edits() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("a.txt"), "old").unwrap();
     {
@@ -218,9 +218,9 @@ fn peers_find_each_other_on_ipv6_only_network() {
     check_discovery(&net);
 }
 
-/// Two copies of a directory with the same id never synchronise with each other, so both processes must log the reason.
+/// A copied directory has the same peer id as the original, so the two cannot synchronise. Both processes must log this reason.
 #[test]
-fn discovery_warns_about_running_copy_with_same_id() {
+fn peer_warns_if_it_discovers_peer_with_same_id() {
     let Some(net) = Net::of(1, &[]) else { return };
     let folder = Folder::of(1);
     let copy = folder.dir(1);
@@ -250,7 +250,7 @@ fn check_discovery(net: &Net) {
 }
 
 #[test]
-fn peer_killed_at_any_stage_eventually_has_all_files() {
+fn no_file_is_lost_if_peer_is_killed_during_sync() {
     let folder = Folder::of(2);
     let first = folder.start(0, &[]);
     for round in 0..20 {
@@ -274,7 +274,7 @@ fn peer_killed_at_any_stage_eventually_has_all_files() {
 }
 
 #[test]
-fn once_command_exits_when_in_sync_and_reports_failures() {
+fn once_subcommand_exit_code_shows_whether_sync_succeeded() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("a"), "text").unwrap();
     let first = folder.start(0, &[]);
@@ -288,7 +288,7 @@ fn once_command_exits_when_in_sync_and_reports_failures() {
 }
 
 #[test]
-fn untrusted_peer_is_notified_and_receives_no_files() {
+fn untrusted_peer_receives_no_files() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("secret"), "text").unwrap();
     sync(&["untrust", folder.dir(0).to_str().unwrap(), &folder.ids[1]]).expect(0);
@@ -362,7 +362,7 @@ fn mass_deletion_can_be_confirmed_while_peer_runs() {
 }
 
 #[test]
-fn json_output_reports_peers_scans_and_a_summary() {
+fn json_output_reports_connections_and_transfer_totals() {
     let folder = Folder::of(2);
     save(&folder.dir(0), &[("a", "1")]);
     let (mut first, mut second) = folder.start_two();

@@ -17,7 +17,7 @@ fn swap(root: &Path, one: &str, other: &str) {
 }
 
 #[test]
-fn swapped_names_and_case_changes_are_synced() {
+fn peer_follows_renames_that_swap_names_or_change_case() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "2"), ("file", "3"), ("dir/x", "4"), ("Case.txt", "5")]);
@@ -60,7 +60,7 @@ fn commands_resolve_paths_relative_to_working_directory() {
     assert_eq!(paths(&a, &["log", a.join("list").to_str().unwrap()]), ["list"]);
     assert!(paths(&a.join("d"), &["status"]).is_empty());
     sync(&["restore", a.to_str().unwrap(), a.to_str().unwrap()]).expect(2).expect_stderr(&["is the directory itself"]);
-    // `restore` without a path is an error, so that a faulty script restores nothing.
+    // `sync-peer restore` requires a path, so that a script that omits the path by mistake does not restore everything.
     let mut command = sync_peer();
     command.current_dir(&a).args(["restore", a.to_str().unwrap()]);
     run(command).expect(2);
@@ -72,7 +72,7 @@ fn commands_resolve_paths_relative_to_working_directory() {
         command.current_dir(folder.home.path()).args(["forget", dir, "peer0/own"]);
         run(command).expect(2).expect_stderr(&["can mean", "peer0/peer0/own or", "pass the absolute path"]);
     }
-    // `run` on a missing directory must not fall back to the synchronised directory that contains it.
+    // `sync-peer run` must fail for a missing directory. It must not synchronise the parent directory instead.
     let mut command = sync_peer();
     command.current_dir(&a).args(["run", a.join("missing").to_str().unwrap(), "--no-discovery"]);
     run(command).expect(6).expect_stderr(&["missing does not exist"]);
@@ -121,7 +121,7 @@ fn unusual_file_names_are_synced_unchanged() {
 }
 
 #[test]
-fn reserved_name_is_reported_and_other_files_still_sync() {
+fn file_with_reserved_name_does_not_block_other_files() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), (".SYNC/x", "2"), ("d/.Sync", "3"), ("d/b", "4")]);
@@ -129,7 +129,7 @@ fn reserved_name_is_reported_and_other_files_still_sync() {
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
-    // The reserved name makes the peer scan the root directory itself. A change of the root's permissions must still not be sent to peers.
+    // The reserved name `.SYNC` causes a scan of the root directory. This scan must not send the root directory's new permissions to peers.
     fs::set_permissions(&a, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     save(&a, &[("c", "5")]);
     eventually("what comes later", || if there().len() == 3 { Ok(()) } else { Err(format!("{:?}", there())) });
@@ -164,7 +164,7 @@ fn read_in(directory: &OwnedFd) -> rustix::io::Result<String> {
 }
 
 #[test]
-fn path_over_path_max_syncs_and_path_over_32_kib_is_reported() {
+fn long_paths_are_synced_up_to_32_kib() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let name = "deep".repeat(50);

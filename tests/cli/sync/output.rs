@@ -21,9 +21,9 @@ fn path_of(object: &Value) -> Vec<u8> {
     }
 }
 
-/// Two copies with the same id make a third peer lose its connection repeatedly, so the log must name the cause.
+/// Two processes with the same peer id repeatedly disconnect each other from a third peer. The warnings must name this cause.
 #[test]
-fn two_running_copies_of_a_directory_are_reported() {
+fn peers_warn_if_two_processes_use_same_id() {
     let folder = Folder::of(2);
     let second = folder.start(1, &[]);
     let first = folder.start(0, &[&second]);
@@ -100,7 +100,7 @@ fn json_output_preserves_exact_path_bytes() {
 }
 
 #[test]
-fn once_command_distinguishes_rejection_from_unreachable_peer() {
+fn once_subcommand_reports_why_connection_failed() {
     let folder = Folder::of(2);
     sync(&["untrust", folder.dir(0).to_str().unwrap(), &folder.ids[1]]).expect(0);
     let mut first = folder.start(0, &[]);
@@ -120,7 +120,7 @@ fn once_command_distinguishes_rejection_from_unreachable_peer() {
 }
 
 #[test]
-fn untrust_disconnects_peer_immediately() {
+fn untrust_subcommand_disconnects_peer_immediately() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     let (first, second) = folder.start_two();
@@ -136,7 +136,7 @@ fn untrust_disconnects_peer_immediately() {
 }
 
 #[test]
-fn documented_repair_restores_damaged_file_without_sending_it() {
+fn damaged_file_can_be_repaired_as_documented() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("file", "whole"), ("other", "1")]);
@@ -161,7 +161,7 @@ fn documented_repair_restores_damaged_file_without_sending_it() {
 }
 
 #[test]
-fn offline_status_counts_files_that_differ_from_log() {
+fn status_counts_changed_files_while_sync_is_stopped() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), ("b", "22"), ("c", "333")]);
@@ -182,7 +182,7 @@ fn offline_status_counts_files_that_differ_from_log() {
 }
 
 #[test]
-fn status_reports_whether_directory_is_settled() {
+fn status_shows_whether_all_work_is_done() {
     let folder = Folder::of(1);
     save(&folder.dir(0), &[("a", "1")]);
     let dir = folder.dir(0);
@@ -207,7 +207,7 @@ fn text_output_summarises_large_number_of_changes() {
 }
 
 #[test]
-fn new_id_is_rejected_while_directory_is_in_use() {
+fn peer_id_cannot_be_changed_while_sync_is_running() {
     let folder = Folder::of(1);
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();
@@ -219,7 +219,7 @@ fn new_id_is_rejected_while_directory_is_in_use() {
 }
 
 #[test]
-fn documented_repair_recovers_from_damaged_log() {
+fn damaged_event_log_can_be_repaired_as_documented() {
     let mut folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1")]);
@@ -248,16 +248,16 @@ fn documented_repair_recovers_from_damaged_log() {
 }
 
 #[test]
-fn wait_command_reports_that_no_peer_is_connected() {
+fn wait_subcommand_reports_that_no_peer_is_connected() {
     let folder = Folder::of(2);
     let _first = folder.start(0, &[]);
     let result = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);
     result.expect(3).expect_stderr(&["no peer is connected to"]);
 }
 
-/// Both peers must log the advice, and following the advice must fix the mismatch.
+/// The warning contains a command that corrects the folder name. Both peers must log this command, and the command must work.
 #[test]
-fn folder_name_mismatch_is_reported_with_advice() {
+fn peers_warn_if_their_folder_names_differ() {
     let folder = Folder::of(2);
     let b = folder.dir(1);
     let name = |name: &str| sync(&["init", b.to_str().unwrap(), "--folder", name]).expect(0).stdout;

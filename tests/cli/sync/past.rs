@@ -13,7 +13,7 @@ use super::{Folder, sync};
 use crate::common::{Server, eventually, sync_peer};
 use crate::pool::terminal::Terminal;
 
-/// Runs `pair` in two new directories with `answers` as user input. Returns the exit code, events and stderr of each side.
+/// Runs `sync-peer pair` in two new directories, with `answers` on stdin. Returns the exit code, events and stderr of each process.
 fn pair(
     answers: [&str; 2],
     folders: [&str; 2],
@@ -79,7 +79,7 @@ fn peers_trust_each_other_after_confirming_pairing_code() {
 }
 
 #[test]
-fn pairing_fails_without_confirmation_or_with_other_folder() {
+fn pairing_fails_if_user_declines_or_folder_names_differ() {
     let no_peers = [String::new(), String::new()];
     for answers in [["yes", "no"], ["no", "yes"], ["", "yes"]] {
         let (home, sides) = pair(answers, ["notes", "notes"], &[]);
@@ -97,7 +97,7 @@ fn pairing_fails_without_confirmation_or_with_other_folder() {
 }
 
 #[test]
-fn pairing_with_run_process_fails_with_advice() {
+fn pairing_fails_if_other_side_is_not_in_pairing_mode() {
     let folder = Folder::of(2);
     let running = folder.start(0, &[]);
     let dir = folder.dir(1);
@@ -107,7 +107,7 @@ fn pairing_with_run_process_fails_with_advice() {
 }
 
 #[test]
-fn yes_typed_before_pairing_code_appears_is_ignored() {
+fn confirmation_is_ignored_if_typed_before_code_is_shown() {
     let folder = Folder::of(2);
     fs::remove_file(folder.dir(0).join(".sync/peers.jsonl")).unwrap();
     let terminal = Terminal::open(folder.home.path());
@@ -129,7 +129,7 @@ fn yes_typed_before_pairing_code_appears_is_ignored() {
 }
 
 #[test]
-fn pairing_timeout_reports_peer_with_other_folder_name() {
+fn pairing_timeout_error_mentions_folder_name_mismatch() {
     let home = tempfile::tempdir().unwrap();
     let dirs = ["notes", "photos"].map(|name| home.path().join(name));
     let pair = |dir: &PathBuf| {
@@ -187,7 +187,7 @@ impl FolderWithHistory {
 }
 
 #[test]
-fn blame_shows_line_authors_and_why_shows_last_change() {
+fn blame_subcommand_shows_author_of_each_line() {
     let past = FolderWithHistory::new();
     let id = past.folder.ids[1].clone();
     sync(&["trust", past.folder.dir(0).to_str().unwrap(), &id, "--name", "ben"]).expect(0);
@@ -209,7 +209,7 @@ fn blame_shows_line_authors_and_why_shows_last_change() {
 }
 
 #[test]
-fn ls_remote_shows_offline_peer_as_of_its_last_change() {
+fn ls_subcommand_shows_last_known_files_of_offline_peer() {
     let FolderWithHistory { folder, _peers: peers } = FolderWithHistory::new();
     let (dir, ben) = (folder.dir(0), folder.ids[1].clone());
     let ls = |id: &str, code| sync(&["ls", dir.to_str().unwrap(), "--remote", id]).expect(code);
@@ -219,7 +219,7 @@ fn ls_remote_shows_offline_peer_as_of_its_last_change() {
     assert!(ls(&"7".repeat(64), 1).stderr.contains("are unknown"));
 }
 
-/// One request can list only a limited number of content ids, so `checkout` must split its requests.
+/// One request to a peer can ask for only a limited number of file versions, so `sync-peer checkout` must send several requests.
 #[test]
 fn checkout_fetches_thousands_of_old_versions_from_peer() {
     let folder = Folder::in_memory(2);
@@ -243,13 +243,13 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
 }
 
 #[test]
-fn ls_diff_and_checkout_work_on_past_states() {
+fn history_subcommands_can_show_earlier_state_of_directory() {
     let past = FolderWithHistory::new();
     let (first, out) = (past.first_event_id("d/large"), past.folder.home.path().join("old"));
     let at = ["--at", &*first];
     assert_eq!(past.run_subcommand("ls", &at, 0).lines().count(), 3);
     assert_eq!(past.run_subcommand("ls", &[], 0).lines().count(), 1);
-    // Times are shown in whole seconds. `--at` selects the state at the end of that second.
+    // `blame` prints times in whole seconds. Given such a time, `--at` must include all changes within that second.
     let blame = past.run_subcommand("blame", &["list"], 0);
     let newest = blame.lines().next().unwrap().split_whitespace().nth(2).unwrap();
     assert!(past.run_subcommand("ls", &["--at", newest, "list"], 0).contains(" 22 "), "{blame}");
@@ -274,7 +274,7 @@ fn files_containing(text: &str, dir: &Path) -> String {
 }
 
 #[test]
-fn forget_erases_content_on_all_peers() {
+fn forget_subcommand_erases_file_content_on_all_peers() {
     let past = FolderWithHistory::new();
     let dirs = [past.folder.dir(0), past.folder.dir(1)];
     assert!(dirs.iter().any(|dir| !files_containing("0123456789", dir).is_empty()), "it is in the history");

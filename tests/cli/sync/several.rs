@@ -7,7 +7,7 @@ use super::{Folder, save, sync};
 use crate::common::{Server, WAIT_TIMEOUT, eventually, run, sync_peer};
 
 #[test]
-fn run_of_two_directories_continues_when_one_is_moved() {
+fn second_directory_keeps_syncing_if_first_is_moved() {
     let folders = [Folder::of(2), Folder::of(2)];
     save(&folders[0].dir(0), &[("a", "1")]);
     save(&folders[1].dir(1), &[("b", "2")]);
@@ -49,7 +49,7 @@ fn run_of_two_directories_continues_when_one_is_moved() {
 }
 
 #[test]
-fn once_with_two_directories_synchronises_both() {
+fn once_subcommand_can_synchronise_two_directories() {
     let folders = [Folder::of(2), Folder::of(2)];
     let servers = folders.each_ref().map(|folder| {
         save(&folder.dir(0), &[("a", "1")]);

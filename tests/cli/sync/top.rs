@@ -9,7 +9,7 @@ use crate::common::{Process, run, signal, sync_peer};
 use crate::pool::terminal::Terminal;
 
 #[test]
-fn top_shows_peers_and_conflicts_and_q_leaves_sync_running() {
+fn top_subcommand_shows_peers_and_conflicts() {
     let folder = Folder::of(2);
     let (_first, mut second) = folder.start_two();
     save(&folder.dir(0), &[("a", "1")]);
@@ -34,7 +34,7 @@ fn top_shows_peers_and_conflicts_and_q_leaves_sync_running() {
 }
 
 #[test]
-fn top_restores_terminal_on_every_kind_of_exit() {
+fn top_subcommand_always_restores_terminal_on_exit() {
     let folder = Folder::of(1);
     let mut first = folder.start(0, &[]);
     let terminal = Terminal::open(folder.home.path());
@@ -56,7 +56,7 @@ fn top_restores_terminal_on_every_kind_of_exit() {
 }
 
 #[test]
-fn top_uses_the_whole_terminal_after_a_resize() {
+fn top_subcommand_fills_terminal_after_resize() {
     let folder = Folder::of(1);
     let _first = folder.start(0, &[]);
     let terminal = Terminal::open(folder.home.path());
@@ -72,7 +72,7 @@ fn top_uses_the_whole_terminal_after_a_resize() {
 }
 
 #[test]
-fn top_without_terminal_prints_one_line_per_event() {
+fn top_subcommand_prints_plain_lines_without_terminal() {
     let folder = Folder::of(2);
     let command = |json: bool| {
         let mut command = sync_peer();

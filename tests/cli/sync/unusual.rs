@@ -76,7 +76,7 @@ fn content_change_is_detected_despite_same_size_and_mtime() {
 }
 
 #[test]
-fn change_of_hard_linked_file_syncs_under_both_names() {
+fn change_to_hard_linked_file_is_synced_for_both_paths() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("one", "1")]);
@@ -93,7 +93,7 @@ fn change_of_hard_linked_file_syncs_under_both_names() {
     folder.agree_on(&[("three", "2"), ("two", "3")]);
 }
 
-/// After the rename, both hard links match the same old file. The process must not crash when that file is reported as moved twice.
+/// After the rename, two hard links both look like the new location of the same file. This must not crash `sync-peer`.
 #[test]
 fn rename_of_directory_with_hard_links_is_synced() {
     let folder = Folder::of(2);
@@ -113,9 +113,9 @@ fn rename_of_directory_with_hard_links_is_synced() {
     }
 }
 
-/// The file system reuses the inodes of deleted files. A new file with a reused inode must not be mistaken for a renamed file.
+/// The file system reuses the inodes of deleted files. In this test, the new files also have the same size and mtime as the deleted files.
 #[test]
-fn new_file_with_reused_inode_size_and_mtime_is_read() {
+fn new_file_is_not_mistaken_for_renamed_file_with_same_inode() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let unpack = |version: &str| {
@@ -153,7 +153,7 @@ fn git_ignores_sync_state_directory() {
 }
 
 #[test]
-fn special_files_are_reported_and_do_not_block_other_files() {
+fn fifos_and_sockets_do_not_block_other_files() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1")]);
@@ -167,12 +167,12 @@ fn special_files_are_reported_and_do_not_block_other_files() {
     save(&folder.dir(1), &[("pipe", "2"), ("b", "3")]);
     eventually("what is not in the way", || fs::read(a.join("b")));
     assert!(!a.join("pipe").is_file());
-    // `wait` reports the failure without waiting for its timeout.
+    // `sync-peer wait` must fail at once, not after its timeout.
     let dir = folder.dir(1);
     let waited = sync(&["wait", dir.to_str().unwrap(), "--timeout", "1h"]).expect(1);
     waited.expect_stderr(&["some files could not be synchronised on the other side"]);
     second.stop();
-    // `once` fails too, because the directories differ and waiting would not help.
+    // `sync-peer once` must fail too, because the FIFO prevents the directories from ever becoming equal.
     let result = run(folder.command(1, &[&first], "once")).expect(1);
     assert!(result.stderr.contains("some files could not be synchronised on the other side"), "{}", result.stderr);
     let _second = folder.start(1, &[&first]);
@@ -226,7 +226,7 @@ fn nested_dot_sync_directory_is_reported() {
         .expect_stderr(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
 }
 
-/// The directory must be announced before its file. Otherwise the file appears to conflict with the old symlink.
+/// A peer must send the new directory before the file in it. Otherwise the file appears to conflict with the old symlink.
 #[test]
 fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);

@@ -87,7 +87,7 @@ fn tshark_reads_capture_without_errors() {
 }
 
 #[test]
-fn unwritable_capture_is_reported_and_summary_is_printed() {
+fn listener_exits_with_error_if_pcap_file_is_unwritable() {
     let mut server = listener(&["--pcap", "/dev/full"]);
     client("127.0.0.1:0").send_to(b"x", server.addr).unwrap();
     assert_eq!(server.process.wait_for_exit().code(), Some(6));
@@ -108,7 +108,7 @@ fn unwritable_capture_is_reported_and_summary_is_printed() {
 }
 
 #[test]
-fn append_continues_existing_capture() {
+fn append_option_continues_existing_pcap_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");
     for text in ["one", "two"] {
@@ -122,7 +122,7 @@ fn append_continues_existing_capture() {
 }
 
 #[test]
-fn append_removes_incomplete_last_record() {
+fn append_option_removes_incomplete_last_record() {
     let dir = tempfile::tempdir().unwrap();
     let (pcap, out) = (dir.path().join("packets.pcap"), dir.path().join("lines"));
     let receive = |text: &str| {
@@ -148,7 +148,7 @@ fn append_removes_incomplete_last_record() {
 }
 
 #[test]
-fn sigint_interrupts_wait_for_named_pipe_reader() {
+fn sigint_stops_listener_while_it_waits_to_open_fifo() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());

@@ -74,7 +74,7 @@ fn payload_is_shown_as_hex_if_binary_or_requested() {
 }
 
 #[test]
-fn truncated_datagram_is_marked_and_shows_full_length() {
+fn listener_reports_original_length_of_truncated_datagram() {
     let mut server = listener(&["--size", "4"]);
     let client = client("127.0.0.1:0");
     client.send_to(b"four", server.addr).unwrap();
@@ -106,7 +106,7 @@ fn largest_datagram_is_received_without_truncation() {
 }
 
 #[test]
-fn listener_stops_after_exactly_count_packets() {
+fn count_option_stops_listener_after_that_many_packets() {
     let mut server = listener(&["--count", "3"]);
     let client = client("127.0.0.1:0");
     for _ in 0..10 {
@@ -130,7 +130,7 @@ fn listener_stops_after_duration() {
 }
 
 #[test]
-fn signal_stops_listener_without_losing_queued_packets() {
+fn listener_prints_queued_packets_before_exiting_on_signal() {
     for signal in ["INT", "TERM"] {
         let mut server = listener(&[]);
         let client = client("127.0.0.1:0");
@@ -151,7 +151,7 @@ fn signal_stops_listener_without_losing_queued_packets() {
 }
 
 #[test]
-fn statistics_are_printed_on_sigusr1_and_at_stats_interval() {
+fn listener_prints_statistics_periodically_or_on_sigusr1() {
     let mut server = listener(&[]);
     let client = client("127.0.0.1:0");
     client.send_to(b"one", server.addr).unwrap();
@@ -201,7 +201,7 @@ fn listener_exits_quietly_when_stdout_is_closed() {
 }
 
 #[test]
-fn out_option_writes_packets_to_file_and_summary_to_stdout() {
+fn out_option_writes_packets_to_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.jsonl");
     std::fs::write(&file, "").unwrap(); // an existing empty file, such as mktemp creates, must be accepted
@@ -252,7 +252,7 @@ fn idle_listener_exits_when_stdout_is_closed() {
         assert_eq!(process.wait_for_exit().code(), Some(0));
         assert_eq!(process.err.text(), "");
     }
-    // With `--quiet` or `--out`, the listener keeps running if a script closes stdout after the ready line.
+    // With `--quiet` or `--out`, the listener must keep running if a script closes its stdout after start-up.
     let dir = tempfile::tempdir().unwrap();
     let out = dir.path().join("out");
     for arguments in [&["--quiet"][..], &["--out", out.to_str().unwrap()]] {
@@ -283,7 +283,7 @@ fn listener_notifies_systemd_of_start_and_stop() {
 }
 
 #[test]
-fn localhost_binds_ipv4_without_fallback_if_port_is_in_use() {
+fn listener_binds_only_ipv4_address_for_localhost() {
     let mut command = udp_listen();
     command.args(["--listen", "localhost:0", "--json"]);
     let server = Server::start(command);
@@ -309,7 +309,7 @@ fn unwritable_out_file_is_reported() {
 }
 
 #[test]
-fn dual_stack_listener_shows_plain_ipv4_and_ipv6_addresses() {
+fn dual_stack_listener_shows_ipv4_addresses_unmapped() {
     let mut command = udp_listen();
     command.args(["--listen", "[::]:0", "--json"]);
     let mut server = Server::start(command);

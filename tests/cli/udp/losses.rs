@@ -3,7 +3,7 @@
 use super::{listener, send, stop_listener};
 
 #[test]
-fn received_plus_dropped_equals_sent() {
+fn every_datagram_is_counted_as_received_or_dropped() {
     for mode in [&["--rcvbuf", "16KiB"][..], &["--rcvbuf", "16KiB", "--quiet"]] {
         let mut server = listener(mode);
         server.process.signal("STOP");

@@ -22,7 +22,7 @@ fn start_listener(arguments: &[&str]) -> Server {
 }
 
 #[test]
-fn multicast_reaches_all_members_and_gets_no_reply() {
+fn multicast_datagram_reaches_all_listeners_in_group() {
     if !lo_has_multicast() {
         return;
     }
@@ -40,7 +40,7 @@ fn multicast_reaches_all_members_and_gets_no_reply() {
 }
 
 #[test]
-fn listener_ignores_group_joined_only_by_another_process() {
+fn listener_ignores_multicast_groups_it_has_not_joined() {
     if !lo_has_multicast() {
         return;
     }
@@ -53,7 +53,7 @@ fn listener_ignores_group_joined_only_by_another_process() {
 }
 
 #[test]
-fn an_ipv6_group_is_joined_through_its_interface() {
+fn listener_can_join_ipv6_multicast_group() {
     let probe = UdpSocket::bind("[::1]:0").unwrap();
     if probe.join_multicast_v6(&"ff15::7:7".parse().unwrap(), 1).is_err() {
         return eprintln!("SKIPPED: the loopback interface takes no IPv6 multicast here");
@@ -75,7 +75,7 @@ fn an_ipv6_group_is_joined_through_its_interface() {
 }
 
 #[test]
-fn broadcast_requires_option_and_gets_no_reply() {
+fn sending_to_broadcast_address_requires_broadcast_option() {
     let mut command = udp_listen();
     command.args(["--json", "--listen", "0.0.0.0:0", "--reply", "echo"]);
     let mut server = Server::start(command);

@@ -53,7 +53,7 @@ fn reply_is_sent_from_destination_address_of_request() {
 }
 
 #[test]
-fn datagram_from_listeners_own_port_gets_no_reply() {
+fn listener_does_not_reply_if_source_port_equals_its_own() {
     let mut server = listener(&["--reply", "echo"]);
     let twin = client(&format!("127.0.0.2:{}", server.addr.port())); // the listener's port, on another local address
     twin.send_to(b"quarrel?", server.addr).unwrap();

@@ -6,7 +6,7 @@ use super::{client, events, listener, next_datagram, send, stop_listener};
 use crate::common::{Process, Server, run, run_with, udp_listen, udp_send};
 
 #[test]
-fn arguments_form_one_datagram_and_count_repeats_it() {
+fn arguments_are_joined_into_one_datagram() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
     let sent = send(&[&addr, "hello", "there"]).expect(0);
@@ -28,7 +28,7 @@ fn arguments_form_one_datagram_and_count_repeats_it() {
 }
 
 #[test]
-fn each_line_of_stdin_is_a_datagram_byte_for_byte() {
+fn each_stdin_line_is_sent_as_one_datagram() {
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();
     command.args(["--json", &receiver.local_addr().unwrap().to_string()]);
@@ -44,7 +44,7 @@ fn each_line_of_stdin_is_a_datagram_byte_for_byte() {
 }
 
 #[test]
-fn oversized_line_is_reported_after_earlier_lines_are_sent() {
+fn sender_stops_with_error_at_oversized_line() {
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();
     command.arg(receiver.local_addr().unwrap().to_string());
@@ -116,7 +116,7 @@ fn sender_stops_after_duration() {
 }
 
 #[test]
-fn reply_is_printed_as_text_or_as_json_with_round_trip_time() {
+fn sender_prints_reply_as_text_or_json() {
     let server = listener(&["--reply", "echo"]);
     let addr = server.addr.to_string();
     assert_eq!(send(&[&addr, "hello", "--wait-reply", "10s"]).expect(0).stdout, "hello\n");
@@ -148,7 +148,7 @@ fn replies_are_printed_while_stdin_is_open() {
 }
 
 #[test]
-fn missing_reply_times_out_with_exit_124() {
+fn sender_times_out_if_no_reply_arrives() {
     let silent = client("127.0.0.1:0");
     let addr = silent.local_addr().unwrap().to_string();
     let waited = send(&["--json", &addr, "hello", "--wait-reply", "50ms"])
@@ -160,7 +160,7 @@ fn missing_reply_times_out_with_exit_124() {
 }
 
 #[test]
-fn fewer_replies_than_datagrams_time_out_with_exit_124() {
+fn sender_times_out_if_some_replies_are_missing() {
     let server = listener(&["--reply", "echo", "--reply-rate", "3"]);
     let addr = server.addr.to_string();
     let waited = send(&["--json", &addr, "x", "--count", "20", "--wait-reply", "200ms"]).expect(124);
@@ -172,7 +172,7 @@ fn fewer_replies_than_datagrams_time_out_with_exit_124() {
 
 #[test]
 fn closed_port_is_reported() {
-    // A socket that is connected to another address reserves the port, but the port appears closed to `udp-send`.
+    // Reserve a port with a socket that is connected to another address. The kernel then rejects datagrams from `udp-send` to this port.
     let port_holder = client("127.0.0.1:0");
     port_holder.connect("127.0.0.1:1").unwrap();
     let addr = port_holder.local_addr().unwrap().to_string();
@@ -205,7 +205,7 @@ fn interrupted_sender_prints_partial_summary() {
 }
 
 #[test]
-fn an_interrupt_does_not_wait_for_stdin() {
+fn sigint_stops_sender_while_it_waits_for_stdin() {
     use std::io::Write;
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();

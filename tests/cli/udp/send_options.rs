@@ -46,7 +46,7 @@ fn bit_rate_is_calculated_from_payload_size() {
 }
 
 #[test]
-fn datagram_above_mtu_is_rejected_only_with_df_option() {
+fn oversized_datagram_is_rejected_if_fragmentation_is_off() {
     let Some(net) = Net::of(2, &[]) else { return };
     for (to, longest) in [("10.99.0.2:9000", 1472), ("[fd00:99::2]:9000", 1452)] {
         let mut command = udp_listen();

@@ -1,4 +1,5 @@
-//! Tests `udp-send --stamp`, and the loss, reordering and jitter that `udp-listen` calculates from the stamps.
+//! Tests `udp-send --stamp`, which puts a sequence number and the send time into each datagram. From these, `udp-listen` calculates loss,
+//! reordering and jitter.
 
 use std::net::SocketAddr;
 use std::process::Command;
@@ -11,16 +12,16 @@ use super::{client, events, listener, send, stop_listener};
 use crate::common::net::Net;
 use crate::common::{Process, Server, WAIT_TIMEOUT, run, udp_listen, udp_send};
 
-/// How many times a sender transmits its end report, which contains the number of datagrams sent.
+/// Number of copies of the end report. This last datagram of `udp-send --stamp` contains the total number of datagrams sent.
 const END_REPORTS: usize = 6;
 
-/// Returns the sequence number of a stamped datagram, or `None` for an end report.
+/// Returns the sequence number in a datagram from `udp-send --stamp`, or `None` for the final datagram with the total count.
 fn number(datagram: &[u8]) -> Option<u64> {
     assert_eq!(&datagram[..7], b"NBSTAMP");
     (datagram[7] == 1).then(|| u64::from_be_bytes(datagram[16..24].try_into().unwrap()))
 }
 
-/// Builds a stamp in the format of docs/udp.md, with machine id 0 (unknown).
+/// Builds the payload header of `udp-send --stamp` (see docs/udp.md). The field for the sender's machine id is 0, which means unknown.
 fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     let mut bytes = b"NBSTAMP\x01".to_vec();
     for field in [run, number, 0, since.as_nanos() as u64, 0] {
@@ -29,10 +30,10 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     bytes
 }
 
-/// Starts a relay that forwards one stamped run to `to`, and returns the relay's address and thread.
+/// Starts a relay that forwards the datagrams of one `udp-send --stamp` process to `to`. Returns the relay's address and thread.
 ///
-/// For each received sequence number, `select` returns the numbers of the datagrams to forward. Of the sender's end reports, only the last
-/// `ends` are forwarded.
+/// For each received sequence number, `select` returns the numbers of the datagrams to forward. The sender finishes with several copies of
+/// its total count, and the relay forwards `ends` of them.
 fn relay(
     to: SocketAddr,
     ends: usize,
@@ -65,7 +66,7 @@ fn relay(
     (addr, std::thread::spawn(pass))
 }
 
-/// Faults for a run of 200 datagrams. Drops 1, 50 to 54 and 200. Sends 60 twice and 61 three times. Sends 70 after 71, and 80 after 83.
+/// Returns the datagrams that the relay forwards when datagram `number` of 200 arrives. This causes loss, duplicates and reordering.
 fn faults(number: u64) -> Vec<u64> {
     match number {
         1 | 50..=54 | 70 | 80 | 200 => vec![],
@@ -97,7 +98,7 @@ fn loss_reordering_and_duplicates_are_counted_exactly() {
     assert!(0.0 < p50 && p50 <= max && max < WAIT_TIMEOUT.as_micros() as f64, "{run}");
 }
 
-/// Sends a stamped run through the `tc` queueing discipline `queue`, and returns the listener's statistics for the run.
+/// Runs `udp-send --stamp` through the `tc` queueing discipline `queue`, and returns the listener's statistics for this sender.
 /// Prints a skip message and returns `None` if the kernel does not support `queue`.
 fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Value> {
     let mut command = udp_listen();
@@ -122,7 +123,7 @@ fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Valu
 }
 
 #[test]
-fn netem_faults_are_counted() {
+fn listener_counts_faults_injected_by_netem() {
     let Some(net) = Net::of(2, &[]) else { return };
     // The three cases: drop every second datagram, duplicate every datagram, and delay every second datagram so that others overtake it.
     for (fault, expected) in [
@@ -150,7 +151,7 @@ fn full_send_queue_causes_loss_but_no_error() {
 }
 
 #[test]
-fn text_output_prints_run_statistics_before_totals() {
+fn text_summary_shows_statistics_for_each_sender() {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--quiet"]);
     let mut process = Process::start(command);
@@ -168,7 +169,7 @@ fn text_output_prints_run_statistics_before_totals() {
 }
 
 #[test]
-fn trailing_loss_is_not_counted_without_end_report() {
+fn loss_of_last_datagram_is_missed_if_total_is_unknown() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 0, faults);
     send(&[&addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0);
@@ -178,7 +179,7 @@ fn trailing_loss_is_not_counted_without_end_report() {
 }
 
 #[test]
-fn run_with_only_end_report_counts_all_datagrams_as_lost() {
+fn listener_reports_full_loss_if_only_total_count_arrives() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 1, |_| vec![]);
     send(&[&addr, "--stamp", "--count", "20"]).expect(0);
@@ -189,7 +190,7 @@ fn run_with_only_end_report_counts_all_datagrams_as_lost() {
 }
 
 #[test]
-fn interrupted_senders_each_report_their_own_sent_count() {
+fn each_sender_reports_its_total_when_interrupted() {
     let mut server = listener(&["--quiet", "--stats", "20ms"]);
     let start = || {
         let mut command = udp_send();
@@ -247,7 +248,7 @@ fn jitter_matches_rfc_3550_formula() {
 }
 
 #[test]
-fn datagrams_sent_before_listener_start_do_not_count_as_lost() {
+fn listener_does_not_count_loss_from_before_it_started() {
     let mut server = listener(&["--quiet"]);
     let client = client("127.0.0.1:0");
     for number in [501, 502, 504] {
@@ -259,7 +260,7 @@ fn datagrams_sent_before_listener_start_do_not_count_as_lost() {
 }
 
 #[test]
-fn valid_stamp_is_decoded_and_invalid_stamp_is_shown_raw() {
+fn listener_decodes_sequence_number_only_from_valid_header() {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--count", "2"]);
     let mut process = Process::start(command);
@@ -278,7 +279,7 @@ fn valid_stamp_is_decoded_and_invalid_stamp_is_shown_raw() {
 }
 
 #[test]
-fn echoed_stamps_report_round_trip_times() {
+fn sender_measures_round_trip_time_of_each_echo() {
     let server = listener(&["--quiet", "--reply", "echo"]);
     let addr = server.addr.to_string();
     let result = send(&["--json", &addr, "--stamp", "--count", "20", "--wait-reply", "10s"]).expect(0);
@@ -296,7 +297,7 @@ fn echoed_stamps_report_round_trip_times() {
 }
 
 #[test]
-fn sender_succeeds_if_listener_exits_before_end_report() {
+fn sender_succeeds_if_listener_exits_after_last_datagram() {
     let mut server = listener(&["--quiet", "--count", "3"]);
     send(&[&server.addr.to_string(), "--stamp", "--count", "3"]).expect(0);
     assert_eq!(server.process.wait_for_exit().code(), Some(0));
