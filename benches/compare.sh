@@ -1,11 +1,11 @@
 #!/bin/sh
 # Compares builds of netbelt with each other. The first build is the reference, and its tools generate the load for all builds.
 # Usage: benches/compare.sh DIR DIR...     (each DIR contains the tools of one build; name the first DIR twice to see the noise)
-# Environment: ROUNDS (15); TURNS in each round (6); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default: target).
-# With a directory in memory, the writes vary less and depend more on the build.
+# Environment: ROUNDS (15); TURNS in each round (6); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default:
+# target). If BENCH_DIR is in memory, the write rates vary less and depend more on the build.
 #
-# The speed of a shared machine changes within seconds. Therefore the servers of all builds run at the same time, and get their load in
-# short turns. Each round starts new servers, because a process can have a lucky place in memory.
+# The speed of a shared machine changes within seconds. Therefore the servers of all builds run at the same time, and receive load in short
+# turns. Each round starts new servers, because the memory layout of a process affects its speed.
 set -eu
 
 name=compare.sh
@@ -40,7 +40,7 @@ record() {
     printf '%s\t%s\t%s\t%s\n' "$1" "$build" "$round" "$2" >>"$dir/rates"
 }
 rate() { jq "select(.event == \"summary\" and .errors == 0) | .$1"; }
-# Each start has new ports, because the system may keep the previous ones for a while.
+# Use new ports for each start, because the previous ports may still be in use for a while.
 port=$((20000 + $$ % 5000))
 addr() { echo "127.0.0.1:$((port + 3 * build + $1))"; }
 # start_cluster TOOL NODES
@@ -82,7 +82,7 @@ await() {
     echo) eventually "$reference/tcp-echo" send "$(addr 1)" x || fail "$bin/tcp-echo is not ready" ;;
     esac
 }
-# measure KIND CLIENTS: one turn.
+# measure KIND CLIENTS: measures the current build for one turn.
 measure() {
     case $load in
     raft)
@@ -102,7 +102,7 @@ measure() {
 }
 printf '%s\n' "$@" >"$dir/builds"
 builds=$#
-# for_each_build COMMAND...: the order is random, because a build may disturb the next one.
+# for_each_build COMMAND...: runs COMMAND for each build. The order is random, because a build may disturb the next one.
 for_each_build() {
     for build in $(seq $builds | shuf); do
         bin=$(sed -n "${build}p" "$dir/builds")

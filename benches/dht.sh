@@ -1,9 +1,9 @@
 #!/bin/sh
-# How many find_node a second of the processor a node answers: dht-node beside an echo that answers in batches and does nothing else, the
-# crate mainline and libtorrent (Debian: python3-libtorrent), one after the other, in rounds. Then, of dht-node: signed puts, pings during a
-# flood of puts with bad tokens, and its memory, idle and after values from a million addresses.
-# dht-node/json also prints an event for each query, which the other programs do not.
-# Environment: NETBELT_BIN, where the tools are (default: target/dist); ROUNDS (3); SECONDS_EACH (3); VALUES (1000000)
+# Measures how many find_node queries a node answers per CPU second. Compares dht-node with the mainline crate, libtorrent (Debian:
+# python3-libtorrent), and a server that only sends fixed responses. dht-node/json also prints an event for each query.
+# For dht-node, also measures signed puts, the ping latency during a flood of puts with invalid tokens, and the memory use, both when idle
+# and after puts from a million addresses.
+# Environment: NETBELT_BIN, the directory of the tools (default: target/dist); ROUNDS (3); SECONDS_EACH (3); VALUES (1000000)
 set -eu
 
 name=dht-bench
@@ -23,11 +23,11 @@ clean() {
 }
 end_with clean
 
-mkfifo "$work/silence" # some end with their stdin
+mkfifo "$work/silence" # a stdin that never ends, because some servers exit at the end of their input
 exec 9<>"$work/silence"
 
 number() { sed -n "s/.*\"$1\":\([0-9.]*\).*/\1/p"; }
-# serve COMMAND...: a server on the first processor; where it listens is in `port`.
+# serve COMMAND...: starts a server on CPU 0, and stores its port in `port`.
 serve() {
     : >"$work/ready"
     taskset -c 0 "$@" >"$work/ready" 2>"$work/trouble" <&9 &

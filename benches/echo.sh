@@ -1,6 +1,6 @@
 #!/bin/sh
-# tcp-echo beside its peers, in one run: the same load generator against each server, in turn, several rounds.
-# A peer that is not installed is reported as absent. Peers: socat, sockperf, and a bare epoll loop (built with cc).
+# Compares tcp-echo with socat, sockperf and a minimal epoll server (built with cc). In each of several rounds, the servers receive the same
+# load in turn. A server that is not installed is reported as absent.
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -30,7 +30,7 @@ trap 'exit 143' TERM
 
 port=$((20000 + $$ % 10000))
 peers=tcp-echo
-# Waits up to 5 s until something listens there.
+# Waits up to 5 s until an echo server responds on port $1.
 up() {
     tries=50
     while ! "$bin/tcp-echo" send "127.0.0.1:$1" x --timeout 1s >/dev/null 2>&1; do
@@ -39,7 +39,7 @@ up() {
         sleep 0.1
     done
 }
-start() { # NAME COMMAND...: the server NAME runs, its port in $dir/NAME.port
+start() { # NAME COMMAND...: starts a server, and stores its port in $dir/NAME.port
     name=$1
     shift
     "$@" >"$dir/$name.log" 2>&1 &
@@ -69,7 +69,7 @@ else
 fi
 
 median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
-# NAME FIELD ARGUMENTS...: all rounds of all peers, in turn; a line a peer with the median and its ratio.
+# compare TITLE FIELD ARGUMENT...: benchmarks all servers. Prints each server's median of FIELD, and tcp-echo's ratio to that median.
 compare() {
     title=$1 field=$2
     shift 2
@@ -105,7 +105,7 @@ if command -v sockperf >/dev/null; then
     : >"$dir/own.results"
     round=0
     while [ "$round" -lt "$rounds" ]; do
-        # Half a round trip, in microseconds, unless told --full-rtt.
+        # Without --full-rtt, sockperf reports half of the round-trip time. The unit is microseconds.
         sockperf ping-pong --tcp -i 127.0.0.1 -p "$port" -m 64 -t "$seconds" --full-rtt 2>&1 |
             sed 's/\x1b\[[0-9;]*m//g' | awk '/percentile 50/ { print $NF }' >>"$dir/sockperf.results"
         "$bin/tcp-echo" bench "127.0.0.1:$(cat "$dir/tcp-echo.port")" --conns 1 --duration "${seconds}s" --warm-up 500ms --json |
@@ -119,7 +119,7 @@ else
     echo "sockperf: absent"
 fi
 
-# Two loaders, each with half: one file a connection, and one for its timer.
+# Split the idle connections between two clients, because each connection needs two file descriptors: a socket and a timer.
 for half in 1 2; do
     "$bin/tcp-echo" bench "127.0.0.1:$(cat "$dir/tcp-echo.port")" --conns "$((idle / 2))" --rate 1 --warm-up 0s --duration 10s \
         --json >"$dir/idle.$half" &

@@ -1,5 +1,5 @@
-// The least an echo server can do: one thread a core, each with its own listener (SO_REUSEPORT) and its own epoll. No
-// time-outs, no limits, no back-pressure. A yardstick for benches/echo.sh.
+// A minimal echo server, as a baseline for benches/echo.sh. It has one thread per core, each with its own listener (SO_REUSEPORT) and epoll
+// instance. It has no timeouts, limits or back-pressure.
 //
 //     cc -O2 -pthread -o epoll-echo benches/epoll-echo.c && ./epoll-echo PORT
 

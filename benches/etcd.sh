@@ -1,11 +1,11 @@
 #!/bin/sh
-# raft-node beside etcd on one machine: three nodes each, fdatasync on, several rounds in turn, as a table of medians.
+# Compares raft-node with etcd on one machine, each with three nodes and fdatasync on. Prints the medians of several rounds.
 #
-# First, the same load generator writes to the leader over HTTP, with 1, 64 and 256 clients. etcd answers HTTP through a gateway, which
-# costs it processor time. Therefore the second table gives each its own client, with 1,000 connections and values of 1 KiB: `raft-ctl
-# bench`, and `etcdctl check perf --load=xl`, which sends at most 15,000 writes per second. Needs etcd (Debian: etcd-server etcd-client).
-# Environment: NETBELT_BIN, where the tools are (default: target/dist); ROUNDS (3); SECONDS_EACH (5); VALUE (256); RAFT_PORT; BENCH_DIR,
-# where the nodes write (default: target)
+# First, the same load generator writes to the leader over HTTP, with 1, 64 and 256 clients. etcd serves HTTP through a gateway, which costs
+# CPU time. Therefore the last row uses each system's own client, with 1,000 connections and values of 1 KiB. These clients are `raft-ctl
+# bench` and `etcdctl check perf --load=xl`, which sends at most 15,000 writes per second.
+# Needs etcd (Debian: etcd-server etcd-client). Environment: NETBELT_BIN, the directory of the tools (default: target/dist); ROUNDS (3);
+# SECONDS_EACH (5); VALUE (256); RAFT_PORT; BENCH_DIR, the directory for the data (default: target)
 set -eu
 
 name=etcd.sh
@@ -26,7 +26,7 @@ need curl jq
 find_tools raft-node raft-ctl
 find_load
 
-# The logs go to a disk: a directory in memory would make fdatasync free.
+# Store the data on a real disk, because fdatasync costs nothing in a memory file system.
 mkdir -p "${BENCH_DIR:-$root/target}"
 dir=$(mktemp -d "${BENCH_DIR:-$root/target}/etcd-bench.XXXXXX")
 port=${RAFT_PORT:-$((20000 + $$ % 10000))}
@@ -49,7 +49,7 @@ end_with clean_up_here
 client_addr() { echo "127.0.0.1:$((port + $1))"; }
 peer_addr() { echo "127.0.0.1:$((port + 3 + $1))"; }
 
-# Each starts three nodes, waits for a leader, and sets `leader` to its address.
+# start_raft and start_etcd each start three nodes, wait for a leader, and store the leader's address in `leader`.
 start_raft() {
     for number in 1 2 3; do
         peers=''
@@ -109,7 +109,7 @@ start_raft
 ours=$(ctl bench --json --clients 1000 --reads 0 --value 1024 --keys 1000000 --duration 60s | jq -r 'select(.event == "summary").writes_per_s | round')
 stop_all
 start_etcd
-# It exits with 1 if the cluster is slower than its limit.
+# Ignore the exit code, because etcdctl exits with 1 if the cluster is slower than etcdctl's target rate.
 ETCDCTL_API=3 etcdctl --endpoints "$leader" check perf --load=xl >"$dir/perf" 2>&1 || true
 theirs=$(sed -n 's/.*Throughput[^0-9]*\([0-9]*\) writes.*/\1/p' "$dir/perf")
 [ -n "$theirs" ] || fail "etcdctl check perf: $(tail -n 3 "$dir/perf")"

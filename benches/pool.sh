@@ -1,6 +1,6 @@
 #!/bin/sh
-# What a job costs: `true` so many times, two at a time, by worker-pool and its peers, against a bare posix_spawn loop.
-# The runs of all are interleaved and repeated, and medians compared: other load then falls on all alike.
+# Measures the overhead per job. worker-pool, similar tools and a minimal posix_spawn loop each run `true` many times, two at a time.
+# The tools take turns over several rounds, so that other load on the machine affects them equally. Prints the medians.
 set -eu
 
 usage() {
@@ -69,7 +69,7 @@ round=0
 while [ "$round" -lt "$rounds" ]; do
     round=$((round + 1))
     for candidate in $candidates; do
-        # GNU parallel takes so much longer that one round in three is enough.
+        # Run GNU parallel only in every third round, because it is much slower than the others.
         if [ "$candidate" = parallel ] && [ $((round % 3)) -ne 1 ]; then continue; fi
         before=$(date +%s%N)
         run "$candidate" || die "$candidate failed"
@@ -78,7 +78,7 @@ while [ "$round" -lt "$rounds" ]; do
     done
 done
 
-# The ratio is that of each round to the bare loop in the same round; of both, the median.
+# Divide each time by the time of the posix_spawn loop in the same round. Print the median of the times and of these ratios.
 awk '
     function median(list, count,    i, j, value) {
         for (i = 2; i <= count; i++) {

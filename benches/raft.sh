@@ -1,6 +1,6 @@
 #!/bin/sh
-# Three nodes and their load on one machine: writes and reads with 1, 64 and 256 clients, several rounds in turn, as a table of
-# medians. Then a snapshot under load, and a restart: what the longest write waited, how long the node took, what it holds.
+# Benchmarks three raft-node processes on one machine. Measures writes and reads with 1, 64 and 256 clients, and prints the medians of
+# several rounds. Then measures the longest write during snapshots, and the restart time and memory use of a follower.
 set -eu
 
 name=raft.sh
@@ -21,7 +21,7 @@ command -v jq >/dev/null || {
     exit 6
 }
 
-# The logs go where the disk is: a directory in memory would make fdatasync free.
+# Store the data on a real disk, because fdatasync costs nothing in a memory file system.
 dir=$(mktemp -d "${BENCH_DIR:-$root/target}/raft-bench.XXXXXX")
 pids=''
 clean_up_here() {
@@ -59,7 +59,7 @@ metric() { # NUMBER NAME
     curl -sf "http://$(addr "$1")/metrics" | awk -v name="netbelt_raft_$2" '$1 == name { print $2 }'
 }
 
-# The loads, as CLIENTS READS; each round runs all of them, so that what else the machine does meets all alike.
+# Each load is CLIENTS:SHARE_OF_READS. Every round runs all loads, so that other work on the machine affects them equally.
 loads='1:0 64:0 256:0 1:1 64:1 256:1 64:0.5'
 echo "$rounds rounds of $seconds s, values of $value bytes, $(nproc) processors, fdatasync on, data in ${BENCH_DIR:-$root/target}"
 round=0
@@ -93,7 +93,7 @@ for load in $loads; do
         "$(column "$load" 3)" "$(column "$load" 4)" "$(column "$load" 5)"
 done
 
-# Many keys, with a snapshot each time 64 MiB have been written; then a follower starts anew on what it has.
+# Write many keys, which causes a snapshot after every 64 MiB. Then restart a follower with its existing data.
 "$bin/raft-ctl" --nodes "$nodes" bench --json --clients 256 --reads 0 --value "$value" --keys "$keys" --warm-up 0s \
     --duration "$fill" >"$dir/last"
 first=$(leader)

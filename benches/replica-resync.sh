@@ -1,8 +1,8 @@
 #!/bin/sh
-# A follower that was away, on one machine. First for WRITES small writes, with all of them in the leader's log (--backlog): it gets
-# the gap, and no whole copy. Then with a log too short for it: it gets a whole copy while clients go on writing; what those wait
-# is measured beside the same load with the follower in sync and with none, several rounds in turn, as a table of medians. With
-# CHECK=1 it fails when the p99 with a copy on its way is more than twice that without.
+# Measures how a replica-node follower catches up after it was stopped. All nodes run on one machine.
+# Part 1: the follower misses WRITES small writes that are all still in the leader's log (--backlog). It must receive only these writes.
+# Part 2: the log is too short, so the follower receives a full copy of the data. Compares the write latency during the copy with the
+# latency when the follower is in sync or stopped. With CHECK=1, fails if the copy more than doubles the p99 latency.
 set -eu
 
 name=replica-resync.sh
@@ -15,7 +15,7 @@ rounds=${ROUNDS:-3}
 seconds=${SECONDS_EACH:-5}
 clients=${CLIENTS:-64}
 value=${VALUE:-16}
-# What a whole copy is made of, beside what the load writes.
+# The number and size of the keys that are written first, to make the full copy large.
 keys=${KEYS:-10000}
 key_bytes=${KEY_BYTES:-16384}
 backlog=${BACKLOG:-4GiB}
@@ -25,7 +25,7 @@ need curl jq
 find_tools replica-node
 find_load
 
-# The logs go where the disk is: a directory in memory would make fdatasync free.
+# Store the data on a real disk, because fdatasync costs nothing in a memory file system.
 mkdir -p "${BENCH_DIR:-$root/target}"
 dir=$(mktemp -d "${BENCH_DIR:-$root/target}/replica-resync.XXXXXX")
 clean_up_here() {
@@ -51,7 +51,7 @@ stop() {
 }
 leads() { curl -sf --max-time 2 -o "$dir/leader" "http://$(addr 1)/leader"; }
 give_up() { fail "$1; the logs end: $(tail -n 2 "$dir"/n*.log)"; }
-# has NUMBER OFFSET
+# has NUMBER OFFSET: succeeds if the node's log has reached OFFSET.
 has() {
     at=$(metric "$1" last_offset) && [ -n "$at" ] && [ "$at" -ge "$2" ]
 }
@@ -60,7 +60,7 @@ in_sync() {
     [ "$(curl -sf --max-time 5 "http://$(addr 1)/status" | jq '[.lag[] | select(.inSync and (.resyncs | not))] | length')" = 1 ]
 }
 load() { "$WRITE_LOAD" replica "$(addr 1)" "$clients" "$1" "$value" || give_up "the load fails"; }
-# Bytes that a node has received over all its connections since it started.
+# Prints the number of bytes that a node has received on its open TCP connections, or 0 if ss is not installed.
 received() {
     if command -v ss >/dev/null; then
         ss -tnHip | awk -v pid="pid=$(cat "$dir/n$1.pid")," '
@@ -110,8 +110,8 @@ awk -v entries="$entries" -v bytes="$bytes" -v kept="$kept" -v got="$got" -v too
     printf "%-34s %14.0f\n", "entries a second", entries * 1000 / took
 }'
 [ "$whole $taken" = "0 0" ] || fail "a whole copy was sent"
-# How many bytes that took is for reading: the log counts more for an entry than the wire needs, and what a slow disk has not
-# answered in time is sent again.
+# The received bytes are printed but not checked. An entry is larger in the log than on the network, and the leader resends entries if a
+# slow follower does not confirm them in time.
 pass "the gap alone"
 
 step "Away for longer than the log ($short_backlog): a whole copy, while $clients clients write"
@@ -123,8 +123,8 @@ curl -sf --no-progress-meter --max-time 600 --parallel --parallel-max 32 -X PUT 
 within 600 in_sync || give_up "the follower is not in sync"
 echo "state: $keys keys of $key_bytes bytes"
 
-# copies_until PID: the follower takes one whole copy after the other while that runs. Its first one it takes since it was away for
-# longer than the log; for the others its data is deleted.
+# copies_until PID: makes the follower receive one full copy after another until the process PID exits. The first copy is needed because the
+# follower is too far behind. The later copies are forced by deleting its data.
 copies_until() {
     while kill -0 "$1" 2>/dev/null; do
         begun=$(now_ms)

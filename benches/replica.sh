@@ -1,10 +1,10 @@
 #!/bin/sh
-# replica-node beside Redis, on one machine: a leader and one follower each, everything on disk before it is acknowledged, values of
-# 256 bytes, 1 and 64 clients, several rounds in turn, as a table of medians. Needs redis-server (Debian: redis-server).
+# Compares replica-node with Redis on one machine. Each has a leader and one follower, and syncs every write to disk before it acknowledges
+# the write. Uses values of 256 bytes with 1 and 64 clients, and prints the medians of several rounds.
 #
-# Redis: appendonly yes, appendfsync always, one replica that does the same. `async` is SET; `semi-sync` is SET and WAIT 1, which
-# waits until the replica has the write, not until it is on the replica's disk; replica-node waits for that, too. With CHECK=1 it
-# fails when replica-node has fewer writes a second than Redis in any row.
+# Needs redis-server (Debian: redis-server). Both Redis servers use `appendonly yes` and `appendfsync always`. For Redis, `async` means SET,
+# and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk, but replica-node does.
+# With CHECK=1, fails if replica-node has a lower write rate than Redis in any row.
 set -eu
 
 name=replica.sh
@@ -25,7 +25,7 @@ for tool in redis-server redis-cli curl jq; do
 done
 find_load
 
-# The logs go where the disk is: a directory in memory would make fdatasync free.
+# Store the data on a real disk, because fdatasync costs nothing in a memory file system.
 dir=$(mktemp -d "${BENCH_DIR:-$root/target}/replica-bench.XXXXXX")
 pids=''
 stop_all() {
@@ -42,7 +42,7 @@ clean_up_here() {
 end_with clean_up_here
 
 port=$first_port
-# Two fresh ports for each run: those of before may linger.
+# Use two new ports for each start, because the previous ports may still be in use for a while.
 next_ports() { port=$((port + 2)); }
 
 has_follower() { [ "$(curl -sf "http://127.0.0.1:$port/status" | jq '[.lag[] | select(.inSync)] | length')" = 1 ]; }

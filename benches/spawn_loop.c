@@ -1,4 +1,4 @@
-/* The least that running a command for each number can cost: posix_spawn and wait, so many at a time, and nothing else.
+/* A baseline for benches/pool.sh: runs a command many times in parallel, with only posix_spawn and wait.
  *
  *     spawn_loop COUNT AT_A_TIME COMMAND      runs COMMAND 1, COMMAND 2, ... */
 #define _POSIX_C_SOURCE 200809L

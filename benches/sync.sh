@@ -1,9 +1,10 @@
 #!/bin/sh
-# sync-peer beside rsync (daemon, with and without --fsync, and over ssh), tar over socat, and unison: 10,000 small files, 1 GiB, one byte
-# changed in it, a run where nothing has changed. Then what only a process that stays can do: from saving to seeing, a directory renamed,
-# the start with many files, and what it takes of memory, processor and disk.
-# Each side works on a directory of its own below TMPDIR. sync-peer and rsync --fsync have made durable what they say is done; the others not.
-# Environment: NETBELT_BIN, where the tools are (default: target/dist); ROUNDS (3; 0: only what stays); GIB (1); FILES (100000), of the long-lived process
+# Compares sync-peer with rsync (as a daemon with and without --fsync, and over ssh), tar over socat, and unison. The data is 10,000 small
+# files or one file of 1 GiB. Measures the first transfer, a run without changes, and a run after one small change.
+# Then measures two long-running sync-peer processes: latency, a directory rename, start-up time, and use of memory, CPU and disk.
+# All directories are below TMPDIR. Only sync-peer and rsync --fsync sync the files to disk before they report success.
+# Environment: NETBELT_BIN, the directory of the tools (default: target/dist); ROUNDS (3; 0 skips the comparison); GIB (1); FILES (100000),
+# the number of files for the long-running processes
 set -eu
 
 name=sync-bench
@@ -32,7 +33,7 @@ cd "$work"
 gib=${GIB:-1}
 
 now() { date +%s.%N; }
-# timed COMMAND...: how many seconds it takes.
+# timed COMMAND...: runs COMMAND and prints its duration in seconds.
 timed() {
     began=$(now)
     "$@" >"$work/said" 2>&1 || fail "$*: $(tail -n 3 "$work/said")"
@@ -40,7 +41,7 @@ timed() {
 }
 port_of() { sed -n 's/.*"addr":"[^"]*:\([0-9]*\)".*/\1/p' "$1"; }
 
-# --- each program: `PROGRAM_up` serves the directory from, `PROGRAM` brings it to the directory to.
+# Each program has two functions. The one that ends in `_up` serves the directory `from`, and the other copies it to the directory `to`.
 sync_peer_up() {
     rm -rf from/.sync to/.sync
     sync-peer init from --folder bench >from.id
@@ -56,7 +57,7 @@ settled() { sync-peer status from --json | jq -e '.running and .left.files == 0 
 sync_peer() { sync-peer once to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$(port_of ready)" -q --timeout 10m; }
 
 rsync_up() {
-    # Without uid, root's daemon reads as nobody, who may not enter this directory.
+    # Set uid, because a daemon that root has started would otherwise run as user `nobody`, who has no access to this directory.
     printf 'use chroot = no\nuid = %s\n[from]\npath = %s/from\n' "$(id -u)" "$work" >rsyncd.conf
     rsync --daemon --no-detach --port 27873 --address 127.0.0.1 --config rsyncd.conf --log-file rsyncd.log &
     pids="$pids $!"
@@ -106,7 +107,7 @@ up_for() {
     esac
 }
 
-# measure ROW CHANGE: with all programs in turn, how long it takes from nothing, and again after the change.
+# measure ROW CHANGE: times each program three times: for the first transfer, without changes, and after the command CHANGE.
 measure() {
     for round in $(seq "${ROUNDS:-3}"); do
         line="$1, $round:"

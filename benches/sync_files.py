@@ -1,4 +1,4 @@
-"""What benches/sync.sh does to the files of two directories that are kept the same, `from` and `to`, and how long it takes to be seen."""
+"""Helper of benches/sync.sh. Changes files in the directory `from`, and measures how soon the changes appear in the directory `to`."""
 
 import os
 import random
@@ -7,7 +7,7 @@ import time
 
 
 def make(root, files):
-    """So many small files, a thousand in a directory, and ten thousand in one."""
+    """Creates `files` small files: the first 10,000 in one directory, and the others in directories of 1,000."""
     os.makedirs(f"{root}/many")
     for number in range(files):
         directory = "many" if number < 10_000 else f"d{number // 1000}"
@@ -25,7 +25,7 @@ def read(path):
 
 
 def save_until_seen(name, text):
-    """Seconds from saving a file to finding it on the other side."""
+    """Saves a file in `from`, and returns the number of seconds until it appears in `to`."""
     began = time.perf_counter()
     with open(f"from/{name}.new", "wb") as out:
         out.write(text)
@@ -63,7 +63,7 @@ def ticks(pid):
 
 
 def used(path):
-    """Bytes on the disk."""
+    """Returns the disk space in bytes that the files below `path` use."""
     return sum(
         os.lstat(os.path.join(directory, name)).st_blocks * 512 for directory, _, names in os.walk(path) for name in names
     )
@@ -72,10 +72,10 @@ def used(path):
 def watch(pid, gib):
     with open(f"/proc/{pid}/status") as file:
         resident = next(int(line.split()[1]) for line in file if line.startswith("VmRSS"))
-    time.sleep(5)  # what has come last is made durable
+    time.sleep(5)  # let the peer sync the last files to disk
     before = ticks(pid)
     time.sleep(10)
-    parts = [name for name in os.listdir("from/.sync") if name.startswith("events")]  # packed, where the peer has had the time
+    parts = [name for name in os.listdir("from/.sync") if name.startswith("events")]  # several files if the peer has packed its event log
     paths = sum(len(directories) + len(names) for at, directories, names in os.walk("from") if ".sync" not in at) - 1
     an_event = sum(os.path.getsize(f"from/.sync/{part}") for part in parts) / paths
     packed = " packed" if len(parts) > 1 else ""
@@ -97,7 +97,7 @@ def watch(pid, gib):
         seconds.append(save_until_seen(f"many/{name}", os.urandom(300)))
     say_latencies(f"the same while {gib} GiB is on its way", seconds)
     until(arrived, f"the rest of the {gib} GiB")
-    time.sleep(3)  # what follows is measured at rest
+    time.sleep(3)  # let the peers become idle before the next measurement
     os.rename("from/many", "from/renamed")
     until(lambda: not os.path.exists("to/many") and len(os.listdir("to/renamed")) == 10_000, "10,000 files renamed with their directory")
     time.sleep(3)

@@ -1,7 +1,7 @@
 #!/bin/sh
-# How many of a million datagrams of 64 bytes arrive: udp-listen beside socat and nc, all with a receive buffer of 4 MiB
-# (as far as net.core.rmem_max allows), all from the same sender, one after the other, in rounds.
-# Environment: NETBELT_BIN, where the binaries are (default: target/dist); ROUNDS (3); COUNT (1000000)
+# Measures how many of a million 64-byte datagrams udp-listen, socat and nc receive. They take turns over several rounds, with the same
+# sender. Each has a receive buffer of 4 MiB, unless net.core.rmem_max is lower.
+# Environment: NETBELT_BIN, the directory of the binaries (default: target/dist); ROUNDS (3); COUNT (1000000)
 set -eu
 
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -30,7 +30,7 @@ trap cleanup EXIT
 trap 'exit 130' INT
 trap 'exit 143' TERM
 
-# Waits up to 10 s until the rest of the line succeeds.
+# Retries a command until it succeeds. Exits with an error after about 10 s.
 eventually() {
     tenths=100
     while ! "$@" >/dev/null 2>&1; do
@@ -45,7 +45,7 @@ eventually() {
 ready() { [ -s "$dir/ready" ]; }
 bound() { grep -q "$(printf '0100007F:%04X' "$port")" /proc/net/udp; }
 bytes() { wc -c <"$dir/got"; }
-# A receiver that does not count has had what it gets when its file no longer grows.
+# Succeeds if the receiver's output file has stopped growing, which means that socat or nc has finished.
 still() {
     before=$(bytes)
     sleep 0.5
@@ -57,20 +57,20 @@ free_port() {
     while bound; do port=$((port + 1)); done
 }
 
-# NAME RATE: sends to $port, at that rate, or as fast as it goes.
+# blast NAME RATE: sends datagrams to $port at RATE per second, or as fast as possible if RATE is `blast`.
 blast() {
     if [ "$2" = blast ]; then set -- "$1" "$2" --count "$count"; else set -- "$1" "$2" --count "$count" --rate "$2"; fi
     shift 2
     "$bin/udp-send" "127.0.0.1:$port" --json --size $size "$@" >"$dir/sent" || cat "$dir/sent"
 }
-# NAME RATE RECEIVED
+# row NAME RATE RECEIVED: prints one row of the table.
 row() {
     sent=$(field sent "$dir/sent")
     printf '%-28s %9s %10s %10s %10s %9s %8s\n' "$1" "$2" "$(field pps "$dir/sent")" "$sent" "$3" "$((sent - $3))" \
         "$(awk "BEGIN { printf \"%.2f %%\", 100 * ($sent - $3) / $sent }")"
 }
 
-# NAME RATE OPTIONS...
+# netbelt NAME RATE OPTION...: measures udp-listen with these options.
 netbelt() {
     name=$1 rate=$2
     shift 2
@@ -87,7 +87,7 @@ netbelt() {
     [ ! -f "$dir/lines" ] || [ "$(wc -l <"$dir/lines")" = "$(field packets "$dir/out")" ] || echo "  (and not all are in the file!)"
     rm -f "$dir/lines"
 }
-# NAME RATE COMMAND...: a receiver that writes what it gets to stdout and is killed in the end.
+# other NAME RATE COMMAND...: measures a receiver that writes the datagrams to stdout. Kills the receiver afterwards.
 other() {
     name=$1 rate=$2
     shift 2
@@ -115,7 +115,7 @@ for _ in $(seq "$rounds"); do
         free_port
         other socat "$rate" socat -u -b 65536 "UDP4-RECV:$port,bind=127.0.0.1,rcvbuf=$buffer" STDOUT
         free_port
-        # -d: it does not read stdin, whose end would end it.
+        # With -d, nc does not read stdin. Otherwise it would exit at the end of stdin.
         other nc "$rate" nc -d -u -l -I $buffer 127.0.0.1 "$port"
     done
     netbelt "udp-listen --json --out FILE" 300000 --out "$dir/lines"

@@ -1,8 +1,9 @@
 #!/bin/sh
-# What watchers cost: three nodes, writes of 64 clients at the leader, without watchers and with 1,000 at the leader whose
-# prefix nobody writes, with 1,000 that receive everything, with 1,000 that read nothing. For each: writes a second beside those
-# without watchers in the same round, the longest write and the longest time without any, the leader's processor time for each
-# write, and its memory, its own and that of all sockets. Then the largest values there are, to 1,000 that read nothing.
+# Measures the cost of watchers on the leader of three raft-node processes, while 64 clients write. There are four cases: no watchers, and
+# 1,000 watchers that watch unused keys, that receive every change, or that never read.
+# For each case, prints the write rate, its ratio to the rate without watchers, the longest write, the longest pause between writes, the
+# leader's CPU time per write, and the memory of the leader and of all sockets.
+# Finally, writes values of the maximum size while 1,000 watchers do not read.
 set -eu
 
 name=watch
@@ -35,7 +36,7 @@ end_with clean_up_here
 cc -O2 -o "$dir/watchers" "$root/benches/watchers.c"
 cluster up >/dev/null
 nodes=$(cluster nodes)
-# Who leads now: a node that has no time loses that.
+# Finds the current leader. An overloaded leader may have been replaced since the last measurement.
 find_leader() {
     eventually ctl leader || fail "there is no leader"
     leader=$(ctl leader)
@@ -45,7 +46,7 @@ find_leader() {
 
 median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
 resident() { awk '/VmRSS/ { print int($2 / 1024) }' "/proc/$pid/status"; }
-# What the kernel keeps for all TCP sockets, in MiB: it counts pages.
+# Prints the kernel memory of all TCP sockets in MiB. /proc/net/sockstat counts pages of 4 KiB.
 sockets() { awk '/^TCP:/ { print int($NF * 4 / 1024) }' /proc/net/sockstat; }
 gather() { # PREFIX read|deaf
     find_leader
@@ -58,7 +59,7 @@ dismiss() {
     wait "$crowd" 2>/dev/null || true
     crowd=''
 }
-# The processor time of the leader so far, in hundredths of a second.
+# Prints the CPU time that the leader has used, in hundredths of a second.
 used() { awk '{ print $14 + $15 }' "/proc/$pid/stat"; }
 measure() { # NAME
     began=$(used)
@@ -89,7 +90,7 @@ for kind in none elsewhere everything deaf; do
         "$(column "$kind" 2)" "$(column "$kind" 3)" "$(column "$kind" 4)" "$(column "$kind" 5)" "$(column "$kind" 6)"
 done
 
-# Values of 1 MiB, each of whose characters JSON writes as six.
+# Use a value of 1 MiB of NUL characters, because JSON escapes each of them as six bytes.
 awk 'BEGIN { printf "{\"key\":\"large\",\"value\":\""; for (i = 0; i < 1048576; i++) printf "\\u0000"; print "\"}" }' >"$dir/body"
 gather '' deaf
 before=$(resident)

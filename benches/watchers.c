@@ -1,9 +1,9 @@
-// Many watchers of one raft-node, as the load of benches/watch.sh: each asks for changes and reads what comes, or nothing at
-// all. One whose stream ends asks anew. At SIGTERM it says how much came, and how many streams ended.
+// Opens many watch streams to one raft-node, as load for benches/watch.sh. With `read`, the watchers read all events, and reconnect if
+// their stream ends. With `deaf`, they read no events. On SIGTERM, prints the number of received bytes and of ended streams.
 //
 //     cc -O2 -o watchers benches/watchers.c && ./watchers PORT COUNT PREFIX read|deaf
 //
-// %d in PREFIX stands for the watcher's number.
+// %d in PREFIX is replaced with the watcher's number.
 
 #define _GNU_SOURCE
 #include <arpa/inet.h>
@@ -30,7 +30,7 @@ static int die(const char *what) {
     exit(6);
 }
 
-// Asks for changes, as watcher `number`; gives the socket.
+// Sends the watch request of watcher `number`, and returns the socket.
 static int watch(int port, int number, const char *prefix) {
     struct sockaddr_in addr = {.sin_family = AF_INET, .sin_port = htons(port)};
     addr.sin_addr.s_addr = htonl(INADDR_LOOPBACK);

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Draws the pictures of docs/ from the scripts beside them: docs/draw.sh (needs netsim in PATH, or NETBELT_BIN)
+# Generates the diagrams in docs/ from the .netsim scripts in the same directory. Needs netsim in PATH or in NETBELT_BIN.
 set -eu
 cd "$(dirname "$0")"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
@@ -8,11 +8,11 @@ trap 'rm -f "$trace"' EXIT
 for script in raft-*.netsim bully-*.netsim replica-bridge*.netsim replica-sentinel*.netsim; do
     name=${script%.netsim}
     "$netsim" "${script%%-*}" --script "$script" --trace "$trace" >/dev/null
-    # What comes before that line is known, or of no interest.
+    # If the script has this marker, leave the set-up steps before the marker out of the diagram.
     begins=$(sed -n '/^# The picture begins here/=' "$script")
     set -- "$trace" ${begins:+--from $((begins + 1))}
     "$netsim" draw "$@" >"$name.svg"
-    # A page with buttons for each picture of "Raft in five minutes".
+    # For the diagrams of "Raft in five minutes", also generate an interactive HTML page.
     case $name in
         raft-*) "$netsim" draw "$@" --html --title "Raft: $(echo "${name#raft-}" | tr - ' ')" >"$name.html" ;;
     esac

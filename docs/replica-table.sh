@@ -1,7 +1,7 @@
 #!/bin/sh
-# Writes the table of docs/replica-losses.md: what each rule and mode loses with each kind of fault, measured with netsim.
-# docs/replica-table.sh (needs netsim in PATH, or NETBELT_BIN); SEEDS=50 seeds for each cell. Takes two minutes on two processors with a
-# release build.
+# Generates the table in docs/replica-losses.md. It shows how many writes each rule and replication mode loses under each kind of fault.
+# Needs netsim in PATH or in NETBELT_BIN. SEEDS (default: 50) is the number of simulations for each cell. Takes two minutes on two
+# processors with a release build.
 set -eu
 cd "$(dirname "$0")"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
@@ -10,10 +10,11 @@ page=replica-losses.md
 new=$(mktemp)
 trap 'rm -f "$new"' EXIT
 
-# field NAME: that of the summary on stdin, whose first word it is.
+# field NAME: prints a numeric field of the JSON summary on stdin.
 field() { sed -n "s/.*\"$1\":\([0-9]*\).*/\1/p"; }
 
-# cell RULE MODE FAULTS [OPTION..]: lost in percent of acknowledged, and how many were seen and are gone.
+# cell RULE MODE FAULTS [OPTION..]: prints the percentage of acknowledged writes that were lost, and how many writes were lost after a
+# client had read them.
 cell() {
     rule=$1 mode=$2 faults=$3
     shift 3
@@ -45,7 +46,7 @@ cell() {
             echo "$row"
         done
     done
-    # What follows the table, which ends with an empty line.
+    # Copy the rest of the page, from the empty line after the table.
     sed -n '/^<!-- the table/,$p' "$page" | sed -n '/^$/,$p'
 } >"$new"
 cat "$new" >"$page"

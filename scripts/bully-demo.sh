@@ -1,6 +1,6 @@
 #!/bin/sh
-# Leaders by number: three bully-elect processes elect, lose and get back their leader, which alone runs a command; with a quorum a
-# minority has none. Ends with a verdict.
+# Demonstrates leader election with three bully-elect processes. The leader fails and returns, and only the leader runs a command. With
+# --quorum, a minority elects no leader. Prints PASS or FAIL at the end.
 set -eu
 name=bully-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -25,10 +25,10 @@ addr() { echo "127.0.0.1:$((port + $1))"; }
 PEER_IDS="1=$(addr 1),2=$(addr 2),3=$(addr 3)"
 export PEER_IDS
 
-# What only one may do at a time: says with which token it is at work, and says so if it finds another at it.
+# The command that the leader runs. It prints its fencing token, and reports if another node runs the command at the same time.
 cat >work.sh <<'END'
 #!/bin/sh
-exec 9>at-work # the lock is gone with whoever has it, even one that was killed
+exec 9>at-work # the kernel releases the lock when its holder exits, even after kill -9
 flock -n 9 || echo "TWO COMMANDS RUN AT THE SAME TIME: token $NETBELT_TERM"
 trap 'echo "node $NETBELT_ID stops the command, token $NETBELT_TERM"; exit 0' TERM
 echo "node $NETBELT_ID runs the command, token $NETBELT_TERM"
@@ -36,7 +36,7 @@ while :; do sleep 0.1; done
 END
 chmod +x work.sh
 
-# start NODE FLAG...: with a command that writes to `work`.
+# start NODE FLAG...: starts a node. The output of its command is appended to the file `work`.
 start() {
     node=$1
     shift

@@ -1,6 +1,6 @@
 #!/bin/sh
 # Crashes, pauses and disconnects random nodes of a cluster while clients write to all of them. Then counts the acknowledged writes that are
-# lost, for raft-node and for each rule and replication mode of replica-node. Ends with a verdict.
+# lost, for raft-node and for each rule and replication mode of replica-node. Prints PASS or FAIL at the end.
 #
 #   scripts/chaos.sh ["raft"] ["vote semi-sync"]..    default: all
 #   ROUNDS=10   faults for each cluster      SEED=1   repeats the same faults (the writes depend on the speed of the machine)
@@ -11,7 +11,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 begin_replicas
 find_tools replica-node raft-node raft-ctl
-rounds=${ROUNDS:-10} seed=$((${SEED:-$(now_ms)} % 2147483648)) # so that the product in random fits 64 bits
+rounds=${ROUNDS:-10} seed=$((${SEED:-$(now_ms)} % 2147483648)) # keeps the multiplication in `random` within 64 bits
 [ $# -gt 0 ] || set -- raft 'vote sync' 'vote semi-sync' 'vote async' 'lowest sync' 'lowest semi-sync' 'lowest async'
 end_with end_chaos
 end_chaos() {
@@ -26,7 +26,7 @@ random() {
     drawn=$((seed / 65536 % $1))
 }
 
-# One cluster, whichever its kind is.
+# start MODE: starts a cluster of three nodes. MODE is `raft`, or a rule and a replication mode of replica-node.
 start() {
     if [ "$1" = raft ]; then
         port=$((port + 3))
@@ -39,7 +39,7 @@ start() {
 nodes() { if [ "$mode" = raft ]; then "$root/scripts/raft-cluster.sh" "$@"; else replicas "$@"; fi; }
 key_url() { if [ "$mode" = raft ]; then echo "$(url "$1")/kv/$2"; else echo "$(url "$1")/key/$2"; fi; }
 
-# write_to NODE: writes keys of its own until the end, 20 with each curl. A line with the status code and the key for each answer.
+# write_to NODE: writes new keys in batches of 20 until the file `stop` exists. Records the status code and key of each write.
 write_to() {
     batch=0
     while [ ! -e "$work/stop" ]; do
@@ -55,7 +55,7 @@ write_to() {
     done
 }
 
-# One fault, and its end a moment later.
+# Injects one random fault, and ends the fault after a random delay.
 disturb() {
     random 3 && node=n$((drawn + 1))
     random 4

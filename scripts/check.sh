@@ -1,5 +1,5 @@
 #!/bin/sh
-# What CI runs: format, lints, docs, scripts, then the README's two commands.
+# Runs all checks of CI: formatting, lints, documentation, the demo, the exercises and the tests.
 set -eu
 name=check
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -11,7 +11,7 @@ need_cargo
 began=$(date +%s)
 step() { printf '\n== %s (after %s s)\n' "$*" $(($(date +%s) - began)); }
 
-# together NAME COMMAND...: runs a command in the background while others mostly wait. `finish NAME` waits for it and prints its output.
+# together NAME COMMAND...: runs COMMAND in the background. `finish NAME` waits for the command and prints its output.
 together() {
     job=$1
     shift
@@ -42,7 +42,7 @@ else
 fi
 step "build"
 cargo test --locked --no-run --quiet
-# The scripts run the binaries that the tests run: another build of them takes as long as all the tests.
+# Let the scripts use the binaries that were built for the tests. A second build would take as long as all the tests.
 export NETBELT_BIN=target/debug
 step "clippy and docs, beside the demo and the exercises"
 together lints sh -c 'cargo clippy --locked --all-targets -- -D warnings &&

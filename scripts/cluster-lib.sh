@@ -1,16 +1,16 @@
-# What raft-cluster.sh and replica-cluster.sh share: nodes n1 .. nN as processes of this machine, each with a port, a data directory
-# and a log in `dir`. To be read after lib.sh by a script that has set
-#   kind          raft or replica: nodes are $kind-node, variables RAFT_DIR, RAFT_PORT or REPLICA_DIR, REPLICA_PORT
-#   dir           where all is kept
-#   first_port    the first node's port, others follow it
-#   asked_port    the same, if somebody asked for it
-# and that has
-#   begin_up            what `up` needs first
-#   create              what is kept of a cluster that begins now, beside its size and port; reopen: of one that was there before
-#   arguments ID [AT]   a node's own arguments, as words; AT: it joins through that node
-#   leader              prints the leader, or fails
-#   tell NODE PEERS     has a node ignore these, separated by commas; none: nobody
-#   show                prints the table of all nodes
+# Shared code of raft-cluster.sh and replica-cluster.sh. Runs the nodes n1 to nN as local processes, each with its own port, data directory
+# and log file. Source this file after lib.sh. The calling script must set these variables:
+#   kind          raft or replica; selects the program $kind-node and the prefix RAFT_ or REPLICA_ of the environment variables
+#   dir           the directory for the data and log files of all nodes
+#   first_port    the port of n1; the other nodes use the following ports
+#   asked_port    the port of n1 if the user has chosen it, otherwise empty
+# It must also define these functions:
+#   begin_up            prepares for `up`, for example by finding the tools
+#   create, reopen      store the settings of a new cluster, or update those of an existing cluster
+#   arguments ID [AT]   prints the extra arguments of node ID; with AT, the node joins the cluster through node AT
+#   leader              prints the leader, or fails if there is none
+#   tell NODE PEERS     makes NODE ignore the comma-separated PEERS; an empty list reconnects NODE
+#   show                prints the status table of all nodes
 # shellcheck shell=sh
 : "${root:?}" "${name:?}" "${kind:?}" "${dir:?}" "${first_port:?}"
 upper=$(echo "$kind" | tr '[:lower:]' '[:upper:]')
@@ -21,7 +21,7 @@ fail() {
     exit 1
 }
 
-# The cluster's size and first port stay as they were when it was created.
+# Reads the number of nodes and the first port, which were stored when the cluster was created.
 load() {
     [ -f "$dir/cluster" ] || fail "no cluster in $dir: start one with scripts/$name.sh up 3"
     read -r size first_port <"$dir/cluster"
@@ -42,14 +42,14 @@ address_of() { echo "127.0.0.1:$(port_of "$1")"; }
 addresses() {
     for id in $(ids); do address_of "$id"; done | paste -s -d , -
 }
-# All others as peers.
+# Prints a --peer option for every node except $1.
 peers_of() {
     for peer in $(ids); do
         [ "$peer" = "$1" ] || echo "--peer $peer=$(address_of "$peer")"
     done
 }
 
-# True when the node's process runs; a process that has taken over its number is not taken for it.
+# Succeeds if the node is running. Checks the command line, because another process may have reused the PID.
 running() {
     [ -f "$dir/$1.pid" ] && grep -aqs -e "--id.$1" "/proc/$(cat "$dir/$1.pid")/cmdline"
 }
@@ -65,14 +65,14 @@ start_node() {
     echo $! >"$dir/$1.pid"
 }
 
-# By its number: right after the fork, its command line is still that of this shell.
+# Checks the PID instead of calling `running`, because a child still has this shell's command line right after the fork.
 ready_or_gone() { [ -f "$dir/$1.ready" ] || ! kill -0 "$(cat "$dir/$1.pid")" 2>/dev/null; }
 
 wait_ready() {
     within 300 ready_or_gone "$1" || fail_with_log "$1" "$1 is not ready after 30 s"
     [ -f "$dir/$1.ready" ] || fail_with_log "$1" "$1 did not start"
 }
-# The log may go with the cluster: its end is told here.
+# Prints the end of the node's log before failing, because the clean-up may delete the log.
 fail_with_log() {
     tail -n 3 "$dir/$1.log" >&2
     fail "$2"
@@ -128,10 +128,10 @@ up() {
     started='' new='' outside=$dir
 }
 
-# However `up` ends. A cluster that is not all there is stopped; nothing is left of one that was never there before.
+# Cleans up when `up` exits. If `up` has failed, stops the nodes that it started, and deletes the cluster if the cluster is new.
 undo() {
     for id in $started; do
-        # Right after the fork a node's command line is still that of this shell: it goes by its number, and is waited for.
+        # Use the PID instead of `running`, because a child still has this shell's command line right after the fork.
         pid=$(cat "$dir/$id.pid" 2>/dev/null) || continue
         kill -TERM "$pid" 2>/dev/null || true
     done
@@ -161,7 +161,7 @@ down() {
     done
 }
 
-# A node that does not run hears nobody, and nobody is ignored by one that starts.
+# Disconnects the given nodes from all others. Only running nodes are configured, so a node that starts later ignores no peer.
 cut_off() {
     there=''
     for id in $(ids); do
@@ -174,7 +174,7 @@ cut_off() {
 heal() { for id in $(ids); do if running "$id"; then tell "$id" ''; fi; done; }
 commas() { echo "$1" | xargs | tr ' ' ,; }
 
-# One command line, but for help.
+# Runs the subcommand in the script's arguments.
 cluster_command() {
     case ${1:-} in
     up) up "${2:-}" ;;

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Shows what netbelt does, on real processes, and fails when any of it does not hold. Builds what it needs.
+# Demonstrates all netbelt tools with real processes, and fails if a result is wrong. Builds the tools first.
 set -eu
 
 name=demo
@@ -10,7 +10,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 [ -n "${NETBELT_BIN:-}" ] || step "Building (once; about 3 minutes on two cores)"
 begin_cluster
 
-# Says what it runs, then runs it.
+# Prints a raft-ctl command and runs it.
 say() {
     printf '$ raft-ctl %s\n' "$*"
     ctl "$@"

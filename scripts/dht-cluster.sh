@@ -1,5 +1,5 @@
 #!/bin/sh
-# A DHT of one's own, as real processes on this machine: up N | down | kill ID.. | status
+# Runs a private DHT as local processes: up N | down | kill ID.. | status
 set -eu
 
 usage() {
@@ -30,26 +30,26 @@ fail() {
     exit 1
 }
 
-# The cluster's size and first port.
+# Reads the cluster's number of nodes and first port.
 load() {
     [ -f "$dir/cluster" ] || fail "$dir has no cluster: start one with scripts/$name.sh up 20"
     read -r size first_port <"$dir/cluster"
 }
 ids() { seq -f 'n%.0f' 1 "$size"; }
 address_of() { echo "127.0.0.1:$((first_port + ${1#n} - 1))"; }
-# Whether the node's process runs; a process that has taken over its number is not taken for it.
+# Succeeds if the node is running. Checks the command line, because another process may have reused the PID.
 running() {
     [ -f "$dir/$1.pid" ] && grep -aqs -e "--listen.$(address_of "$1")" "/proc/$(cat "$dir/$1.pid")/cmdline"
 }
 gone() { ! running "$1"; }
 start_node() {
     rm -f "$dir/$1.ready"
-    # Any two will do: one of them may be down.
+    # Use two bootstrap nodes, because one of them may be down.
     DHT_BOOTSTRAP=$(address_of n1),$(address_of n2) nohup "$NETBELT_BIN/dht-node" --listen "$(address_of "$1")" --state "$dir/$1.json" \
         --ready-file "$dir/$1.ready" --json >"$dir/$1.events" 2>>"$dir/$1.log" </dev/null &
     echo $! >"$dir/$1.pid"
 }
-# By its number: right after the fork, its command line is still that of this shell.
+# Checks the PID instead of calling `running`, because a child still has this shell's command line right after the fork.
 ready_or_gone() { [ -f "$dir/$1.ready" ] || ! kill -0 "$(cat "$dir/$1.pid")" 2>/dev/null; }
 knows_others() { [ "$size" = 1 ] || grep -q '"event":"bootstrapped"' "$dir/$1.events"; }
 

@@ -1,5 +1,6 @@
 #!/bin/sh
-# A DHT of twenty nodes: a name put through one is found through another, also when half of them are dead. Ends with a verdict.
+# Demonstrates a DHT of twenty nodes. A value is stored through one node and found through another, even after half of the nodes are killed.
+# Prints PASS or FAIL at the end.
 set -eu
 name=dht-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -7,9 +8,9 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 find_tools dht-node dht-put dht-get
 work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-# Two runs at once do not meet; a port that is taken is reported by the node that wanted it.
+# Derive the ports from the PID, so that concurrent runs are unlikely to collide. A node reports an error if its port is in use.
 DHT_DIR=$work/nodes DHT_PORT=${DHT_PORT:-$((10000 + $$ % 9900))}
-# Whoever runs this keeps his own key.
+# Use a temporary signing key, so that the user's own key is not touched.
 XDG_DATA_HOME=$work/data
 export DHT_DIR DHT_PORT XDG_DATA_HOME
 unset DHT_BOOTSTRAP
@@ -21,7 +22,7 @@ end_with end_network
 cluster() { "$root/scripts/dht-cluster.sh" "$@"; }
 PATH=$NETBELT_BIN:$PATH
 through() { echo "127.0.0.1:$((DHT_PORT + $1 - 1))"; }
-# Shows a line, and runs it; what it prints is in `said`.
+# Prints a command, runs it and prints its output. Also stores its stdout in `said`.
 run() {
     printf '$ %s\n' "$*"
     said=$("$@" 2>"$work/notes") || fail "'$*' fails: $(tail -n 1 "$work/notes")"

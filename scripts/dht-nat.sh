@@ -1,6 +1,6 @@
 #!/bin/sh
-# Two homes behind address translation, which nobody outside can reach, and one node in public: what is put in one home is found in the
-# other. Ends with a verdict. As root, with ip and nft; everything is in namespaces that end with it.
+# Demonstrates the DHT across NAT, with one public node and two home networks that cannot be reached from outside. A value that is stored in
+# one home is found in the other. Needs root, ip and nft, and uses temporary namespaces. Prints PASS or FAIL at the end.
 set -eu
 name=dht-nat
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -24,13 +24,13 @@ if [ "${1:-}" != apart ]; then
 fi
 
 : "${work:?}"
-mount -t tmpfs none /run # where ip keeps its namespaces
+mount -t tmpfs none /run # `ip netns` stores its namespaces in /run
 in_ns() {
     ns=$1
     shift
     ip netns exec "$ns" env XDG_DATA_HOME="$work/$ns" DHT_BOOTSTRAP="$public" "$@"
 }
-# link HERE ADDRESS THERE ADDRESS: a cable between two namespaces.
+# link NAMESPACE ADDRESS NAMESPACE ADDRESS: connects two namespaces with a veth pair.
 link() {
     ip -n "$1" link add "to-$3" type veth peer name "to-$1" netns "$3"
     ip -n "$1" addr add "$2" dev "to-$3"
@@ -39,7 +39,7 @@ link() {
     ip -n "$3" link set "to-$1" up
 }
 
-# Addresses as the world has them, for a node has other rules on its own network. Nothing leaves this machine.
+# Use public IP addresses, because dht-node applies other rules to private addresses. No packet leaves this machine.
 public=9.9.0.1:6881
 for ns in public router-a router-b home-a home-b; do
     ip netns add "$ns"
@@ -59,7 +59,7 @@ table ip nat {
 }
 END
 done
-ip netns exec public sysctl -qw net.ipv4.ip_forward=1 # the internet
+ip netns exec public sysctl -qw net.ipv4.ip_forward=1 # this namespace acts as the internet
 
 torrent=0123456789abcdef0123456789abcdef01234567
 node() {

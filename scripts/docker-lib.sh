@@ -1,11 +1,11 @@
-# What the exercises with containers share, on top of lib.sh: the image, a compose file, and an end that removes all containers.
-# To be read by a script that has set `root` to the top of the project and `name` to its own name.
+# Shared code of the Docker exercises: builds the image, runs a compose file, and removes all containers at exit.
+# Before it sources this file, a script must set `root` to the project's root directory and `name` to its own name.
 # shellcheck shell=sh
 : "${root:?}" "${name:?}"
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 
-# Builds the image. Ends the script without a failure if this machine has no Docker engine.
+# Builds the image. Exits with status 0 if this machine has no Docker engine.
 begin_containers() {
     if ! why=$(docker info 2>&1); then
         printf '%s: SKIPPED: no Docker engine answers (%s)\n' "$name" "$(printf '%s' "$why" | tail -n 1)"
@@ -29,7 +29,7 @@ begin_containers() {
     quietly docker build --target prebuilt --tag netbelt "$root"
     size=$(docker image inspect --format '{{.Size}}' netbelt)
     echo "$((size / 1000000)) MB"
-    # A build for tests is larger.
+    # Skip the size check if NETBELT_BIN is set, because a debug build is larger.
     [ -n "${NETBELT_BIN:-}" ] || check "the image has at most 60 MB" [ "$size" -le 60000000 ]
     check "it runs as an ordinary user" [ "$(docker image inspect --format '{{.Config.User}}' netbelt)" = 65532:65532 ]
     for tool in "$root"/src/bin/*.rs; do
@@ -44,19 +44,19 @@ end_containers() {
     rm -rf "$work"
 }
 
-# use FILE: the compose file of the next commands.
+# use FILE: selects the compose file for the following commands.
 use() {
     [ -z "$file" ] || compose_down -v
     file=$root/$1
     echo "\$ $compose -f $1 up -d"
 }
-# A project of its own, so that other containers of the same file are not changed.
+# Uses a unique project name, so that other containers from the same compose file are not affected.
 run_compose() { $compose --project-name "$project" --file "$file" "$@"; }
 quietly() { "$@" >"$work/log" 2>&1 || { cat "$work/log" >&2 && fail "'$*' fails"; }; }
-# With `profile` set, also the nodes of that profile.
+# If `profile` is set, compose_up also starts the nodes of that compose profile.
 profile=''
 compose_up() { quietly run_compose ${profile:+--profile "$profile"} up -d; }
-# With the nodes of all profiles.
+# Removes the containers of all profiles.
 compose_down() { quietly run_compose --profile five down --timeout 5 "$@"; }
 container_of() { run_compose --profile five ps -q "$1"; }
 within_node() {

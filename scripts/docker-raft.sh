@@ -1,5 +1,5 @@
 #!/bin/sh
-# The Raft lesson in containers: the exercises with `docker kill` and `docker network disconnect`. Ends with a verdict.
+# Runs the Raft exercises in containers, with `docker kill` and `docker network disconnect`. Prints PASS or FAIL at the end.
 set -eu
 name=docker-raft
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -11,7 +11,7 @@ url() { echo "http://127.0.0.1:$((3000 + ${1#node}))"; }
 set_at() { curl -sS --fail --max-time 5 -d "{\"key\":\"$2\",\"value\":\"$3\"}" "$(url "$1")/kv"; }
 get_at() { curl -sS --fail --max-time 5 "$(url "$1")/kv/$2" | jq -r .value; }
 reads() { [ "$(get_at "$1" "$2")" = "$3" ]; }
-# Asks one node from inside its container, so that it also answers without a network.
+# Runs raft-ctl inside the node's container, so that the query also works while the container is disconnected.
 leader_at() { within_node "$1" raft-ctl --nodes 127.0.0.1:3000 leader --timeout 2s; }
 leads_instead() { new=$(leader_at "$1") && [ "$new" != "$2" ]; }
 another() { for node in node1 node2 node3; do [ "$node" = "$1" ] || echo $node; done | head -n 1; }

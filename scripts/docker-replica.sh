@@ -1,5 +1,5 @@
 #!/bin/sh
-# The lesson of replicas in containers. Ends with a verdict.
+# Runs the replica-node exercises in containers. Prints PASS or FAIL at the end.
 set -eu
 name=docker-replica
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -15,7 +15,7 @@ put() { curl -sS --fail --max-time 5 -X PUT -H 'Content-Type: application/json' 
 reads() { [ "$(curl -sS --fail --max-time 5 "$(url "$1")/key/$2" | jq -r .value)" = "$3" ]; }
 healthy() { [ "$(docker inspect --format '{{.State.Health.Status}}' "$(container_of "$1")")" = healthy ]; }
 
-# The same exercises for both files.
+# exercise FILE: runs the exercises with the nodes of this compose file.
 exercise() {
     use "$1"
     compose_up

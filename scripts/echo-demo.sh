@@ -1,5 +1,5 @@
 #!/bin/sh
-# Shows tcp-echo: frames, a refusal, a drain, and how fast. Fails when any of it does not hold.
+# Demonstrates tcp-echo: framing, the connection limit, shutdown and throughput. Fails if a result is wrong.
 set -eu
 
 name=echo-demo
@@ -17,7 +17,7 @@ clean_up_here() {
 }
 end_with clean_up_here
 
-# Says what it runs, then starts a server on a free port; its address is in $addr.
+# Prints the command and starts a server on a free port. Stores the server's address in $addr.
 serve() {
     printf '$ tcp-echo serve %s &\n' "$*"
     rm -f "$dir/ready"
@@ -31,7 +31,7 @@ stop() {
     wait "$server" || fail "the server exited with an error: $(cat "$dir/err")"
     server=''
 }
-# Says what it runs, then runs it.
+# Prints a tcp-echo command and runs it.
 say() {
     printf '$ tcp-echo %s\n' "$*"
     tcp-echo "$@"
@@ -45,7 +45,7 @@ say send "$addr" ping --frame lines --count 3 --json
 printf '$ seq 100000 | tcp-echo send %s --frame lines --check | tail -n 1\n' "$addr"
 seq 100000 | tcp-echo send "$addr" --frame lines --check | tail -n 1
 
-# Two keep their connections; a third is turned away, politely.
+# Two clients keep their connections open, so the server must reject a third client with an error message.
 mkfifo "$dir/one" "$dir/two"
 tcp-echo send "$addr" <"$dir/one" >/dev/null &
 tcp-echo send "$addr" <"$dir/two" >/dev/null &

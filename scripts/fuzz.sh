@@ -1,8 +1,9 @@
 #!/bin/sh
-# Feeds decoders and machines arbitrary bytes, chosen by what they reach in the code (libFuzzer, on a stable toolchain).
-# Usage: scripts/fuzz.sh [NAME...]      (all of fuzz/targets without a name)
-# Environment: SECONDS_EACH=60 a target; RUNS=0 is without a limit; JOBS=1 processes a target
-# What reaches something new is kept in fuzz/corpus, which crates/machines/tests/protocols/fuzz replays; what breaks something is named, and the exit code is 1.
+# Fuzzes the decoders and state machines with libFuzzer, on a stable toolchain.
+# Usage: scripts/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
+# Environment: SECONDS_EACH, the time for each target (default: 60); RUNS, the number of inputs for each target (default: no limit)
+# Inputs that reach new code are added to fuzz/corpus, which crates/machines/tests/protocols/fuzz replays. If an input causes a failure, the
+# script prints the name of the input's file and exits with status 1.
 set -eu
 name=fuzz
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -14,7 +15,7 @@ names=$*
 [ $# -gt 0 ] || names=$(basename -s .rs targets/*.rs)
 host=$(rustc -vV | sed -n 's/^host: //p')
 
-# Counters at each edge, and what is compared with what. With a target of its own, build scripts are spared.
+# Instrument every edge and comparison for coverage. The explicit --target below keeps these flags away from build scripts.
 coverage="-Cpasses=sancov-module -Cllvm-args=-sanitizer-coverage-level=4 -Cllvm-args=-sanitizer-coverage-inline-8bit-counters"
 coverage="$coverage -Cllvm-args=-sanitizer-coverage-pc-table -Cllvm-args=-sanitizer-coverage-trace-compares"
 export CARGO_TARGET_DIR=../target/fuzz
@@ -27,7 +28,7 @@ trap 'rm -rf "$found"' EXIT
 for name in $names; do
     mkdir -p "corpus/$name" "$found/$name"
     echo "== $name"
-    # New finds go to a place of their own first: then the smallest set that reaches as much is merged into the corpus.
+    # Collect new inputs in a temporary directory. Then merge only those inputs into the corpus that add coverage.
     "$CARGO_TARGET_DIR/$host/release/examples/$name" -max_total_time="${SECONDS_EACH:-60}" -runs="${RUNS:--1}" -max_len=1500 \
         -timeout=5 -rss_limit_mb=1000 -print_final_stats=1 -artifact_prefix="$PWD/" "$found/$name" "corpus/$name" 2>"$found/log" || {
         tail -n 40 "$found/log" >&2

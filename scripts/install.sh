@@ -2,7 +2,7 @@
 # Installs the tools with their completions and man pages, or removes them: see --help.
 set -eu
 
-# How long the first build takes on two cores.
+# Duration of the first build on two cores, without and with --fast.
 build_minutes=5
 fast_minutes=9
 
@@ -23,7 +23,7 @@ DIR is /usr/local by default. If NETBELT_BIN names a directory, its binaries are
 END
 }
 
-# Ends the script with message $1 and exit code $2.
+# Prints the message $1 and exits with status $2 (default: 1).
 fail() {
     echo "install.sh: $1" >&2
     exit "${2:-1}"
@@ -57,8 +57,8 @@ case $prefix in
 *) prefix=$PWD/$prefix ;;
 esac
 
-# What the installation created, as paths below the prefix, one a line. A directory ends with a slash, and is in the list
-# only if the installation created it.
+# The file that lists all installed paths, relative to the prefix, one per line. Directories end with a slash, and are listed only if the
+# installation created them.
 list=/share/netbelt/installed.txt
 
 # Runs a command that changes files below the prefix. If it fails, its own message names the cause, such as a full disk.
@@ -66,7 +66,7 @@ change() {
     message=$("$@" 2>&1) || fail "cannot change $prefix: $message"
 }
 
-# Ends the script if no files can be created in directory $1, which need not exist.
+# Exits with an error if files cannot be created in the directory $1. The directory need not exist yet.
 check_writable() {
     existing=$1
     while [ ! -e "$existing" ]; do existing=$(dirname "$existing"); done
@@ -89,7 +89,7 @@ install_tools() {
     [ -n "${NETBELT_BIN:-}" ] || build
     bin=${NETBELT_BIN:-$root/target/$profile}
 
-    # The tools write their completions and man pages to a temporary directory first: that shows which files there are.
+    # Generate the completions and man pages in a temporary directory first, to learn which files will be installed.
     stage=$(mktemp -d 2>&1) || fail "cannot create a temporary directory: $stage"
     trap 'rm -rf "$stage"' EXIT
     trap 'exit 130' INT
@@ -101,7 +101,7 @@ install_tools() {
         message=$("$bin/$tool" --generate "$stage/share" 2>&1) || fail "cannot write the man pages of $tool: $message"
         : >"$stage/bin/$tool"
     done
-    # An update keeps the units.
+    # If an earlier installation included the systemd units, install them again.
     ! grep -qs '^/lib/systemd/' "$prefix$list" || units=yes
     if [ -n "$units" ]; then
         mkdir -p "$stage/lib/systemd/system" "$stage/share/systemd/user"
@@ -120,7 +120,7 @@ install_tools() {
         sed -n '/\/$/p' "$stage/old"
         (cd "$stage" && find . -mindepth 2 -type f | sed 's|^\.||')
     } >"$stage/list"
-    # The list comes first, so that --uninstall also removes an installation that failed halfway.
+    # Write the list before the files, so that --uninstall can also remove an installation that failed halfway.
     change mkdir -p "$prefix${list%/*}"
     change cp "$stage/list" "$prefix$list"
     files=$(sed '/\/$/d' "$stage/list")
@@ -134,7 +134,7 @@ install_tools() {
         *) change install -m 644 "$stage$file" "$prefix$file" ;;
         esac
     done
-    # An older version may have had other files.
+    # Remove the files that only the previously installed version had.
     files=$(sed '/\/$/d' "$stage/old")
     for file in $files; do
         grep -qxF "$file" "$stage/list" || change rm -f "$prefix$file"
@@ -147,7 +147,7 @@ install_tools() {
     [ -z "$units" ] || echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/operation.md explains them."
 }
 
-# Removes the files in the list, and the directories in it that have no other files.
+# Removes the listed files, and then the listed directories that are empty.
 remove_files() {
     files=$(sed '/\/$/d' "$prefix$list")
     directories=$(sed -n '/\/$/p' "$prefix$list" | LC_ALL=C sort -r)

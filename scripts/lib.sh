@@ -1,9 +1,9 @@
-# What scripts share: finding the tools, an end that leaves nothing behind, waiting, checking, a verdict, a cluster in a
-# directory of its own. To be read by a script that has set `root` to the top of the project and `name` to its own name.
+# Shared code of the scripts: finding the tools, cleaning up at exit, waiting, checking results, and running a temporary Raft cluster.
+# Before it sources this file, a script must set `root` to the project's root directory and `name` to its own name.
 # shellcheck shell=sh
 : "${root:?}" "${name:?}"
 
-# cron's PATH has neither the directory where rustup installs cargo nor those of ip and mount.
+# Extend PATH, because under cron it contains neither cargo nor ip and mount.
 PATH=${PATH:-/usr/bin:/bin}:${CARGO_HOME:-${HOME:-}/.cargo}/bin:/usr/sbin:/sbin
 export PATH
 
@@ -11,7 +11,7 @@ bold='' plain=''
 if [ -t 1 ] && [ -z "${NO_COLOR:-}" ]; then bold=$(printf '\033[1m') plain=$(printf '\033[0m'); fi
 step() { printf '\n%s== %s%s\n' "$bold" "$*" "$plain"; }
 
-# What the next checks answer. A person at a terminal gets time to think.
+# Prints a question that the following checks answer. In a terminal, waits until the user presses Enter.
 ask() {
     printf '%s?  %s%s\n' "$bold" "$*" "$plain"
     if [ -t 0 ] && [ -t 1 ]; then
@@ -21,7 +21,7 @@ ask() {
 }
 
 checks=0
-# One more thing that held.
+# Counts and prints a successful check.
 pass() {
     checks=$((checks + 1))
     printf 'ok    %s\n' "$*"
@@ -30,7 +30,7 @@ fail() {
     printf 'FAIL  %s\n%s: FAIL\n' "$*" "$name" >&2
     exit 1
 }
-# check WORDS COMMAND...: the command succeeds.
+# check DESCRIPTION COMMAND...: runs COMMAND, and exits with an error if COMMAND fails.
 check() {
     what=$1
     shift
@@ -39,7 +39,7 @@ check() {
 }
 verdict() { printf '\n%s: PASS (%s checks)\n' "$name" "$checks"; }
 
-# need COMMAND...: what is no part of this project is there.
+# need COMMAND...: exits with an error if one of these external programs is not installed.
 need() {
     for tool in "$@"; do
         command -v "$tool" >/dev/null || fail "$tool is not installed, and this needs it (Debian: apt-get install $tool)"
@@ -50,14 +50,14 @@ need_cargo() {
     command -v cargo >/dev/null || fail "cargo is not installed, and this needs it: install a Rust toolchain (https://rustup.rs)"
 }
 
-# Where cargo puts the tools. A script that measures sets build_profile=dist before it reads this file.
+# The cargo profile and its output directory. A benchmark sets build_profile=dist before it sources this file.
 build_profile=${build_profile:-dev}
 case $build_profile in
 dev) built=$root/target/debug ;;
 *) built=$root/target/$build_profile ;;
 esac
 
-# find_tools TOOL...: sets NETBELT_BIN to their directory. Without NETBELT_BIN, it builds them if cargo is installed.
+# find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, builds the tools and sets it.
 find_tools() {
     if [ -z "${NETBELT_BIN:-}" ]; then
         NETBELT_BIN=$built
@@ -76,7 +76,7 @@ find_tools() {
     export NETBELT_BIN
 }
 
-# Sets WRITE_LOAD to the load generator of benches/write_load.rs. Without WRITE_LOAD, it builds the generator.
+# Builds the load generator benches/write_load.rs and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
 find_load() {
     [ -z "${WRITE_LOAD:-}" ] || return 0
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bench write_load
@@ -84,7 +84,7 @@ find_load() {
         sort -rn | head -n 1 | cut -d ' ' -f 2)
 }
 
-# end_with COMMAND: however the script ends from now on, the command cleans up.
+# end_with COMMAND: runs the clean-up COMMAND when the script exits, also after an error or a signal.
 end_with() {
     clean_up=$1
     trap end EXIT
@@ -100,11 +100,11 @@ end() {
     exit "$status"
 }
 
-# A directory and ports for one run.
+# Chooses a temporary directory and ports for a Raft cluster. The cluster is stopped and deleted at exit.
 begin_cluster() {
     find_tools raft-node raft-ctl
     RAFT_DIR=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-    # Two runs at once do not meet; a port that is taken is reported by the node that wanted it.
+    # Derive the ports from the PID, so that concurrent runs are unlikely to collide. A node reports an error if its port is in use.
     RAFT_PORT=${RAFT_PORT:-$((20000 + $$ % 10000))}
     export RAFT_DIR RAFT_PORT
     end_with end_cluster
@@ -115,14 +115,14 @@ end_cluster() {
 }
 
 cluster() { "$root/scripts/raft-cluster.sh" "$@"; }
-# Starts the cluster and learns where it is.
+# Starts the cluster and stores the addresses of its nodes in `nodes`.
 up() {
     cluster up "$@"
     nodes=$(cluster nodes)
 }
 ctl() { "$NETBELT_BIN/raft-ctl" --nodes "$nodes" "$@"; }
 addr_of() { echo "$nodes" | cut -d , -f "${1#n}"; }
-# ctl_at NODE...: asks this node alone.
+# ctl_at NODE ARGUMENT...: runs raft-ctl with only the address of NODE.
 ctl_at() {
     at=$(addr_of "$1")
     shift
@@ -130,7 +130,7 @@ ctl_at() {
 }
 ids() { seq -f 'n%.0f' 1 "$(echo "$nodes" | tr , '\n' | grep -c .)"; }
 
-# Waits up to $1 tenths of a second until the rest of the line succeeds.
+# within TENTHS COMMAND...: retries COMMAND until it succeeds, for about TENTHS tenths of a second.
 within() {
     tenths=$1
     shift
@@ -140,12 +140,12 @@ within() {
         sleep 0.1
     done
 }
-# The same, up to 10 s.
+# Retries a command until it succeeds, for about 10 s.
 eventually() { within 100 "$@"; }
 not() { ! "$@"; }
 leads_other_than() { new=$(ctl leader) && [ "$new" != "$1" ]; }
 has() { [ "$(ctl_at "$1" get "$2")" = "$3" ]; }
-# All of these nodes, each asked for what it has itself, hold the same keys, values and versions.
+# Succeeds if the local data of all given nodes has the same keys, values and versions.
 same_on() {
     first_list=''
     for node in "$@"; do
@@ -155,7 +155,7 @@ same_on() {
     done
     [ -s "$first_list" ]
 }
-# One field of a node's status; raft-ctl tells of the other members, too.
+# field NODE NAME: prints one field of the node's status. The grep is needed because raft-ctl also prints the other members.
 field() {
     ctl_at "$1" status --json | grep "\"nodeId\":\"$1\"" |
         sed -n "s/.*\"$2\":\"\{0,1\}\([^,\"]*\)\"\{0,1\}[,}].*/\1/p" | head -n 1

@@ -1,10 +1,10 @@
 #!/bin/sh
-# Puts known bugs back, one at a time, and shows which instrument finds each: unit tests, simulation, model checker.
-# Usage: scripts/mutants.sh [NAME...]     (without a name: all of crates/machines/src/mutants.rs)
-# One build contains all bugs, and NETBELT_MUTANT chooses one of them. With elected_without_majority, netsim itself is run, too: its exit
-# code and its message must report the broken promise. A simulation that is to be shown bugs is called every_seed...
-# SEEDS=200 simulated seeds for each bug, LIMIT=60 seconds for each instrument, JOBS=2 bugs at a time (default: one for each processor).
-# FIRST=1 stops at the first instrument that finds a bug. Exit 1 when no instrument finds a bug.
+# Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
+# Usage: scripts/mutants.sh [NAME...]     (default: all bugs in crates/machines/src/mutants.rs)
+# One build contains all bugs, and NETBELT_MUTANT activates one of them. The script runs only the simulation tests whose names start with
+# every_seed. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
+# Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
+# processor); FIRST=1 skips the remaining tests once a bug is detected. Exits with status 1 if a bug is not detected.
 set -eu
 name=mutants
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -13,10 +13,10 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 cd "$root"
 need_cargo
 export SEEDS="${SEEDS:-200}" LIMIT="${LIMIT:-60}" FIRST="${FIRST:-0}" RUST_BACKTRACE=0
-# The failures are those of the bugs: the next test run must not repeat them.
+# Do not let proptest save these failures. They come from the injected bugs, so later test runs must not replay them.
 export PROPTEST_DISABLE_FAILURE_PERSISTENCE=1
 
-# instrument NAME COMMAND...: runs it, and describes the result in `cell`.
+# instrument NAME COMMAND...: runs one kind of test, and stores the text for its table cell in `cell`.
 instrument() {
     log=$MUTANTS_OUT/$mutant.$1
     shift
@@ -44,7 +44,7 @@ instrument() {
     esac
 }
 
-# finding LOG: what broke, in a few words.
+# finding LOG: prints a short description of the failure in LOG.
 finding() {
     panic=$(awk '/panicked at/ { found = 1; next } found && NF { print; exit }' "$1")
     seed=$(sed -n -e 's/.*(netsim [a-z]* --seed \([0-9]*\) .*/\1/p' -e 's/.*(wipes, seed \([0-9]*\))$/\1/p' "$1" | head -n 1)
@@ -67,17 +67,17 @@ finding() {
     fi
 }
 
-# row: shows the bug $mutant to its instruments, and writes its row of the table.
+# Runs all kinds of test with the bug $mutant, and prints the bug's row of the table.
 row() {
     caught=no
     export NETBELT_MUTANT="$mutant" NETBELT_SEEDS="$SEEDS"
-    # Only the tests of the protocol that contains the bug: those of the others would take most of the time.
+    # Run only the tests of the protocol that contains the bug. The other tests would take most of the time.
     case $mutant in
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds=every_seed ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds=every_seed ;;
         refused_after_proposal) unit=netbelt_net tests=http:: storms='' seeds='' ;;
         bully_*) unit=netbelt_machines tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
-        dht_*) unit=netbelt_machines tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # slow runs
+        dht_*) unit=netbelt_machines tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_machines tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
         wiped_*) unit=netbelt_machines tests='founding:: raft' storms=protocols seeds=simulation::wipes::every_seed ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
@@ -134,7 +134,7 @@ case " $(echo "$names" | tr '\n' ' ') " in
     *" elected_without_majority "*)
         test=netsim::script::violation_exits_1_and_names_line_command_and_property
         NETBELT_MUTANT=elected_without_majority cargo test --locked --features mutants --test cli -- --exact "$test" >"$MUTANTS_OUT/cli" 2>&1 || true
-        # A name that matches no test must not pass.
+        # Require one passed test, because cargo also succeeds if the name matches no test.
         grep -q '^test result: ok. 1 passed' "$MUTANTS_OUT/cli" || {
             cat "$MUTANTS_OUT/cli" >&2
             exit 1

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Shows what worker-pool does, on real commands, and fails when any of it does not hold. Takes a few seconds.
+# Demonstrates worker-pool with real commands, and fails if a result is wrong. Takes a few seconds.
 set -eu
 
 name=pool-demo
@@ -15,7 +15,7 @@ end_with clean_up_here
 cd "$dir"
 PATH=$bin:$PATH
 
-# Prints a command line and runs it; keeps what it prints in `out` and `err`, its exit code in $code.
+# Prints a command line and runs it. Stores its output in the files `out` and `err`, and its exit code in $code.
 say() {
     printf '$ %s\n' "$*"
     code=0

@@ -1,5 +1,5 @@
 #!/bin/sh
-# The first exercise: three nodes elect one leader, and every node takes writes and reads. Ends with a verdict.
+# Raft exercise 1: three nodes elect a leader, and every node accepts writes and reads. Prints PASS or FAIL at the end.
 set -eu
 name=raft-basics
 root=$(cd "$(dirname "$0")/.." && pwd)

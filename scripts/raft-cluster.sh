@@ -1,5 +1,5 @@
 #!/bin/sh
-# A Raft cluster of real processes on this machine: up N | down | kill ID | restart ID | cut ID | heal | status ..
+# Runs a Raft cluster as local processes: up N | down | kill ID | restart ID | cut ID | heal | status ..
 set -eu
 
 usage() {
@@ -42,14 +42,14 @@ asked_port=${RAFT_PORT:-}
 begin_up() { find_tools raft-node raft-ctl; }
 create() { :; }
 reopen() { :; }
-# With all others as peers, or joining through one of them.
+# arguments ID [AT]: prints --join with the address of AT if AT is given, and otherwise --peer for every other node.
 arguments() {
     if [ -n "${2:-}" ]; then echo "--join $(address_of "$2")"; else peers_of "$1"; fi
     echo "${RAFT_FLAGS:-}"
 }
 leader() { "$bin/raft-ctl" --nodes "$(addresses)" leader; }
 show() { "$bin/raft-ctl" --nodes "$(addresses)" status; }
-# tell NODE PEER,PEER: the node is to ignore these; none to hear all again.
+# tell NODE PEER,PEER: makes NODE ignore these peers. An empty list reconnects NODE to all peers.
 tell() { "$bin/raft-ctl" --nodes "$(address_of "$1")" cut ${2:+"$2"} >/dev/null; }
 
 join() {

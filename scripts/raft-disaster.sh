@@ -1,6 +1,6 @@
 #!/bin/sh
-# The fifth exercise: two of three nodes lose their disks. The third one is backed up without a leader, made the only member of a
-# new cluster, and joined by new nodes: every acknowledged key is there. Ends with a verdict.
+# Raft exercise 5: two of three nodes lose their disks. The script backs up the surviving node, makes it the only member of a new cluster,
+# and adds new nodes. No acknowledged key may be lost. Prints PASS or FAIL at the end.
 set -eu
 name=raft-disaster
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -13,7 +13,7 @@ dump() { "$NETBELT_BIN/raft-node" dump --data-dir "$1" --out "$RAFT_DIR/$2"; }
 jumps() { ctl_at "$survivor" set after x | grep -q 'version 10000000'; }
 recommended() { ctl_at "$survivor" status | grep -q "continue with $survivor"; }
 others() { ids | grep -vx "$survivor"; }
-# Every acknowledged key, with its value and version, as the survivor has it.
+# Prints the test keys on the surviving node, with their values and versions.
 keys() { ctl_at "$survivor" list key/ --json; }
 files() { find "$1" -type f -exec cksum {} + | sort; }
 voters() { [ "$(ctl_at "$survivor" members --json | grep -o '"voter":true' | grep -c .)" -eq "$1" ]; }

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The second exercise: leaders are killed or stopped, one after the other; the cluster goes on and loses nothing. Ends with a
-# verdict.
+# Raft exercise 2: one leader after another is killed or stopped. The cluster must keep working and lose no data. Prints PASS or FAIL at the
+# end.
 set -eu
 name=raft-failover
 root=$(cd "$(dirname "$0")/.." && pwd)

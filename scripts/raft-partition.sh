@@ -1,9 +1,9 @@
 #!/bin/sh
-# The third exercise: five nodes, and a cut between two of them and the other three. The two cannot commit, the three go on;
-# when the cut heals, the two catch up. Ends with a verdict.
+# Raft exercise 3: a network partition separates two of five nodes from the other three. Only the majority can commit writes. After the
+# partition, the two nodes catch up. Prints PASS or FAIL at the end.
 #
-# As root, with ip and nft, each node has a network namespace of its own and the cut is one of packets. Otherwise the nodes
-# are told to ignore each other (raft-cluster.sh cut).
+# If the script runs as root and has ip and nft, each node gets its own network namespace, and a firewall drops the packets. Otherwise the
+# script makes the nodes ignore each other (raft-cluster.sh cut).
 set -eu
 name=raft-partition
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -19,8 +19,8 @@ packets=''
 if can_cut_packets >/dev/null 2>&1; then packets=yes; fi
 ip netns del "$net-probe" >/dev/null 2>&1 || true
 
-# With packets: a bridge, and behind it five namespaces with a node each. The bridge has a namespace of its own, because Docker has
-# this machine drop packets that cross a bridge.
+# The firewall variant connects five namespaces, one for each node, to a bridge. The bridge has its own namespace, because Docker's firewall
+# rules drop bridged packets in the host's namespace.
 subnet=10.$((64 + $$ % 128)).$(($$ / 128 % 250))
 ns() { echo "$net-$1"; }
 up_in_namespaces() {
@@ -74,7 +74,7 @@ down_in_namespaces() {
     exit "$status"
 }
 
-# cut "n1 n2" "n3 n4 n5": nothing passes between the two groups, in either direction.
+# cut_between "n1 n2" "n3 n4 n5": blocks all traffic between the two groups, in both directions.
 cut_between() {
     if [ -z "$packets" ]; then
         # shellcheck disable=SC2086  # one word a node

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The fourth exercise: what was acknowledged survives kill -9 of every node at once, again and again, from the log and from a
-# snapshot. Ends with a verdict.
+# Raft exercise 4: all nodes are repeatedly killed with kill -9. They must recover every acknowledged write from their logs and snapshots.
+# Prints PASS or FAIL at the end.
 set -eu
 name=raft-persistence
 root=$(cd "$(dirname "$0")/.." && pwd)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# The first exercise with replicas: three nodes that are configured by variables, and requests with curl. Ends with a
-# verdict. Each line is shown as it is run; only the ports are this run's own.
+# The first replica-node exercise: starts three nodes that are configured by environment variables, and sends requests with curl. Prints
+# each command before running it, and PASS or FAIL at the end. The ports differ from run to run.
 set -eu
 name=replica-basics
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -22,10 +22,10 @@ stop_all() {
 }
 end_with stop_all
 PATH=$NETBELT_BIN:$PATH
-# The data goes where the nodes run.
+# The nodes create their data directories in the working directory.
 cd "$work"
 
-# Shows a line, and runs it in the background, or to its end with what it prints in `said`.
+# `start` prints a command and runs it in the background. `run` prints a command, runs it, and stores its output in `said`.
 start() {
     printf '$ %s &\n' "$*"
     sh -c "exec env $*" >>"$work/log" 2>&1 </dev/null &
@@ -36,7 +36,7 @@ run() {
     said=$(sh -c "$*" 2>"$work/progress") || fail "'$*' fails: $(tail -n 1 "$work/progress")"
     printf '%s\n' "$said"
 }
-# What the last line printed has this, in jq's words.
+# Succeeds if the jq expression $1 is true for the output of the last `run`.
 says() { printf '%s' "$said" | is "$1"; }
 
 step "Three nodes that know each other by URL"
@@ -45,7 +45,7 @@ start "NODE_ID=node-1 PORT=$one PEERS=http://localhost:$two,http://localhost:$th
 first=${pids# }
 start "NODE_ID=node-2 PORT=$two PEERS=http://localhost:$one,http://localhost:$three replica-node"
 start "NODE_ID=node-3 PORT=$three PEERS=http://localhost:$one,http://localhost:$two replica-node"
-# The default time-out is 6 s, and longer by up to a quarter: a node that starts late enough to be missed is waited for.
+# The default election timeout is 6 s to 7.5 s. Wait up to 20 s, because a node that starts late can delay the election.
 leads_at() { curl -sf -o "$work/leader" "http://localhost:$1/leader" && [ "$(jq -r .leaderId "$work/leader")" = "$2" ]; }
 within 200 leads_at "$one" node-1 || { tail -n 3 "$work/log" >&2; fail "node-1 does not lead"; }
 pass "node-1 is the leader"

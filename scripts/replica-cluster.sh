@@ -1,5 +1,5 @@
 #!/bin/sh
-# Nodes that replicate one leader's writes, as real processes on this machine: up N | down | kill ID | restart ID | cut ID | status ..
+# Runs a replica-node cluster as local processes: up N | down | kill ID | restart ID | cut ID | status ..
 set -eu
 
 usage() {
@@ -39,7 +39,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 dir=${REPLICA_DIR:-.replica-cluster}
 first_port=${REPLICA_PORT:-4001}
 asked_port=${REPLICA_PORT:-}
-# The default time-out may pass twice before somebody leads.
+# Wait up to 20 s for a leader, because the default election timeout may expire twice before a leader is elected.
 patience=200
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
@@ -50,7 +50,7 @@ begin_up() {
     need curl jq
     find_tools replica-node
 }
-# What is the same on every node, kept for those that are started later.
+# Stores the options that all nodes share, so that restarted nodes get the same options.
 create() {
     {
         echo "--rule ${REPLICA_RULE:-lowest} --replication ${REPLICA_MODE:-async}"

@@ -1,8 +1,8 @@
 #!/bin/sh
-# Elections of replicas: time-outs that are all alike beside those that differ, and what a cut makes of a rule without votes. Ends
-# with a verdict.
+# An exercise on replica-node elections. It compares equal election timeouts with random ones, and shows that a network partition causes two
+# leaders unless the nodes vote. Prints PASS or FAIL at the end.
 #
-# ROUNDS=100 measures what is promised: under vote the 99th percentile of the time without a leader is at most two time-outs.
+# With ROUNDS=100, it also checks the failover time of --rule vote: the 99th percentile must be at most two election timeouts.
 set -eu
 name=replica-election
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -10,7 +10,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/replica-lib.sh"
 begin_replicas
 rounds=${ROUNDS:-4}
-# Where all time-outs are alike each kill takes several of them: ten show it.
+# With equal timeouts, each failover takes several timeouts. Ten rounds are enough to show this.
 fixed_rounds=$((rounds < 10 ? rounds : 10))
 shortest=${TIMEOUT_MS:-400}
 fixed=${shortest}ms..${shortest}ms
@@ -20,7 +20,7 @@ nth() { # FILE PERCENT
     sort -n "$1" | awk -v percent="$2" '{ all[NR] = $1 } END { at = int((NR * percent + 99) / 100); print all[at < 1 ? 1 : at] }'
 }
 settled() { [ "$(status_of "$(leader)" '| [.lag[] | select(.entries == 0 and .inSync)] | length')" -eq 2 ]; }
-# kills LABEL TIME-OUTS N: kills the leader again and again; how long until there is another goes to a file, in ms.
+# kills LABEL TIMEOUTS N: kills the leader N times. Appends each failover time, in ms, to $work/LABEL.ms.
 kills() {
     fresh "$1" vote semi-sync "$2"
     round=0
@@ -32,7 +32,7 @@ kills() {
         elected=$(sum_of elections)
         replicas kill "$old"
         begun=$(now_ms)
-        # Nearer than `within` looks: a tenth of a second is much here.
+        # Poll every 10 ms, because the 100 ms interval of `within` is too coarse for this measurement.
         # shellcheck disable=SC2086  # one word a node
         until one_leads $rest; do
             [ $(($(now_ms) - begun)) -lt 30000 ] || fail "$1, round $round: no leader within 30 s"
@@ -43,7 +43,7 @@ kills() {
         replicas restart "$old"
     done
 }
-# Of those nodes that are not killed.
+# sum_of COUNTER: prints the sum of a metric over the nodes in $rest.
 sum_of() {
     for node in $rest; do ask_of "$node" /metrics | awk -v name="netbelt_replica_$1_total" '$1 == name { print $2 }'; done |
         awk '{ sum += $1 } END { print sum + 0 }'
@@ -66,15 +66,15 @@ echo
 bound=$((2 * shortest))
 late=$(nth "$work/drawn.ms" 99)
 check "another node took over after each kill" [ "$(lines "$work/fixed.ms") $(lines "$work/drawn.ms")" = "$fixed_rounds $rounds" ]
-# With few kills one that a busy machine has delayed would be the 99th percentile.
+# With fewer than 100 rounds, the 99th percentile is the maximum, so a single delay on a busy machine would fail the check.
 if [ "$rounds" -ge 100 ]; then
     check "the p99 of $rounds kills is at most two timeouts: $late of $bound ms" [ "$late" -le "$bound" ]
 else
     echo "      random timeouts: the slowest of $rounds kills took $late ms, and two timeouts are $bound ms (ROUNDS=100 checks this limit)"
 fi
 
-# watch_cut RULE MODE: cuts the leader off, and asks all three who leads until the cut has been noticed, and for a while after. The
-# old leader is asked last: if it still leads then, it led when the new one did.
+# watch_cut RULE MODE: disconnects the leader, and counts for six election timeouts how often there are two leaders or none. Queries the old
+# leader after the new one, so that two positive responses prove that both were leaders at the same time.
 watch_cut() {
     fresh "cut-$1" "$1" "$2" "$drawn"
     old=$(leader)

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Replicas and what befalls them: each node dies in turn; two of three die; the network is cut between a leader and its followers.
-# What is lost is counted. Ends with a verdict.
+# An exercise on replica-node faults: each node crashes in turn, two of three nodes crash, and the leader is disconnected from its
+# followers. Counts the lost writes, and prints PASS or FAIL at the end.
 set -eu
 name=replica-faults
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -40,7 +40,7 @@ for node in n1 n2 n3; do
     check "all three nodes have the same data" eventually converged
 done
 
-# alone RULE MODE: the leader of three, when both others are dead. What it answers goes to files.
+# alone RULE MODE: kills both followers, sends requests to the leader, and saves its responses in files.
 alone() {
     fresh "alone-$1" "$1" "$2" "$timeout"
     leader=$(leader)
@@ -92,14 +92,14 @@ check "vote: the node rejects writes with 503" [ "$(cat "$work/vote.code")" = 50
 check "vote: GET /leader returns 503, too" [ "$(cat "$work/vote.leads")" = 503 ]
 check "both serve reads" [ "$(cat "$work/lowest.get") $(cat "$work/vote.get")" = '200 200' ]
 
-# cut_off RULE MODE: clients write at a leader while it is cut off, and at the one that comes after it. Counts what becomes of it.
+# cut_off RULE MODE: disconnects the leader, and writes to both the old and the new leader. Counts the kept and lost writes.
 cut_off() {
     fresh "cut-$1" "$1" "$2" "$timeout"
     forget_writes
     old=$(leader)
     put_many "$old" before 100
     [ "$(answered 200)" -eq 100 ] || fail "the leader rejected writes before the partition: $(sort "$work/codes" | uniq -c)"
-    # These go on while the cut comes, and after it. On the side without a majority each would wait for its time-out.
+    # These writes continue during the partition. Their timeout is short, because each write may time out on a leader without a majority.
     put_many "$old" old "$writes" '?timeout=200ms' &
     writer=$!
     replicas cut "$old"

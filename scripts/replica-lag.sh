@@ -1,6 +1,6 @@
 #!/bin/sh
-# Followers that are behind: every message between nodes is held back for 250 ms. Stale reads are counted, and what helps against
-# them. Ends with a verdict.
+# An exercise on replication lag: every message between nodes is delayed by 250 ms. Counts stale reads, and shows how to avoid them. Prints
+# PASS or FAIL at the end.
 set -eu
 name=replica-lag
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -12,13 +12,13 @@ rounds=${ROUNDS:-10}
 burst=${BURST:-1000}
 timeout=2000ms..2500ms
 
-# write NODE VALUE: prints the offset that the write was answered with, and how long that took, in ms.
+# write NODE VALUE: writes a value, and prints the offset of the write and its duration in ms.
 write() {
     curl -sf --max-time 10 -X PUT -d "$2" -w ' %{time_total}' "$(url "$1")/key/counter" >"$work/write" || return 1
     jq -rs '"\(.[0].offset) \(.[1] * 1000 | round)"' "$work/write"
 }
-# count_stale NODE [WAIT]: one write after another at the leader, each followed by a read at that node; with WAIT the read says what
-# it wants to see.
+# count_stale NODE [WAIT]: repeatedly writes to the leader and then reads from NODE, and counts the stale reads. With WAIT, each read waits
+# until NODE has reached the offset of the write.
 count_stale() {
     stale=0 read_ms=0
     : >"$work/write_ms"

@@ -1,17 +1,17 @@
-# What the exercises of replica-node share, on top of lib.sh: a cluster in a directory of its own, and what is asked of it.
-# To be read by a script that has set `root` to the top of the project and `name` to its own name.
+# Shared code of the replica-node exercises: runs a temporary cluster and sends requests to it.
+# Before it sources this file, a script must set `root` to the project's root directory and `name` to its own name.
 # shellcheck shell=sh
 : "${root:?}" "${name:?}"
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 
-# A directory and ports for one run.
+# Chooses a temporary directory and ports. The cluster is stopped and deleted at exit.
 begin_replicas() {
     need curl jq
     find_tools replica-node
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-    # Two runs at once do not meet, nor does one the raft cluster of the demo around it, whose ports are from 20000 on. A port that is taken is
-    # reported by the node that wanted it.
+    # Derive the ports from the PID, so that concurrent runs are unlikely to collide. Stay below 20000, where the ports of demo.sh's Raft
+    # cluster begin. A node reports an error if its port is in use.
     port=${REPLICA_PORT:-$((10000 + $$ % 9900))}
     REPLICA_DIR=''
     end_with end_replicas
@@ -22,8 +22,8 @@ end_replicas() {
 }
 
 replicas() { "$root/scripts/replica-cluster.sh" "$@"; }
-# fresh NAME RULE MODE TIMEOUT [FLAGS]: three nodes without a past, after those of before have ended. The default times are for
-# people who watch: a heartbeat is a quarter of the time-out here.
+# fresh NAME RULE MODE TIMEOUT [FLAGS]: stops the previous cluster, and starts three nodes without data. The heartbeat interval is a quarter
+# of TIMEOUT. The default times are too slow for a script.
 fresh() {
     if [ -n "$REPLICA_DIR" ]; then
         replicas down
@@ -35,26 +35,26 @@ fresh() {
     replicas up 3
 }
 
-# is JQ-EXPRESSION: it is true of the JSON on stdin. (`jq -e` takes nothing at all for true.)
+# is JQ-EXPRESSION: succeeds if the expression is true for the JSON on stdin. (`jq -e` would also succeed for empty input.)
 is() { [ "$(jq -r "$1" 2>/dev/null)" = true ]; }
 
 url() { echo "http://127.0.0.1:$((port + ${1#n} - 1))"; }
-# ask_of NODE PATH [CURL-ARGUMENT..]: the body that it answers with; fails when there is none.
+# ask_of NODE PATH [CURL-ARGUMENT..]: prints the response body. Fails if the node does not respond.
 ask_of() {
     at=$(url "$1")$2
     shift 2
     curl -s --max-time 10 "$@" "$at"
 }
-# code_of NODE PATH [CURL-ARGUMENT..]: the status code; 000 when there is none. The body is in $work/body.
+# code_of NODE PATH [CURL-ARGUMENT..]: prints the status code, or 000 if the node does not respond. Saves the body in $work/body.
 code_of() {
     at=$(url "$1")$2
     shift 2
     curl -s --max-time 10 -o "$work/body" -w '%{http_code}' "$@" "$at" || true
 }
-# One field of a node's status.
+# status_of NODE FIELD: prints one field of the node's status.
 status_of() { ask_of "$1" /status | jq -r ".$2"; }
 leads() { curl -sf --max-time 1 -o /dev/null "$(url "$1")/leader"; }
-# The first of these nodes that leads.
+# Prints the first of the given nodes that is a leader.
 leader_among() {
     for member in "$@"; do
         if leads "$member"; then
@@ -65,24 +65,24 @@ leader_among() {
     return 1
 }
 one_leads() { leader_among "$@" >/dev/null; }
-# Who leads, as soon as somebody does.
+# Waits until there is a leader, and prints its id.
 leader() {
     eventually one_leads n1 n2 n3 || fail "there is no leader"
     leader_among n1 n2 n3
 }
-# All but these.
+# Prints all nodes except the given ones.
 others() {
     for member in n1 n2 n3; do
         case " $* " in *" $member "*) ;; *) echo "$member" ;; esac
     done
 }
 put() { [ "$(code_of "$1" "/key/$2" -X PUT -d "$3")" = 200 ]; }
-# The value at a node, as JSON.
+# value NODE KEY: prints the key's value as JSON.
 value() { ask_of "$1" "/key/$2" | jq -c '.value'; }
 has() { [ "$(value "$1" "$2")" = "$3" ]; }
 
-# put_many NODE PREFIX N [QUERY]: N writes to keys of their own; acknowledged ones are added to $work/acknowledged, all codes to
-# $work/codes. One curl, one connection: a process a write would take longer than the writes.
+# put_many NODE PREFIX N [QUERY]: writes N different keys. Appends the acknowledged keys to $work/acknowledged, and all status codes to
+# $work/codes. Uses a single curl process, because starting a process takes longer than a write.
 put_many() {
     curl -s --max-time 30 -X PUT -d '"v"' -o /dev/null -w '%{http_code} %{url_effective}\n' \
         "$(url "$1")/key/$2-[1-$3]${4:-}" >"$work/many-$2" || true
@@ -90,11 +90,11 @@ put_many() {
     sed -n 's/^200 .*\/key\/\([^?]*\).*/\1/p' "$work/many-$2" >>"$work/acknowledged"
 }
 forget_writes() { rm -f "$work/acknowledged" "$work/codes" && touch "$work/acknowledged" "$work/codes"; }
-# How many of the answers had this code.
+# Prints how many writes of put_many got the status code $1.
 answered() { grep -c "^$1" "$work/codes" || true; }
 lines() { wc -l <"$1" | tr -d ' '; }
 
-# Which of the keys in a file a node has, to $work/kept; the others to $work/lost.
+# Reads each key in FILE from NODE. Writes the found keys to $work/kept, and the missing keys to $work/lost.
 look_for() { # NODE FILE
     sort -u "$2" >"$work/wanted"
     sed "s|.*|url = \"$(url "$1")/key/&\"\noutput = /dev/null|" "$work/wanted" >"$work/urls"
@@ -103,18 +103,18 @@ look_for() { # NODE FILE
     sed -n 's/^200 .*\/key\///p' "$work/found" | sort >"$work/kept"
     sed -n 's/^404 .*\/key\///p' "$work/found" | sort >"$work/lost"
 }
-# The lines of all files in rejected/, of all nodes, to $work/rejected.
+# Collects the rolled-back writes of all nodes (their rejected/ directories) in $work/rejected.
 rejected() {
     for member in n1 n2 n3; do
         "$NETBELT_BIN/replica-node" rejected "$REPLICA_DIR/$member" --json
     done >"$work/rejected"
 }
 
-# The leader has the hash of everybody's state, and all are the same.
+# Succeeds if the leader's /verify finds that both followers have the same data as the leader.
 all_same() {
     leader=$(leader) && ask_of "$leader" /verify -X POST | is '.same and .complete and (.followers | length == 2)'
 }
-# The three hold the same, to the last write.
+# Succeeds if all three nodes have the same data and the same offset.
 converged() {
     all_same && [ "$(for member in n1 n2 n3; do status_of "$member" '| "\(.offset) \(.totalKeys)"'; done | sort -u | wc -l)" -eq 1 ]
 }

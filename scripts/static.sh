@@ -34,9 +34,9 @@ mkdir -p "$dir/data"
 if [ -z "${NETBELT_BIN:-}" ]; then
     need_cargo
     host=$(rustc -vV | sed -n 's/^host: //p')
-    # A static program cannot look up getrandom() by its name at run time, so the system call is chosen here.
+    # Call the getrandom system call directly, because a static program cannot look up the libc function at run time.
     export RUSTFLAGS='-C target-feature=+crt-static --cfg getrandom_backend="linux_getrandom"'
-    # With --target, the flags apply to the tools only, and not to the compiler's plug-ins, which cannot be static.
+    # With --target, the flags do not apply to procedural macros, which cannot be linked statically.
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target/static" --target "$host" --release --locked \
         --config 'profile.release.strip=true' --example netbelt
     executable=$root/target/static/$host/release/examples/netbelt

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Shows sync-peer with three directories: pairing, changes on all sides, a conflict, a deletion while a peer is disconnected, the log, and how to restore
-# a deleted file. The last line tells whether all checks passed.
+# Demonstrates sync-peer with three directories: pairing, changes on all peers, a conflict, a deletion while a peer is offline, the history,
+# and restoring a deleted file. Prints PASS or FAIL at the end.
 set -eu
 name=sync-demo
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -24,7 +24,7 @@ end_here() {
 end_with end_here
 cd "$work"
 
-# start PEER [ADDR..]: runs a peer, which finds the others, or is told where they are.
+# start PEER [ADDR..]: starts a peer. Without addresses, the peer finds the other peers by multicast.
 start() {
     peer=$1
     shift
@@ -56,7 +56,7 @@ pids=''
 code_of() { sed -n 's/.*"code":"\([0-9]*\)".*/\1/p' "$1"; }
 printf 'ada sees %s, ben sees %s\n' "$(code_of ada.pair)" "$(code_of ben.pair)"
 check "both sides show the same six digits; an attacker would cause different ones" [ "$(code_of ada.pair)" = "$(code_of ben.pair)" ]
-# Cho's id they have got in another way.
+# Cho does not use pairing. Its id is exchanged directly, with `sync-peer trust`.
 for peer in ada ben; do
     sync-peer trust cho "$(sync-peer id $peer)" --name $peer
     sync-peer trust $peer "$(sync-peer id cho)" --name cho

@@ -1,6 +1,6 @@
 #!/bin/sh
-# Shows what udp-listen and udp-send do, on real sockets, and fails when any of it does not hold.
-# Environment: NETBELT_BIN, where the binaries are (default: target/debug, built when missing)
+# Demonstrates udp-listen and udp-send with real sockets, and fails if a result is wrong.
+# Environment: NETBELT_BIN, the directory of the binaries (default: target/debug, built first)
 set -eu
 
 name=udp-demo
@@ -20,7 +20,7 @@ clean_up_here() {
 end_with clean_up_here
 
 ready_or_gone() { [ -f ready ] || ! kill -0 "$listener" 2>/dev/null; }
-# Starts a listener on a free port, with these arguments; its output goes to the file out.
+# Starts a listener with these arguments on a free port. Its output goes to the file `out`.
 listen() {
     printf '$ udp-listen --listen 127.0.0.1:0%s &\n' "$(printf ' %s' "$@")"
     rm -f ready
@@ -31,19 +31,19 @@ listen() {
     addr=$(sed 's/.*"addr":"\([^"]*\)".*/\1/' ready)
     head -n 1 out
 }
-# Waits for the listener to end by itself, and shows what it said after its ready line.
+# Waits until the listener exits, and prints its output except for the first line.
 ended() {
     wait "$listener" || fail "udp-listen failed: $(cat err)"
     listener=''
     sed 1d out
 }
-# Says what it runs, then runs it.
+# Prints a udp-send command and runs it.
 send() {
     printf '$ udp-send %s%s\n' "$addr" "$(printf ' %s' "$@")"
     "$bin/udp-send" "$addr" "$@"
 }
 holds() { grep -q -e "$1" out || fail "no '$1' in: $(cat out)"; }
-# A number in the last line of the file out.
+# Prints the numeric JSON field $1 from the last line of the file `out`.
 number() { sed -n "\$s/.*\"$1\":\([0-9.]*\).*/\1/p" out; }
 
 listen --count 3

@@ -1,4 +1,4 @@
-"""A node of libtorrent. Its bootstrap nodes are arguments; on stdin a question a line, on stdout an answer a line, as JSON.
+"""A libtorrent DHT node. The arguments are its bootstrap nodes. It reads JSON requests from stdin and prints JSON responses, one per line.
 
 With --bans, the node bans an address that sends too much, as libtorrent does by default.
 """
@@ -15,13 +15,13 @@ PATIENCE = 35  # seconds
 
 
 class Alerts:
-    """What a session says, in order."""
+    """A queue of the alerts that a libtorrent session posts."""
 
     def __init__(self, session):
         self.session, self.popped = session, collections.deque()
 
     def next(self, kind, about=lambda _: True):
-        """The next one of this kind, good until more are wanted; those before it are forgotten."""
+        """Returns the next alert of this kind, and discards earlier alerts. The result is valid only until the next call."""
         deadline = time.monotonic() + PATIENCE
         while time.monotonic() < deadline:
             while self.popped:
@@ -34,7 +34,7 @@ class Alerts:
 
 
 def expanded(seed):
-    """libtorrent wants a private key as RFC 8032 uses it (5.1.5), not the seed."""
+    """Converts a seed to the expanded private key (RFC 8032, 5.1.5) that libtorrent requires."""
     key = bytearray(hashlib.sha512(seed).digest())
     key[0] &= 248
     key[31] = key[31] & 63 | 64
@@ -49,7 +49,7 @@ def known(session, alerts):
 def value(found):
     try:
         return found.item["value"].decode()
-    except RuntimeError:  # there is none
+    except RuntimeError:  # the item was not found
         return None
 
 
@@ -65,14 +65,14 @@ def answer(session, alerts, question):
         return {"target": str(session.dht_put_immutable_item(question["value"].encode()))}
     if do == "get" and key:
         session.dht_get_mutable_item(key, salt)
-        # It tells of each newer one, and in the end, when everybody has answered or 15 s are over, of the newest.
+        # libtorrent posts an alert for each newer item. A final, authoritative alert follows when all nodes have responded, or after 15 s.
         found = alerts.next(lt.dht_mutable_item_alert, lambda one: one.authoritative or one.seq >= question["seq"])
         return {"value": value(found), "seq": found.seq}
     if do == "get":
         session.dht_get_immutable_item(target)
         return {"value": value(alerts.next(lt.dht_immutable_item_alert))}
     if do == "announce":
-        # Its dht_announce cannot be called from Python: a torrent announces itself, at the port where it is served.
+        # dht_announce cannot be called from Python, so add a torrent instead. The torrent announces the session's listen port.
         torrent = lt.parse_magnet_uri(f"magnet:?xt=urn:btih:{target}")
         torrent.save_path = "."
         session.add_torrent(torrent).force_dht_announce()
@@ -91,7 +91,7 @@ def main():
         "enable_lsd": False,
         "enable_upnp": False,
         "enable_natpmp": False,
-        # All nodes of a test have one address, and much to say.
+        # Turn off the limits per address, because all nodes of a test share one IP address and send many messages.
         "dht_restrict_routing_ips": False,
         "dht_restrict_search_ips": False,
         "dht_block_ratelimit": lt.default_settings()["dht_block_ratelimit"] if "--bans" in sys.argv else 1_000_000,
@@ -100,7 +100,7 @@ def main():
     })
     alerts = Alerts(session)
     port = alerts.next(lt.listen_succeeded_alert, lambda one: one.socket_type == lt.socket_type_t.udp).port
-    # Not as its bootstrap nodes: those never come into its table.
+    # Add the other nodes as ordinary nodes, because libtorrent never puts bootstrap nodes into its routing table.
     others = [node.rsplit(":", 1) for node in sys.argv[1:] if node != "--bans"]
     while others and not sum(bucket["num_nodes"] for bucket in known(session, alerts)):
         for host, udp in others:

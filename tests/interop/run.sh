@@ -1,6 +1,6 @@
 #!/bin/sh
-# The tools beside other programs of the same network: the crate mainline, libtorrent and bittorrent-dht. Arguments go to cargo test.
-# What is not installed is left out, with a word (Debian: python3-libtorrent, npm).
+# Tests netbelt's DHT tools against the mainline crate, libtorrent and bittorrent-dht. Arguments are passed to cargo test.
+# An implementation that is not installed is skipped with a notice (Debian: python3-libtorrent, npm).
 set -eu
 root=$(cd "$(dirname "$0")/../.." && pwd)
 name=interop
