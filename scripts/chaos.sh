@@ -104,7 +104,7 @@ for mode in "$@"; do
     curl -s --max-time 120 -w '%{http_code} %{url_effective}\n' -K "$work/reads" >"$work/found"
     sed -n 's/^404 .*\///p' "$work/found" | sort >"$work/lost"
     all=$(lines "$work/acknowledged") kept=$(grep -c '^200 ' "$work/found" || true) lost=$(lines "$work/lost") saved=-
-    check "each of the $all acknowledged writes was read" [ "$all" -gt 0 ] && [ "$all" -eq $((kept + lost)) ]
+    check "each of the $all acknowledged writes was read" [ $((all > 0 && all == kept + lost)) = 1 ]
     if [ "$mode" != raft ]; then
         rejected
         jq -r .key "$work/rejected" | sort -u >"$work/rejected.keys"

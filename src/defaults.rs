@@ -44,7 +44,6 @@ deprecated! {
     REPLICA_WINDOW: usize = 4 << 20;
     REPLICA_RESEND: Duration = Duration::from_millis(250);
     REPLICA_NOTE: Duration = Duration::from_millis(2);
-    REPLICA_LAG: u64 = 1 << 20;
     ASK_PAUSE: Duration = Duration::from_millis(200);
     SAVE_PAUSE: Duration = Duration::from_secs(1);
     REJECTED_PAGE_BYTES: usize = 1 << 20;
@@ -71,7 +70,6 @@ deprecated! {
     WATCH_DEBT: Duration = Duration::from_millis(50);
     WATCH_PAUSE: Duration = Duration::from_millis(20);
     WATCH_REVIEW: Duration = Duration::from_secs(2);
-    MAX_WATCHERS: usize = 1000;
     WATCH_KEEP_ALIVE: Duration = Duration::from_secs(15);
     WATCH_SILENCE: Duration = Duration::from_secs(40);
     MAX_EVENT_LINE: usize = 8 * (MAX_VALUE_BYTES + MAX_KEY_BYTES);
@@ -123,12 +121,10 @@ deprecated! {
     UDP_SOURCES_SHOWN: usize = 100;
     QUEUE_PER_WORKER: usize = 2;
     THREADS_PER_PROCESSOR: usize = 4;
-    MAX_WORKERS: usize = 4096;
     FOLLOWED_WORKERS: usize = 1024;
     MAX_QUEUE: usize = 1 << 20;
     MAX_LINES_BYTES: usize = 128 << 10;
     MAX_SOURCE_BYTES: usize = 64 << 20;
-    OUTPUT_QUEUE: usize = 64;
     MAX_BACKOFF: Duration = Duration::from_secs(30);
     MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
     TERMINAL_PAUSE: Duration = Duration::from_secs(1);

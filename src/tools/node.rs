@@ -56,7 +56,9 @@ impl Listen<'_> {
             Some(variable) => Failure::new(failure.kind, format!("{variable} (environment): {failure}")),
             None => failure,
         })?;
-        let addr = listener.local_addr().map_err(|error| Failure::local(format!("cannot serve: {error}")))?;
+        let addr = listener
+            .local_addr()
+            .map_err(|error| Failure::local(format!("cannot read the address of the listening socket: {error}")))?;
         Ok((listener, addr))
     }
 

@@ -41,6 +41,9 @@ pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_se
 pub const REPLICA_BACKLOG: u64 = 128 << 20;
 /// Default number of writes after which replica-node followers compare a hash of their data with the leader's hash.
 pub const REPLICA_HASH_EVERY: u64 = 10_000;
+/// Default for the `lag` parameter of `GET /replica`: how many bytes a follower may be behind and still get traffic from a load balancer.
+/// This is a few thousand writes, and the value that Patroni users commonly choose.
+pub const REPLICA_LAG: u64 = 1 << 20;
 
 pub const MAX_KEY_BYTES: usize = 1024;
 pub const MAX_VALUE_BYTES: usize = 1 << 20;
@@ -48,6 +51,8 @@ pub const MAX_VALUE_BYTES: usize = 1 << 20;
 pub const LIST_LIMIT: usize = 100;
 /// Maximum number of items on one page of a key listing.
 pub const MAX_LIST_LIMIT: usize = 1000;
+/// Maximum number of watchers per node. Each watcher uses a connection and at most about 200 kB.
+pub const MAX_WATCHERS: usize = 1000;
 /// A page of a key listing ends early once its keys and values reach this size, because each page is built in memory.
 pub const MAX_LIST_BYTES: usize = 4 << 20;
 
@@ -111,8 +116,12 @@ pub const UDP_REPLY_RATE: u32 = 100;
 /// Number of results per worker that worker-pool may buffer to print them in input order. One slow job then rarely blocks the other
 /// workers, and memory stays bounded.
 pub const WINDOW_PER_WORKER: usize = 16;
+/// Maximum number of workers in a pool. Each worker needs a process and a few file descriptors.
+pub const MAX_WORKERS: usize = 4096;
 /// Maximum size of one job. This is eight times the Linux limit for a single command argument.
 pub const MAX_JOB_BYTES: usize = 1 << 20;
+/// Maximum number of output chunks that can wait to be printed. Running jobs block while this queue is full.
+pub const OUTPUT_QUEUE: usize = 64;
 /// Bytes of a job's stdout or stderr that are kept in memory. Further output goes to a file.
 pub const MAX_OUTPUT_MEMORY: usize = 1 << 20;
 /// Initial interval between checks whether a signalled process group has exited.

@@ -258,14 +258,14 @@ fn leader_in(status: &Value) -> Option<Leader> {
 /// Requests the status of all nodes in `--nodes` concurrently, and of any other members that their responses list. Each request times out
 /// after `default_timeout`, unless `--timeout` is set.
 async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
-    let default_timeout = cluster.given_timeout.unwrap_or(default_timeout);
+    let timeout = cluster.given_timeout.unwrap_or(default_timeout);
     let (mut nodes, mut requested, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());
     let mut pending = cluster.nodes.clone();
     loop {
         for addr in pending.drain(..) {
             if requested.insert(addr.clone()) {
                 let cluster = cluster.clone();
-                answers.spawn(async move { (addr.clone(), fetch(&cluster, &addr, default_timeout).await) });
+                answers.spawn(async move { (addr.clone(), fetch(&cluster, &addr, timeout).await) });
             }
         }
         let Some(answer) = answers.join_next().await else { return nodes };

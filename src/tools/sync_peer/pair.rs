@@ -204,7 +204,7 @@ async fn find(
                 _ => {}
             },
             Some(Ok((to, connection))) = handshakes.join_next() => {
-                dialled.retain(|dialled| Some(*dialled) != to); // allow a retry after the next announcement
+                dialled.retain(|addr| Some(*addr) != to); // allow a retry after the next announcement
                 match connection {
                     Ok(connection) => return Ok(connection),
                     Err(error) => record_hint(hint, &format!("another device tried to pair: {error}")),

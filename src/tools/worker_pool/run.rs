@@ -22,7 +22,7 @@ use crate::cli::output::Stream;
 use crate::cli::signals::Signals;
 use crate::cli::stdio;
 use crate::cli::{Common, Failure, Kind, Output};
-use crate::defaults::DRAIN;
+use crate::defaults::{DRAIN, MAX_WORKERS, OUTPUT_QUEUE};
 use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
 use crate::pool::inputs::Input;
@@ -32,8 +32,6 @@ use crate::pool::process::{Cancel, TERMINAL};
 use crate::pool::quote;
 use crate::pool::template::Template;
 use crate::threads;
-use crate::tools::worker_pool::remote::agent::OUTPUT_QUEUE;
-use crate::tools::worker_pool::remote::login::MAX_WORKERS;
 
 use super::bar::hidden_bar;
 use super::control::Control;

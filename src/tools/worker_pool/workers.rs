@@ -10,9 +10,9 @@ use std::time::Duration;
 
 use tokio::time::{Instant, sleep};
 
+use crate::defaults::MAX_WORKERS;
 use crate::pool::files;
 use crate::pool::size::Size;
-use crate::tools::worker_pool::remote::login::MAX_WORKERS;
 
 /// The value of `--workers`.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -129,12 +129,13 @@ fn node_warns_about_remote_peers_if_it_listens_on_loopback() {
     assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
     // `replica-node` and `bully-elect` log the same warning. Replicas that cannot reach each other would all become leaders.
+    // Their peer has an unused port, because the `raft-node` would reject them, and they could exit before the warning.
     let other_tools =
-        [("replica", replica_node(), ("PEERS", "http://n1:7001")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7001"))];
+        [("replica", replica_node(), ("PEERS", "http://n1:7003")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7003"))];
     for (name, mut command, (variable, peers)) in other_tools {
         command.arg("--json").env("NODE_ID", name).env("PORT", "7002").env(variable, peers).current_dir(dir.path());
         let node = Server::start(net.on(2, &command));
-        let warning = node.process.err.line_with("n1:7001 cannot reach this node");
+        let warning = node.process.err.line_with("n1:7003 cannot reach this node");
         assert!(
             warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"),
             "{warning}"

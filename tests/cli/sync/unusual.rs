@@ -242,5 +242,5 @@ fn replacing_symlink_with_directory_causes_no_conflict() {
         folder.agree("nothing", BTreeMap::is_empty);
     }
     let outputs = [first, second].map(|server| server.process.out.text());
-    assert!(outputs.iter().all(|outputs| !outputs.contains("conflict")), "{outputs:?}");
+    assert!(outputs.iter().all(|output| !output.contains("conflict")), "{outputs:?}");
 }

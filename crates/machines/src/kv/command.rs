@@ -190,6 +190,7 @@ impl SessionRequest {
     }
 
     /// Decodes the bytes of a log entry without copying them.
+    /// Fails if the bytes are malformed or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
         let format = bytes.try_get_u8()?;
         if format != FORMAT {

@@ -7,6 +7,7 @@ use super::types::{Index, Position};
 use crate::mutant;
 use crate::protocol::Time;
 
+/// The leader's replication state for one follower (Raft, Figure 2, "Volatile state on leaders").
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Progress {
     /// The next entry to send: `match_index < next_index <= last log index + 1`.

@@ -56,7 +56,7 @@ pub(super) struct ReadIndexRequest {
 
 impl FollowerReads {
     pub(super) fn take_all(&mut self) -> Vec<Ticket> {
-        let in_flight = self.in_flight.drain(..).flat_map(|in_flight| in_flight.tickets);
+        let in_flight = self.in_flight.drain(..).flat_map(|request| request.tickets);
         self.pending.drain(..).chain(in_flight).collect()
     }
 }

@@ -67,7 +67,7 @@ impl Replica {
             return;
         }
         self.hashing.waiting_since = None;
-        let agreeing = |theirs: StateHash| reported.values().filter(|reported| **reported == theirs).count();
+        let agreeing = |theirs: StateHash| reported.values().filter(|hash| **hash == theirs).count();
         let mut others = reported.values().copied().filter(|theirs| *theirs != hash);
         if let Some(theirs) = others.find(|theirs| self.is_majority(agreeing(*theirs))) {
             self.counters.hashes += 1;

@@ -120,6 +120,7 @@ pub enum StartError {
 
 impl Replica {
     /// Restores a node from its durable `records`.
+    /// Fails if the first records are missing.
     pub fn recover(config: Config, records: impl IntoIterator<Item = Record>) -> Result<Self, StartError> {
         let mut recovery = Recovery::default();
         records.into_iter().for_each(|record| recovery.push(record));

@@ -18,7 +18,7 @@ use tokio_util::sync::CancellationToken;
 use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, stdio};
-use crate::defaults::MAX_OUTPUT_MEMORY;
+use crate::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use crate::pool::capture::{Capture, Lines, Live};
 use crate::pool::files;
 use crate::pool::groups::Groups;
@@ -30,9 +30,6 @@ use crate::tools::worker_pool::job::START_PAUSE;
 use crate::tools::worker_pool::job::START_TIMEOUT;
 use crate::tools::worker_pool::signals::UrgentSignals;
 use crate::tools::worker_pool::workers::processors;
-
-/// Maximum number of output chunks that can wait to be printed. Running jobs block while this queue is full.
-pub(crate) const OUTPUT_QUEUE: usize = 64;
 
 /// Runs the jobs that a pool sends, until the connection to that pool ends.
 pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {

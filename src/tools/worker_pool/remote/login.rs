@@ -2,10 +2,8 @@
 
 use std::num::NonZeroUsize;
 
+use crate::defaults::MAX_WORKERS;
 use crate::pool::joblog::LOCAL_HOST;
-
-/// Maximum number of workers in a pool. Each worker needs a process and a few file descriptors.
-pub(crate) const MAX_WORKERS: usize = 4096;
 
 /// A host name, and optionally the number of concurrent jobs on that host.
 #[derive(Clone, Debug, PartialEq, Eq)]

@@ -30,7 +30,7 @@ pub(super) struct Operator {
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(rate: u32, may_force: bool) -> Self {
-        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |mean_interval| mean_interval * 1_000_000);
+        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |fraction| fraction * 1_000_000);
         let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
         Self { next_at, mean_interval, may_force, pending: BTreeSet::new() }
     }

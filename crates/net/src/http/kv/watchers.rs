@@ -13,11 +13,9 @@ use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{Refusal, Reply};
 use crate::net::driver::{Handle, Stopped};
+use netbelt_machines::defaults::MAX_WATCHERS;
 use netbelt_machines::kv::changes::Changes;
 use netbelt_machines::protocol::Protocol;
-
-/// Maximum number of watchers per node. Each watcher uses a connection and at most about 200 kB.
-pub(crate) const MAX_WATCHERS: usize = 1000;
 
 /// State that all watchers of a node share.
 #[derive(Debug)]

@@ -372,7 +372,7 @@ impl Chaos {
             let (received, times) = (responses.iter().flatten(), history.count(write));
             let bodies: Vec<_> =
                 received.clone().map(|answer| String::from_utf8_lossy(&answer.body).into_owned()).collect();
-            let bodies = bodies.iter().map(|bodies| bodies.chars().take(200).collect::<String>()).collect::<Vec<_>>();
+            let bodies = bodies.iter().map(|body| body.chars().take(200).collect::<String>()).collect::<Vec<_>>();
             let about = format!(
                 "{write:?} by {} {path} ({idempotency_key:?}) is {times} times in the history; answers: {bodies:#?}",
                 log.method

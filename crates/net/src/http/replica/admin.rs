@@ -20,12 +20,9 @@ use super::node::ReplicaApi;
 use super::status::health_status;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id};
+use netbelt_machines::defaults::REPLICA_LAG;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Answer, Ask, Replica, RoleName};
-
-/// Default for the `lag` parameter of `GET /replica`: how many bytes a follower may be behind and still get traffic from a load balancer.
-/// This is a few thousand writes, and the value that Patroni users commonly choose.
-const REPLICA_LAG: u64 = 1 << 20;
 
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());

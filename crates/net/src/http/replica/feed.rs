@@ -24,11 +24,10 @@ use tokio_util::sync::CancellationToken;
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::kv::dispatcher::WATCH_KEEP_ALIVE;
-use crate::http::kv::watchers::MAX_WATCHERS;
 use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
-use netbelt_machines::defaults::CLIENT_STALL;
+use netbelt_machines::defaults::{CLIENT_STALL, MAX_WATCHERS};
 use netbelt_machines::wire::sse;
 
 /// Number of recent events that a node keeps for `GET /events`. This covers hours in a stable cluster, and minutes in an unstable one.

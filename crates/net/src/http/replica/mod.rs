@@ -35,6 +35,8 @@ mod subscribers;
 mod values;
 
 pub use routes::Api;
+#[expect(deprecated, reason = "exports the old name")]
+pub use status::goes_on_alone;
 pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, minority_leader_warning};
 pub use subscribers::Subscribers;
 
@@ -42,7 +44,6 @@ pub use subscribers::Subscribers;
 pub mod told {
     pub use super::event_json::*;
 }
-netbelt_machines::renamed!(goes_on_alone(rule: netbelt_machines::replica::Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
 
 use super::roster::RosterProtocol;
 use super::upgrade::PeerProtocol;

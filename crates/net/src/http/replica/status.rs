@@ -169,6 +169,7 @@ pub fn minority_leader_warning(rule: Rule, is_leader: bool, live_peers: usize, n
         rule.as_str()
     ))
 }
+netbelt_machines::renamed!(goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
 
 impl NodeInfo {
     pub(super) const fn clock(&self) -> Clock {

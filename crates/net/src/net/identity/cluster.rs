@@ -56,6 +56,7 @@ struct File {
 
 impl Cluster {
     /// Loads the cluster id stored in `dir`, if any.
+    /// Fails if the file is damaged, or if a newer version wrote it.
     pub fn open(dir: &Path, has_data: bool) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(CLUSTER), FORMAT)?;
         let state = Mutex::new(State { id: file.map(|file| file.cluster), has_data });

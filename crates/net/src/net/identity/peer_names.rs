@@ -24,6 +24,7 @@ struct File {
 }
 
 impl PeerNames {
+    /// Fails if the file is damaged, or if a newer version wrote it.
     pub fn open(dir: &Path) -> Result<Self, DataDirError> {
         let file: Option<File> = files::read_json(&dir.join(NAMES), FORMAT)?;
         Ok(Self { dir: dir.to_owned(), names: file.map(|file| file.names).unwrap_or_default() })

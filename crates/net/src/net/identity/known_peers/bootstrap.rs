@@ -117,7 +117,7 @@ impl Bootstrap {
         if let Some(error) = error {
             return error.clone();
         }
-        let with_data = statuses.iter().find_map(|(peer, statuses)| match statuses {
+        let with_data = statuses.iter().find_map(|(peer, status)| match status {
             PeerStatus::HasData(cluster) => Some((peer, *cluster)),
             PeerStatus::Unreachable | PeerStatus::OldVersion | PeerStatus::NotYet | PeerStatus::Vouched(_) => None,
         });

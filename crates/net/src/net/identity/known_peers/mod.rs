@@ -58,6 +58,7 @@ pub struct KnownPeers {
 
 impl KnownPeers {
     /// Loads the known peers of node `me` from its data directory `dir`.
+    /// Fails if the file is damaged, or if a newer version wrote it.
     pub fn open(dir: &Path, me: &str, incarnation: RandomId, starts: BootHistory) -> Result<Self, DataDirError> {
         let file = PeersFile::read(dir)?;
         Ok(Self {
