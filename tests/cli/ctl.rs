@@ -648,8 +648,7 @@ fn bench_prints_exactly_one_summary() {
     for kind in ["write", "read"] {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
-        // The pause is the longest gap between responses. N responses leave N + 1 gaps, so the pause lies between the average gap and the
-        // benchmark's duration.
+        // The pause is the longest of the N + 1 gaps around N responses, so it lies between the average gap and the whole duration.
         let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");
