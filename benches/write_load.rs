@@ -1,5 +1,5 @@
-//! Load generator for `benches/replica.sh` and `benches/etcd.sh`: writes values of one size. Each client has one connection and one
-//! request in flight. All servers get the same loop, so the generator costs the same for each of them.
+//! Load generator for `benches/replica.sh` and `benches/etcd.sh`: writes values of one size. Each client has one connection and one request
+//! in flight. The same client loop runs against every kind of server, so its overhead is the same.
 //!
 //! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, 99th
 //! percentile and maximum write latency in microseconds. The exit code is 1 if a write fails.

@@ -4,8 +4,8 @@ use crate::protocol::{Effects, Protocol, Time};
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///
-/// If the earliest deadline is removed or postponed, the timer is not reset and fires early. This is cheap, because most deadlines are
-/// removed before they expire and so cost only one comparison.
+/// If the earliest deadline is removed or postponed, the timer keeps its setting and fires early. Most deadlines are removed before they
+/// expire, so they cost only one comparison.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,

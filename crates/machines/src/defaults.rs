@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-/// Interval between a Raft leader's heartbeats. Several fit into the shortest election timeout, so one lost message starts no election.
+/// Interval between a Raft leader's heartbeats. It is well below the election timeout, so one lost heartbeat does not cause an election.
 pub const HEARTBEAT: Duration = Duration::from_millis(50);
 /// The election timeout that Raft §9.3 recommends. It is short enough for a quick failover, and long enough that a busy computer triggers
 /// no election.
@@ -15,14 +15,14 @@ pub const MAX_APPEND_BYTES: usize = 1 << 20;
 pub const SNAPSHOT_EVERY: u64 = 64 << 20;
 /// Smallest allowed number of bytes between two snapshots, because each snapshot costs several disk writes.
 pub const MIN_SNAPSHOT_EVERY: u64 = 4 << 10;
-/// Delay between writing two chunks of a snapshot, so that client writes can continue. This limits a snapshot to 64 MiB/s, which adds
-/// little load but is still more than twice the highest client write rate.
+/// Delay between two chunks while a snapshot is written, so that client writes can continue. It limits snapshots to 64 MiB/s, which is a
+/// light load but still more than twice the highest client write rate.
 pub const SNAPSHOT_PAUSE: Duration = Duration::from_millis(4);
-/// Maximum number of backups that a node sends concurrently. A running backup keeps overwritten values in memory, at worst a copy of all
-/// data.
+/// Maximum number of backups that a node sends concurrently. Each backup keeps the old version of every value that is overwritten while it
+/// runs, so it may need as much memory as the whole store.
 pub const MAX_BACKUPS: usize = 2;
-/// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk, but still lets a new
-/// leader take over within a few seconds.
+/// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk. A leader with a stalled
+/// disk is still replaced within a few seconds.
 pub const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Heartbeat interval of bully-elect. It causes little traffic, and two heartbeats fit into a leader's lease.
@@ -41,8 +41,8 @@ pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_se
 pub const REPLICA_BACKLOG: u64 = 128 << 20;
 /// Default number of writes after which replica-node followers compare a hash of their data with the leader's hash.
 pub const REPLICA_HASH_EVERY: u64 = 10_000;
-/// Default for the `lag` parameter of `GET /replica`: how many bytes a follower may be behind and still get traffic from a load balancer.
-/// This is a few thousand writes, and the value that Patroni users commonly choose.
+/// Default for the `lag` parameter of `GET /replica`: the maximum replication lag, in bytes, at which a load balancer still uses a
+/// follower. The value equals a few thousand writes, and is a common choice among Patroni users.
 pub const REPLICA_LAG: u64 = 1 << 20;
 
 pub const MAX_KEY_BYTES: usize = 1024;
@@ -74,10 +74,11 @@ pub const MAX_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests per node. Further requests are rejected, so that they do not pile up in a stalled cluster.
 pub const MAX_REQUESTS: usize = 10_000;
 
-/// Maximum bytes of uncommitted entries. The leader rejects further writes, so that followers with stalled disks cannot exhaust its memory.
+/// Maximum total size of uncommitted Raft entries. Above it, the leader rejects writes, so that stalled followers cannot exhaust its
+/// memory.
 pub const MAX_UNCOMMITTED_BYTES: u64 = 256 << 20;
 
-/// Range of the exponential backoff for reconnecting to a peer. A peer that returns is reached within about one election timeout.
+/// Range of the exponential backoff for reconnecting to a peer. The maximum is about one election timeout.
 pub const RECONNECT: RangeInclusive<Duration> = Duration::from_millis(20)..=Duration::from_millis(200);
 /// A connection counts as stable after this time. If a stable connection ends, the node logs the loss and reconnects immediately.
 pub const LINK_STABLE_AFTER: Duration = Duration::from_secs(1);
@@ -113,8 +114,8 @@ pub const UDP_RCVBUF: usize = 4 << 20;
 /// Default limit on replies per second to one source. This is plenty for interactive use, but too little for a reflection attack.
 pub const UDP_REPLY_RATE: u32 = 100;
 
-/// Number of results per worker that worker-pool may buffer to print them in input order. One slow job then rarely blocks the other
-/// workers, and memory stays bounded.
+/// Number of finished jobs per worker that worker-pool may buffer while it prints results in input order. The buffer bounds memory use, and
+/// is large enough that one slow job rarely blocks the other workers.
 pub const WINDOW_PER_WORKER: usize = 16;
 /// Maximum number of workers in a pool. Each worker needs a process and a few file descriptors.
 pub const MAX_WORKERS: usize = 4096;

@@ -14,8 +14,8 @@
 //! A node that has begun therefore stores, for each peer, the only incarnation with which that peer can take part. If a node is wiped
 //! later, no peer with data vouches for it. The node then waits for ever and logs the reason.
 //!
-//! A node that has begun before its peers behaves like a node whose peers are down. A crash between any two steps is harmless: stored
-//! incarnations survive, and the node asks its peers to vouch again.
+//! If a node begins before its peers, it treats them as down. A crash between any two steps is harmless: stored incarnations survive, and
+//! the node asks its peers to vouch again.
 //!
 //! The callers (`net` and `sim`) are responsible for identifying directories and for durable storage.
 
@@ -32,7 +32,7 @@ pub struct Introduction {
     pub knows: Option<u64>,
 }
 
-/// What a node with an empty data directory concludes from the first message of a peer.
+/// Tells a node with an empty data directory whether a peer recognises that directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The peer has stored the current id of this node's data directory.
@@ -65,14 +65,14 @@ pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, intro
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
         Some(known) => known == introduction.incarnation,
-        // This node has never met the peer. Accept the peer if other nodes have already admitted it to the cluster.
+        // This node has no stored directory id for the peer. Accept the peer if it is already admitted or is declared to have no data.
         None => introduction.has_begun || is_awaited,
     }
 }
 crate::renamed!(takes(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool => accepts_peer);
 
-/// Returns true if every peer has confirmed this new node, so that it may take part in the cluster. Each pair holds two directory ids of
-/// one peer, which must be equal: the id that this node has stored, and the id in the peer's confirmation.
+/// Returns true if every peer has confirmed this new node, so that the node may take part in the cluster. `peers` has one pair per peer:
+/// the peer's directory id as stored by this node, and as sent in the peer's confirmation. The two ids must be equal.
 pub fn may_begin(peers: impl IntoIterator<Item = (Option<u64>, Option<u64>)>) -> bool {
     mutant!("wiped_node_votes") || peers.into_iter().all(|(known, vouched)| known.is_some() && known == vouched)
 }
@@ -85,7 +85,7 @@ mod tests {
     const BEGUN: Introduction = Introduction { incarnation: 2, has_begun: true, knows: None };
 
     #[test]
-    fn peer_confirms_node_only_if_it_knows_its_directory_id() {
+    fn peer_must_know_directory_id_to_confirm_new_node() {
         for introduction in [NEW, BEGUN] {
             assert_eq!(verdict(1, &Introduction { knows: Some(1), ..introduction }), Verdict::Vouched);
         }
@@ -96,7 +96,7 @@ mod tests {
     }
 
     #[test]
-    fn node_rejects_wiped_peer_unless_it_is_new_itself() {
+    fn established_node_rejects_peer_with_wiped_disk() {
         assert!(accepts_peer(false, Some(7), false, &NEW) && accepts_peer(false, None, false, &BEGUN));
         assert!(accepts_peer(true, Some(2), false, &NEW) && accepts_peer(true, Some(2), false, &BEGUN));
         assert!(!accepts_peer(true, Some(7), true, &NEW) && !accepts_peer(true, Some(7), false, &BEGUN));

@@ -36,7 +36,7 @@ pub struct Host<P: Protocol> {
     durable: u64,
     /// Time when the current disk write started.
     taken_at: Time,
-    /// Outputs that wait for the disk. Each has the number of records that must be durable before its release. The numbers never decrease.
+    /// Outputs that wait for the disk, each paired with the number of records that must be durable first. Sorted by that number.
     outputs: VecDeque<(u64, Output<P>)>,
     /// Outputs that do not wait for any record to become durable.
     immediate: VecDeque<Output<P>>,
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn first_disk_sync_does_not_release_later_outputs() {
+    fn output_waits_for_second_batch_of_disk_writes() {
         let mut host = Host::new(Probe, 0);
         host.step(Time::ZERO, Input::Requested((1, true)));
         assert_eq!(host.take_batch(Time::ZERO), Some(vec![1]));

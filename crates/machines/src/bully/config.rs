@@ -20,7 +20,7 @@ pub struct Config {
     pub rule: Rule,
     /// Enables quorum mode: a leader needs durable votes from a majority, and steps down if it loses contact with the majority.
     pub quorum: bool,
-    /// If true, the current leader stays in office even if a higher-ranked node joins.
+    /// If true, the current leader remains the leader even if a higher-ranked node joins.
     pub sticky: bool,
     /// Interval between heartbeats.
     pub heartbeat: Duration,

@@ -9,7 +9,7 @@ use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Maximum interval between a leader's attempts to hand over to a higher-ranked node that never wins the election.
+/// Maximum backoff for a leader that keeps stepping down for a higher-ranked node which then fails to win the election.
 const MAX_YIELD_BACKOFF: Duration = Duration::from_mins(5);
 
 impl Bully {
@@ -34,7 +34,7 @@ impl Bully {
         out.set_timer(Timer::Silence, initial_wait);
     }
 
-    /// Handles the timeout of the current role.
+    /// Handles the expiry of the election timer. The action depends on the node's role.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Follower { reason, .. } => {
@@ -133,8 +133,8 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader should step down for a higher-ranked node. That node may never win, and each attempt stops the leader's
-    /// child process. In quorum mode, the interval between attempts therefore doubles each time.
+    /// Returns true if this leader should step down for a higher-ranked node. Stepping down stops the leader's child process, and the other
+    /// node may still lose the election. In quorum mode, the leader therefore steps down with exponential backoff.
     fn decide_to_yield(&mut self, now: Time) -> bool {
         let backoff = match self.yield_backoff {
             _ if !self.config.quorum => return true, // without quorum mode, the higher-ranked node becomes the leader anyway
@@ -188,7 +188,7 @@ impl Bully {
         let vote = Promise { term, to: from };
         let is_new = term > self.term() || (mutant!("bully_two_promises_a_term") && term == self.term());
         let is_busy = matches!(self.role, Role::Leader { .. } | Role::Leaving { .. }) || self.is_vote_blocked(now);
-        // A candidate that asks again gets the vote again, because the first response may be lost. This stops once a leader is known.
+        // Resend the vote if the same candidate repeats its request and no leader is known yet. The first response may have been lost.
         let is_repeated_request = self.vote == Some(vote) && self.leader().is_none();
         if !is_repeated_request && (is_busy || !is_new) {
             return;
@@ -215,7 +215,7 @@ impl Bully {
         let Role::AwaitingVotes { reason, votes } = &self.role else { return };
         let (reason, votes) = (*reason, votes.clone());
         let is_majority = self.is_majority(votes.len()) || mutant!("bully_leads_without_majority");
-        // Votes expire with the lease, because the voters may then vote for another node in a later term.
+        // Votes are valid only for the length of a lease. After that, the voters may vote for another node in a later term.
         let is_in_time = self.lease_end(&votes).is_none_or(|end| end > now);
         if is_majority && is_in_time {
             self.become_leader(now, reason, votes, out);

@@ -69,9 +69,8 @@ impl Bully {
         }
     }
 
-    /// Handles a message with a higher term than this leader's. In quorum mode, the leader steps down, because the sender cannot follow it.
-    /// In classic mode, the leader moves to an even higher term, unless the sender is also a leader (see
-    /// [`Bully::on_classic_coordinator`]).
+    /// Handles a message with a higher term than this node's. In quorum mode, a leader steps down. In classic mode, a leader starts an even
+    /// higher term, unless the sender is also a leader (see [`Bully::on_classic_coordinator`]).
     pub(super) fn on_newer_term(&mut self, now: Time, body: Body, out: &mut Effects<Self>) {
         match self.role {
             Role::Leader { .. } if self.config.quorum => self.step_down(now, Reason::HigherTerm, out),
@@ -98,7 +97,7 @@ impl Bully {
     ) {
         let from_better = self.is_better(from);
         if let Role::Leader { .. } = self.role {
-            // Both nodes are leaders. The better id wins. With `sticky`, the higher term wins and the id only breaks a tie.
+            // Both nodes are leaders, so the higher-ranked node wins. With `sticky`, the higher term wins and the rank only breaks a tie.
             let yields = if self.config.sticky { (term, from_better) > (previous_term, false) } else { from_better };
             if !yields && term >= previous_term && !self.config.sticky {
                 return self.become_leader(now, Reason::HigherTerm, BTreeMap::new(), out);
@@ -146,7 +145,7 @@ impl Bully {
             return self.follow(from, term, reason, out); // do not acknowledge, because this node may have lost earlier votes
         }
         if term > self.term() {
-            self.record_vote(Promise { term, to: from }, out); // only saves the term for a restart; the leader is already elected
+            self.record_vote(Promise { term, to: from }, out); // persists the term across restarts; the leader needs no more votes
         }
         self.block_votes(now);
         self.follow(from, term, reason, out);
@@ -184,8 +183,8 @@ impl Bully {
         }
     }
 
-    /// Steps down at the application's request. The node then starts no election for the duration `rest`, and at least long enough for its
-    /// peers to elect a new leader.
+    /// Steps down at the application's request. The node then starts no election until `rest` has passed and its peers have had time to
+    /// elect a new leader.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let failover_time = self.config.grace + self.config.timeout + self.config.margin();

@@ -24,8 +24,8 @@ pub enum Body {
     Election,
     /// Response to `Election` from a higher-ranked node, which continues the election itself.
     Answer,
-    /// Non-binding consent to an `Election` (a pre-vote grant). A higher-ranked node sends it if that node cannot be a candidate at the
-    /// moment. In quorum mode, every node that would vote for the candidate also sends it.
+    /// Non-binding consent to an `Election` (a pre-vote grant). The sender is a higher-ranked node that cannot be a candidate at the moment
+    /// or, in quorum mode, any node that would vote for the candidate.
     Willing,
     /// Vote request for the term of the message (quorum mode only).
     Claim { sent: Time },
@@ -150,7 +150,7 @@ pub enum Event {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Timer {
     Heartbeat,
-    /// Timeout of the current role. The role decides what expires:
+    /// The election timer. Depending on the node's role, it limits:
     /// - follower: the wait for the leader's heartbeat
     /// - candidate: the wait for responses
     /// - leader: the lease

@@ -27,8 +27,8 @@ pub struct Bully {
     pub(super) no_election_until: Time,
     /// Time when this node last started or retried an election.
     pub(super) last_election: Option<Time>,
-    /// Time when this node last stepped down for a higher-ranked node, and the minimum wait before it does so again (quorum mode only).
-    /// Cleared when this node follows another leader.
+    /// Time when this node last gave up the leadership to a higher-ranked node, and the backoff before it may do so again (quorum mode
+    /// only). Cleared when this node follows another leader.
     pub(super) yield_backoff: Option<(Time, Duration)>,
     pub(super) counters: Counters,
 }
@@ -162,7 +162,7 @@ impl Bully {
         if !self.config.quorum || self.peers.is_empty() {
             return None;
         }
-        let forever = Some(Time::after_epoch(Duration::MAX)); // this node always counts towards the majority
+        let forever = Some(Time::after_epoch(Duration::MAX)); // the leader counts as having acknowledged all its own messages
         let send_times = self.peers.keys().map(|peer| acks.get(peer).copied());
         let sent = reached_by_majority(send_times.chain([forever])).flatten()?;
         Some(sent + self.config.lease())

@@ -43,7 +43,7 @@ impl Bully {
         let previous_term = self.term();
         self.highest_term = self.highest_term.max(term);
         if self.awaited_peers.remove(&from) && self.awaited_peers.is_empty() {
-            self.block_votes(now); // a leader that this node elected before it lost its disk may still hold a lease
+            self.block_votes(now); // before losing its disk, this node may have voted for a leader whose lease is still valid
             if self.highest_term > self.term() {
                 self.record_vote(Promise { term: self.highest_term, to: self.config.id }, out);
             }

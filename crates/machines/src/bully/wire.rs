@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn reasons_are_listed_in_order_of_their_codes() {
+    fn election_reasons_are_sorted_by_wire_code() {
         assert!(Reason::ALL.iter().zip(0..).all(|(reason, place)| *reason as u8 == place));
     }
 }

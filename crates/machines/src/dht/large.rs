@@ -29,10 +29,11 @@ const _: () = assert!(MAX_VALUE <= MAX_IDS_PER_INDEX * MAX_IDS_PER_LIST * MAX_ST
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The chunks and chunk lists, without duplicates. Empty if the value fits into one item. Store them in this order and before the
-    /// index, so that a reader never finds an incomplete value.
+    /// The DHT items that hold the chunks and the lists of chunk ids, without duplicates. Empty if the value fits into one item. Store
+    /// these items in order and before `value`, so that a reader never finds an incomplete value.
     pub parts: Vec<Item>,
-    /// The bencoded string to store under the value's name: the index, or the value itself if it is small.
+    /// The bencoded string to store under the value's name. For a small value, this is the value itself. For a large value, it is the index
+    /// of the chunks.
     pub value: Bytes,
 }
 
@@ -185,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn value_round_trips_even_if_it_resembles_chunk_index() {
+    fn value_is_never_mistaken_for_chunk_index() {
         let index = unquoted(&split(&noise(5000)).value).unwrap();
         for value in [&MAGIC[..], &index] {
             let stored = split(value);

@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn key_is_read_from_a_magnet_link_or_z_base_32() {
+    fn public_key_parses_from_all_supported_formats() {
         let key = |byte, salt: Option<&'static str>| Some(Link::Key { key: [byte; 32], salt: salt.map(Bytes::from) });
         let link = format!("magnet:?xs=urn:btpk:{}", "ab".repeat(32));
         assert_eq!(Link::parse(&link), key(0xab, None));

@@ -1,5 +1,4 @@
-//! Builds on the items of [`kademlia`](crate::kademlia): names for values, values larger than one item, and files of saved items that can
-//! be republished.
+//! Features on top of [`kademlia`](crate::kademlia) items: named values, values larger than one item, and item files for republishing.
 
 pub mod large;
 pub mod link;

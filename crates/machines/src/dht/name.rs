@@ -16,7 +16,7 @@ use crate::wire::hex;
 /// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;
 
-/// Prefix that is hashed with a world-writable name to derive its signing key. It keeps the key distinct from keys for other purposes.
+/// Domain separation prefix for deriving a signing key from a public name, which is a name that any user can write to.
 const PUBLIC_KEY_DOMAIN: &[u8] = b"netbelt public name\0";
 
 /// The prefix of a salt that is written in hexadecimal.
@@ -181,7 +181,7 @@ mod tests {
     }
 
     #[test]
-    fn each_public_name_has_its_own_fixed_key() {
+    fn signing_key_is_derived_from_public_name() {
         let key = |name: &str| name.parse::<Name>().unwrap().public_key();
         assert_eq!(key("board"), key("board"));
         assert_ne!(key("board"), key("board2"));

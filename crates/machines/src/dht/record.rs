@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn chunks_of_a_replaced_value_are_left_out() {
+    fn chunks_of_outdated_value_are_discarded() {
         let version = |seq: i64, length: u32| {
             let bytes: Vec<_> = (0..length).flat_map(|number| (number * 2 + seq as u32).to_be_bytes()).collect();
             let stored = crate::dht::large::split(&bytes);

@@ -31,7 +31,7 @@ pub enum Command {
     Store {
         id: RequestId,
         what: Store,
-        /// The nodes to store on: [`Found::places`] of the preceding search.
+        /// The nodes that should store the data, taken from [`Found::places`] of the preceding search.
         places: Vec<Place>,
         /// After this timeout, the request ends with the responses received so far.
         timeout: Duration,
@@ -40,12 +40,12 @@ pub enum Command {
     Cancel(RequestId),
 }
 
-/// What a search looks for.
+/// The kind of search and its target.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Search {
-    /// The nodes closest to an id.
+    /// Finds the nodes closest to an id.
     Nodes(Id),
-    /// An item (the newest version, if it is mutable), and the nodes that should store it.
+    /// Finds an item (the newest version, if it is mutable) and the nodes that should store it.
     Item {
         target: Id,
         /// The salt of a mutable item, which is needed to verify the signature.
@@ -54,13 +54,13 @@ pub enum Search {
         /// exist.
         first: bool,
     },
-    /// Only the nodes on which to store an item. This needs fewer queries than [`Search::Item`] if the item does not exist yet.
+    /// Finds the nodes that should store an item, but not the item itself. Needs fewer queries than [`Search::Item`] for a new item.
     Places {
         target: Id,
-        /// The number of nodes, from 1 to 24.
+        /// Number of nodes to find, from 1 to 24.
         count: usize,
     },
-    /// The peers of a torrent, and the nodes to announce the torrent to.
+    /// Finds the peers of a torrent, and the nodes that should receive announcements for it.
     Peers(Id),
 }
 

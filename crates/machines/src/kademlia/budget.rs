@@ -8,13 +8,13 @@ use crate::protocol::Time;
 
 /// Size of the largest response, which fills a datagram.
 const MAX_RESPONSE_BYTES: u64 = 1_472;
-/// Maximum number of sources tracked in one second. All further sources share the quota of a single source.
+/// Maximum number of source addresses that are rate-limited separately in one second. All further addresses share a single quota.
 const MAX_SOURCES: usize = 16_384;
 
 /// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot flood a third
 /// party.
 ///
-/// The limit cannot be a multiple of the query's size, because a `get` of 88 bytes requests a response of up to 1,439 bytes.
+/// Responses cannot be limited to a small multiple of the query size, because a valid `get` of 88 bytes can return 1,439 bytes.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     second: u64,
@@ -71,7 +71,7 @@ impl Newcomers {
                 (self.minute, self.count) = (minute, 0);
                 self.by_source.clear();
             }
-            // This check comes first, so that forged addresses cannot grow `by_source` without a limit.
+            // Check the total limit first, so that a flood of forged addresses cannot grow the `by_source` map without bound.
             if self.count >= Self::MAX_PER_MINUTE {
                 return false;
             }

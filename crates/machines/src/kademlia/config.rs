@@ -13,7 +13,7 @@ pub struct Config {
     pub contacts: Vec<Endpoint>,
     /// If true, the node responds to no queries and stays out of routing tables (BEP 43). Meant for short-lived clients.
     pub read_only: bool,
-    /// UDP port of the node, or 0 if unknown. Announcements that specify no port use this port.
+    /// UDP port of the node, or 0 if unknown. It is the default port for torrent announcements.
     pub port: u16,
     pub limits: Limits,
 }

@@ -109,7 +109,7 @@ impl Endpoint {
         }
     }
 
-    /// Returns a placeholder address for this node. It is recorded as the sender of items that the node stores on itself.
+    /// Returns a placeholder address for this node, used as the sender address of items that the node stores locally.
     pub(super) const fn own(family: Family) -> Self {
         let ip = match family {
             Family::V4 => Ipv4Addr::LOCALHOST.to_ipv6_mapped(),
@@ -196,7 +196,7 @@ mod tests {
     }
 
     #[test]
-    fn rate_limit_key_groups_addresses_of_one_host() {
+    fn addresses_of_one_host_share_one_rate_limit() {
         assert_eq!(at("192.0.2.1:7").source(), at("192.0.2.1:8").source());
         assert_ne!(at("192.0.2.1:7").source(), at("192.0.2.2:7").source());
         assert_eq!(at("[2001:db8::1]:7").source(), at("[2001:db8::2]:8").source());

@@ -17,14 +17,14 @@ use super::table::{Change, K, Table};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Maximum number of unfinished scans for items to copy to other nodes. Further changes of the routing table start no scan, and the copying
-/// is left to the other nodes that store the same items.
+/// Maximum number of pending scans. Each routing table change starts a scan for stored items that other nodes need. Above this limit, the
+/// node skips the scan and relies on the other nodes that store the same items.
 const MAX_PASSES: usize = 1024;
 /// Maximum number of items that are being copied to other nodes at once.
 const MAX_OFFERS: usize = 32;
 /// Maximum number of items that are being copied to one node at once, so that a slow node does not delay the others.
 const MAX_OFFERS_PER_NODE: usize = 4;
-/// A scan of the stored items pauses for `PAUSE` after this many items, so that other work can run.
+/// Number of stored items that a scan examines before it pauses to let other work run.
 const ITEMS_AT_ONCE: usize = 1024;
 const PAUSE: Duration = Duration::from_millis(10);
 
@@ -33,14 +33,14 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) struct Handovers {
     /// The unfinished scans of the stored items. Each has the routing table change that started it, and the id of the last item examined.
     passes: VecDeque<(Change, Option<Id>)>,
-    /// The copies in progress, by recipient and item id. The value is the write token, once the recipient has responded to the `get`.
+    /// Item transfers in progress, keyed by recipient and item id. The value is the recipient's write token, once it has arrived.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
     /// Time when the paused scans of the stored items continue.
     pub(super) resume_at: Option<Time>,
 }
 
 impl Handovers {
-    /// Returns true if the copy of item `target` to `to` waits for a response. `is_put` selects the query: `put` if true, `get` if false.
+    /// Returns true if the transfer of item `target` to node `to` is waiting for the response to a `put` (if `is_put`) or else to a `get`.
     pub(super) fn waits_for(&self, to: Endpoint, target: Id, is_put: bool) -> bool {
         self.offers.get(&(to, target)).is_some_and(|token| token.is_some() == is_put)
     }
@@ -94,7 +94,8 @@ impl Handovers {
         offers
     }
 
-    /// Returns the next query for copying item `target` to `to`, or `None` if the copy has ended or the item has expired.
+    /// Returns the next query of the transfer of item `target` to node `to`. Returns `None` if the transfer has ended or the item has
+    /// expired.
     pub(super) fn method(&self, now: Time, items: &Items, to: Endpoint, target: Id) -> Option<Method> {
         let stored = items.stored(target)?;
         let seconds = u32::try_from(stored.expires.since(now).as_secs()).ok().filter(|seconds| *seconds > 0)?;

@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn id_parses_only_from_40_hex_digits() {
+    fn id_must_have_exactly_40_hex_digits() {
         let text = "5fbfbff10c5d6a4ec8a88e4c6ab4c28b95eee401";
         assert_eq!(text.parse::<Id>().unwrap().to_string(), text);
         for bad in ["", "5f", &text[1..], &format!("+{}", &text[1..]), &"é".repeat(20)] {

@@ -27,8 +27,8 @@ pub struct StoredItem {
     pub expires: Time,
 }
 
-/// The item store of one network. A full store rejects new items and never evicts one. An item may be a chunk of a large value, and losing
-/// one chunk loses the whole value.
+/// The DHT items that this node stores for either IPv4 or IPv6. A full store rejects new items instead of evicting old ones, because
+/// evicting a single chunk would destroy a whole large value.
 #[derive(Debug)]
 pub(super) struct Items {
     limits: Limits,
@@ -95,8 +95,8 @@ impl Items {
         self.insert(target, new, change)
     }
 
-    /// Stores a verified item that was saved before a restart, unless a newer version is stored. Returns false if the store is full. The
-    /// per-address limit is not checked, because renewals may have pushed an address above that limit.
+    /// Stores a verified item that was saved before a restart, unless a newer version is stored. Returns false if the store is full.
+    /// Ignores the quota of items per sender, because a sender can legitimately exceed it by renewing existing items.
     pub(super) fn restore(&mut self, stored: &StoredItem, change: u64) -> bool {
         let target = stored.item.target();
         self.get(target).is_some_and(|old| old.seq() > stored.item.seq()) || self.insert(target, stored, change).is_ok()

@@ -12,15 +12,15 @@ use super::table::K;
 
 /// Maximum number of queries in flight: Kademlia's alpha plus one.
 const ALPHA: usize = 4;
-/// Number of parallel queries with which an urgent lookup starts. Even if half of all nodes are offline, at least one of five nodes
-/// responds in 97 % of lookups.
+/// Number of parallel queries at the start of an urgent lookup. Even if half of all nodes are offline, five queries have a 97 % chance of
+/// at least one response.
 const URGENT_ALPHA: usize = 5;
 /// Maximum number of candidates in a lookup. The limit is high so that many fake nodes cannot displace all honest nodes.
 const MAX_CANDIDATES: usize = 256;
 const MAX_NODES_PER_RESPONSE: usize = 2 * K;
 /// Maximum number of nodes that a lookup skips because they store no data.
 const MAX_SKIPPED: usize = 128;
-/// Maximum number of neighbouring id ranges that a lookup probes for more nodes.
+/// Maximum number of extra queries for nodes in the id ranges next to the target.
 const MAX_PROBES: u64 = 32;
 
 #[derive(Debug)]
@@ -37,7 +37,8 @@ pub(super) struct Lookup {
     max_in_flight: usize,
     /// Number of closest nodes that must respond.
     width: usize,
-    /// Nodes within this distance ([`Distance::high`]) are suspiciously close to the target and do not count towards `width`. Usually 0.
+    /// Nodes within this distance ([`Distance::high`]) of the target may belong to an attacker, so the lookup also queries nodes beyond
+    /// them. Usually 0.
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
@@ -125,7 +126,7 @@ pub(super) struct LookupResponse<'a> {
 }
 
 impl Lookup {
-    /// Creates a lookup. Unless `is_urgent` is true, it sends only one query at first, because the response will list much closer nodes.
+    /// Creates a lookup. A lookup that is not urgent starts with a single query, because the first response will list much closer nodes.
     pub(super) fn new(target: Id, known: Vec<Contact>, bootstrap_addrs: &[Endpoint], is_urgent: bool) -> Self {
         let bootstrap_addrs = bootstrap_addrs.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
@@ -180,10 +181,10 @@ impl Lookup {
         (contact.id.distance(self.target), contact.at)
     }
 
-    /// Returns the window: the closest `width` candidates that have not timed out.
+    /// Returns the closest `width` candidates that have not timed out.
     ///
-    /// Three kinds of candidates are included but do not count towards `width`: nodes within `crowd_radius`, nodes that store no data, and
-    /// additional nodes at the same public address. Otherwise a single attacker could fill the window.
+    /// To stop a single attacker from taking all `width` places, three kinds of candidates are returned but not counted: nodes within
+    /// `crowd_radius`, nodes that store no data, and additional nodes at the same public address.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
         let (mut regular_left, mut crowded_left, mut skips_left, mut same_source_left) =
             (width, K, MAX_SKIPPED, width - 1);
@@ -278,7 +279,7 @@ impl Lookup {
         }
         let (size, number) = match self.probes {
             Probes::Started { size, next } => (size, next),
-            // A range of this size contains about as many nodes as one response lists.
+            // Choose the size of the id ranges so that each range holds about as many nodes as fit into one response.
             Probes::Off | Probes::NotStarted => (1 << self.by_distance.keys().nth(K - 1)?.0.high().checked_ilog2()?, 1),
         };
         let offset = size.checked_mul(number).filter(|_| number <= MAX_PROBES && self.is_short_of(self.width))?;
@@ -379,7 +380,7 @@ impl Lookup {
             .map(|(node, _)| node.at)
     }
 
-    /// Returns the distance of the eighth-closest node that responded. Returns `None` until the lookup is done, and on all later calls.
+    /// Returns the distance of the eighth-closest node that responded. Only the first call after the lookup has finished returns a value.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_radius_taken || !self.is_done() {
             return None;
@@ -393,7 +394,7 @@ impl Lookup {
         self.crowd_radius = crowd;
     }
 
-    /// Returns the closest `width` nodes that responded, each with its number of hops. See `window` for the nodes that do not count.
+    /// Returns the closest `width` nodes that responded, each with its number of hops. Suspicious nodes are not counted (see `window`).
     pub(super) fn responders(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }

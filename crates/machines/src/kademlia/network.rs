@@ -12,11 +12,11 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// A Sybil attack is suspected if the eight nodes closest to a target lie within 1/4 of the usual distance. Without an attacker, this
-/// happens once in 1,000 lookups.
+/// A Sybil attack is suspected if the eight nodes closest to a target are this many times closer to it than usual. False alarms occur once
+/// in 1,000 lookups.
 const CROWDING_THRESHOLD: u64 = 4;
-/// In a suspected Sybil attack, nodes within 1/16 of the usual distance from the target are distrusted. Only half of all targets have an
-/// honest node that close.
+/// During a suspected Sybil attack, a lookup distrusts nodes that are this many times closer to the target than the eighth-closest node
+/// usually is. Only half of all targets have an honest node that close.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]

@@ -125,7 +125,7 @@ impl Kademlia {
         self.counts
     }
 
-    /// Returns the items written since [`Counts::writes`] had the value `writes`. With 0, returns all items.
+    /// Returns the items stored after the first `writes` writes, as counted by [`Counts::writes`]. With 0, returns all items.
     pub fn items_since(&self, writes: u64) -> impl Iterator<Item = &StoredItem> {
         self.networks.values().flat_map(move |network| network.items.changed_after(writes))
     }

@@ -1,8 +1,7 @@
 //! Limits how fast this node sends queries to one address.
 //!
-//! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. This node does not know which program
-//! another node runs until that node responds. So each query is charged to the account of its destination, at the rate that libtorrent
-//! accepts. The charge is refunded if the response comes from netbelt.
+//! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. Any node might run libtorrent, so each
+//! query first counts against a rate limit that libtorrent accepts. If the response comes from netbelt, the cost of the query is refunded.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -12,11 +11,12 @@ use super::pending::{Transaction, free_if_empty};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// The cost of one query in the rate limit. This value allows four queries per second.
+/// Average interval between two queries to one address, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// The cost of a query to a netbelt node at a public address. It is not zero, because that node rate-limits its responses (`Budget`).
+/// Average interval between two queries to a netbelt node at a public address. It is not zero, because netbelt rate-limits its responses
+/// (`Budget`).
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
-/// How far `Account::paid_at` may lie in the future when a query is sent. This value allows a burst of four queries.
+/// How far the sender may run ahead of the rate limit. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]

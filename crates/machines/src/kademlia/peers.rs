@@ -15,7 +15,7 @@ use crate::protocol::Time;
 const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);
 /// Maximum number of peers of one torrent at one IP address. Several users may share an address.
 const MAX_PORTS_PER_ADDRESS: usize = 16;
-/// This many peers fit into a datagram together with the rest of the response.
+/// Limit that lets the peer list fit into one datagram together with the rest of the response.
 const MAX_PEERS_PER_RESPONSE: usize = 100;
 
 /// The announced peers of each torrent. When the store is full, it drops the torrent that is farthest from this node's id.

@@ -20,7 +20,7 @@ pub(super) type Transaction = [u8; 4];
 pub(super) enum SearchId {
     /// A search that the application requested.
     Application(RequestId),
-    /// A search for this node's own id, to join the network. The number tells late responses to an earlier attempt from current ones.
+    /// A search for this node's own id, to join the network. The number identifies the attempt, so that stale responses can be recognised.
     Join(Family, u64),
 }
 

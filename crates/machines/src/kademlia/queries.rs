@@ -55,8 +55,8 @@ impl Kademlia {
         while let Some(transaction) = self.pace.first(to) {
             let pending = self.queries[&transaction];
             let method = self.method(now, &pending);
-            // Skip queries to a node that is known to be dead. Many searches may have queued a query to that node. Sending all these
-            // queries at the limited rate would make the last searches time out.
+            // Skip queries to a node that is known to be dead. Many searches may be queued behind that node's rate limit, and the last of
+            // them would time out while waiting.
             let is_dead =
                 matches!(pending.purpose, Purpose::Search { .. }) && self.unresponsive.contains(now, pending.to);
             if method.is_some() && !is_dead && !self.pace.try_charge(now, to) {
@@ -199,8 +199,8 @@ impl Kademlia {
         }
     }
 
-    /// Records a timeout for a node in the routing table. If the query was a `get` or `put`, only pings the node, because some
-    /// implementations ignore these queries.
+    /// Counts a timed-out query against the node in the routing table. After a `get` or `put`, pings the node instead, because some live
+    /// nodes ignore these queries.
     fn suspect(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         let Some((id, network)) = pending.id.zip(self.networks.get_mut(&pending.to.family())) else { return };
         let contact = Contact { id, at: pending.to };

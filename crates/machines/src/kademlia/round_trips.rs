@@ -30,7 +30,7 @@ impl RoundTrips {
 
     /// Returns the timeout for a query. `last` is the last round-trip time of the queried node, if known.
     pub(super) fn timeout(&self, last: Option<Duration>) -> Duration {
-        // Keep a margin of at least 25 %, in case all round trips take the same time.
+        // Add at least 25 % to the average round-trip time, because the measured variation may be zero.
         let usual = self.smoothed.map_or(INITIAL_TIMEOUT, |smoothed| smoothed + (self.variation * 4).max(smoothed / 4));
         let own = last.map_or(MAX_TIMEOUT, |last| last * 2 + MIN_TIMEOUT / 2);
         usual.min(own).clamp(MIN_TIMEOUT, MAX_TIMEOUT)

@@ -24,7 +24,7 @@ pub(super) struct SearchState {
     pub(super) search: Search,
     pub(super) started_at: Time,
     pub(super) deadline: Time,
-    /// When the wait for slow nodes ends.
+    /// Time until which the search waits for slow nodes that may have the item.
     pub(super) wait_ends: Option<Time>,
     pub(super) trace: bool,
     pub(super) lookups: BTreeMap<Family, Lookup>,

@@ -36,8 +36,8 @@ impl Kademlia {
         self.respond(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
         self.verify_sender(now, contact, query.read_only, out);
-        // A netbelt node searches for its own id only when it joins the network. So the sender has restarted, and may have missed items
-        // while it was down.
+        // A netbelt node searches for its own id only when it joins the network. Such a query therefore means that the sender has restarted
+        // and may have missed items.
         if matches!(query.method, Method::FindNode { target } if target == query.id)
             && message.is_from_netbelt()
             && let Some(network) = self.networks.get_mut(&from.family())
@@ -102,7 +102,7 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // List twice as many nodes if the sender runs netbelt, because half may be offline. Other implementations have space for only
+        // Send a netbelt node twice the usual eight nodes, because half of them may be offline. Other implementations have space for only
         // eight.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);

@@ -67,9 +67,9 @@ proptest! {
     }
 }
 
-/// With this seed, a leader is paused and its watchdog stops the child process. When the leader resumes, queued acknowledgements renew its
-/// lease.
+/// Regression test. With this seed, a watchdog stops the child process of a paused leader. The leader must step down when it resumes, even
+/// though queued acknowledgements renew its lease.
 #[test]
-fn leader_steps_down_if_watchdog_stopped_its_child() {
+fn leader_steps_down_if_its_child_process_was_killed() {
     storm(11191521022525922757, 5, false, Rule::Highest).unwrap();
 }

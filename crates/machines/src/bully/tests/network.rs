@@ -41,7 +41,7 @@ pub(crate) struct TestNode {
     inbox: Vec<(Id, Message)>,
     pub(crate) paused_until: u64,
     command: Option<RunningCommand>,
-    /// True if the child process has exited and the state machine has not been notified yet. This lasts while the node is paused.
+    /// True if the child process has exited but the state machine has not been notified yet, for example because the node is paused.
     has_unreported_exit: bool,
     /// Term for which this leader will start a new child process, as soon as the previous process has exited.
     pending_term: Option<Term>,
@@ -259,7 +259,7 @@ impl Network {
             (node.command, node.has_unreported_exit) = (None, true);
         }
         if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
-            // The watchdog may have stopped the child process during a pause. The leader must then step down even if it has a majority.
+            // If the watchdog stopped the child process while the leader was paused, the leader must step down even if it has a majority.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
             if leads && node.pending_term.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));

@@ -104,7 +104,7 @@ fn node_starts_election_when_lower_node_challenges_it() {
 }
 
 #[test]
-fn lowest_id_wins_election_if_so_configured() {
+fn election_can_be_configured_to_prefer_lowest_id() {
     let network = &mut Network::started(3, 1, |config| config.rule = Rule::Lowest);
     network.run(5000);
     assert_eq!(network.followed(), [Some(1)].into());
@@ -115,8 +115,8 @@ fn lowest_id_wins_election_if_so_configured() {
 }
 
 #[test]
-fn lower_nodes_trigger_at_most_one_election_per_timeout() {
-    // Without this limit, each `Election` would trigger further elections, and with 25 nodes they would never stop.
+fn node_starts_at_most_one_election_per_timeout() {
+    // Without a rate limit, each `Election` message would trigger further elections. With 25 nodes, the elections would never stop.
     for configure in [classic, quorum] {
         let mut node = node(2, 4, configure);
         fire_timeout(&mut node, 600);
@@ -131,7 +131,7 @@ fn lower_nodes_trigger_at_most_one_election_per_timeout() {
 }
 
 #[test]
-fn higher_node_takes_over_unless_leader_is_sticky() {
+fn higher_node_replaces_leader_except_in_sticky_mode() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let configure = |config: &mut Config| (config.quorum, config.sticky) = (is_quorum, sticky);
         let network = &mut Network::started(3, 7, configure);
@@ -183,7 +183,7 @@ fn quorum_mode_prevents_two_leaders_in_partial_partition() {
 }
 
 #[test]
-fn leader_overtakes_higher_term_without_quorum_mode() {
+fn classic_leader_raises_its_term_if_peer_has_higher_term() {
     let mut node = node(3, 3, classic);
     fire_timeout(&mut node, 500);
     let effects = receive(&mut node, 600, 1, 7, Body::Alive);
@@ -281,7 +281,7 @@ fn leader_steps_down_when_its_lease_expires() {
 }
 
 #[test]
-fn late_votes_do_not_elect_candidate() {
+fn candidate_does_not_win_if_votes_arrive_too_late() {
     let mut node = node(3, 3, quorum);
     fire_timeout(&mut node, 500);
     receive(&mut node, 510, 1, 0, Body::Willing);
@@ -291,7 +291,7 @@ fn late_votes_do_not_elect_candidate() {
 
 /// The node voted for node 1 in term 5 and then lost its disk. A second vote in that term could elect a second leader.
 #[test]
-fn wiped_node_votes_only_after_hearing_from_all_peers() {
+fn wiped_node_does_not_vote_until_it_knows_all_peer_terms() {
     let mut config = Config::new(Id(3), [1, 2].map(Id));
     config.quorum = true;
     let mut node = Bully::recover(config, []).unwrap().without_memory();
@@ -306,7 +306,7 @@ fn wiped_node_votes_only_after_hearing_from_all_peers() {
 }
 
 #[test]
-fn leader_steps_down_less_often_if_challenger_never_wins() {
+fn leader_steps_down_less_often_after_each_failed_takeover() {
     let mut node = node(2, 3, quorum);
     let (mut now, mut term) = (3000, 0);
     let mut seconds_as_leader = Vec::new();
@@ -330,7 +330,7 @@ fn leader_steps_down_less_often_if_challenger_never_wins() {
 }
 
 #[test]
-fn leader_lets_peers_take_over_after_resigning() {
+fn leader_delays_its_next_election_after_resigning() {
     let mut node = leader();
     let effects = step(&mut node, 600, Input::Requested(Command::Resign));
     assert_eq!(events(&effects), [Event::StepDown { term: Term(1), reason: Reason::Resigned }]);
@@ -377,7 +377,7 @@ fn follower_starts_election_at_once_when_leader_resigns() {
 }
 
 #[test]
-fn resigned_leader_returns_unless_successor_is_sticky() {
+fn resigned_leader_is_reelected_except_in_sticky_mode() {
     for (is_quorum, sticky) in [(false, false), (false, true), (true, false), (true, true)] {
         let network = &mut Network::started(3, 3, |config| (config.quorum, config.sticky) = (is_quorum, sticky));
         network.run(6000);
@@ -391,7 +391,7 @@ fn resigned_leader_returns_unless_successor_is_sticky() {
 }
 
 #[test]
-fn partitioned_node_rejoins_without_changing_term_or_leader() {
+fn partitioned_node_rejoins_without_disrupting_leader() {
     let network = &mut Network::started(3, 4, |config| (config.quorum, config.sticky) = (true, true));
     network.run(6000);
     let leader = network.leaders()[0];
@@ -508,7 +508,7 @@ fn unsafe_or_invalid_config_is_rejected() {
 }
 
 #[test]
-fn id_parses_only_from_unsigned_number() {
+fn node_id_must_be_an_unsigned_number() {
     assert_eq!("3".parse::<Id>().unwrap(), Id(3));
     for text in ["", "n1", "-1", "+1", " 1", "18446744073709551616"] {
         assert!(text.parse::<Id>().unwrap_err().to_string().contains("such as 3"), "{text}");

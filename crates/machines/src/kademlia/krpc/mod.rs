@@ -72,8 +72,8 @@ impl Message {
 
     /// Shrinks a reply to at most `limit` bytes if possible, and returns the new size of the message.
     ///
-    /// Removes the farthest nodes first, starting with the other address family, and then removes peers. Never removes the item. Removes
-    /// `v` and `ip` only if the datagram would otherwise be fragmented.
+    /// Removes the farthest nodes first, starting with the address family that the receiver does not use. Then removes peers, but never the
+    /// item. Removes the fields `v` and `ip` only if the datagram would otherwise be fragmented.
     pub(super) fn shrink(&mut self, to: Family, limit: usize) -> usize {
         let bytes = self.encoded_len();
         let Body::Reply(reply) = &mut self.body else { return bytes };
@@ -346,7 +346,7 @@ struct Arguments<'a> {
     salt: Option<&'a [u8]>,
     signature: Option<&'a [u8]>,
     seq: Option<i64>,
-    /// The inner `None` means that the argument is not a number.
+    /// The compare-and-swap argument. `Some(None)` means that it is present but is not a number.
     cas: Option<Option<i64>>,
     ttl: Option<u32>,
     port: Option<i64>,

@@ -56,7 +56,7 @@ fn decoding_fails_if_required_fields_are_missing() {
 }
 
 #[test]
-fn invalid_query_gets_matching_error_code() {
+fn invalid_query_is_rejected_with_correct_error_code() {
     let (token, target) = ("5:token2:xy", "6:target20:bbbbbbbbbbbbbbbbbbbb");
     let (key, signature) = (format!("1:k32:{}", "k".repeat(32)), format!("3:sig64:{}", "s".repeat(64)));
     let value = |len: usize| format!("1:v{len}:{}", "v".repeat(len));
@@ -111,7 +111,7 @@ fn query_without_id_or_arguments_is_rejected() {
 }
 
 #[test]
-fn decoder_reads_target_of_unknown_query() {
+fn target_id_is_decoded_even_if_method_is_unknown() {
     let named = Some(Id(*b"bbbbbbbbbbbbbbbbbbbb"));
     assert_eq!(query("sample", "6:target20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
     assert_eq!(query("vote", "9:info_hash20:bbbbbbbbbbbbbbbbbbbb"), Ok(Method::Unknown { target: named }));
@@ -128,7 +128,7 @@ fn non_canonical_message_is_accepted() {
 }
 
 #[test]
-fn peers_decode_from_current_and_legacy_formats() {
+fn decoder_accepts_all_peer_list_formats() {
     let peer = |text: &str| Endpoint::from(text.parse::<std::net::SocketAddr>().unwrap());
     let two = [peer("97.98.99.100:25958"), peer("103.104.105.106:27500")];
     assert_eq!(reply("6:valuesl6:abcdef6:ghijkle").peers, two);
