@@ -30,7 +30,7 @@ pub enum Record {
         /// Summary of the entries that the snapshot replaces.
         base: Base,
     },
-    /// Log entries that follow the snapshot in progress. They are stored again because all records before the snapshot will be deleted.
+    /// Log entries that are newer than the snapshot. They are stored again because all records before the snapshot will be deleted.
     SnapshotTail(Vec<Entry>),
     /// One chunk of the current snapshot.
     SnapshotChunk(Bytes),

@@ -153,7 +153,7 @@ impl Replica {
         }
     }
 
-    /// Persists the commit offset if it has advanced. Call this only along with other writes, to avoid an extra disk write.
+    /// Persists the commit offset if it has advanced. Call this only when another record is persisted too, to avoid an extra disk write.
     pub(super) fn persist_commit(&mut self, out: &mut Effects<Self>) {
         if self.persisted_commit < self.commit {
             self.persisted_commit = self.commit;
@@ -221,7 +221,8 @@ impl Replica {
         match common.filter(|at| self.log.contains(*at)) {
             // Ignore this rejection if the entries were already resent. Every append that was in flight causes a separate rejection.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
-            // Lower `matched` at most once per resend interval. Otherwise each stale rejection would cause many entries to be resent.
+            // Move the follower's `matched` offset back at most once per resend interval. Otherwise each stale rejection would resend many
+            // entries.
             Some(at)
                 if at.offset < progress.matched
                     && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}

@@ -142,7 +142,7 @@ impl Replica {
         Answer::Value { value, version, role: self.role(), offset: self.applied, lag: self.lag(now) }
     }
 
-    /// Responds to the reads that were waiting for an offset that this node has since applied.
+    /// Responds to each pending read whose required log offset has been applied.
     pub(super) fn serve_reads(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut ready = Vec::new();
         for (id, pending) in &self.requests {

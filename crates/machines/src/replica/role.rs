@@ -24,13 +24,13 @@ pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
     /// Reason to report if the election timeout expires and this node starts an election.
     pub(super) reason: Reason,
-    /// Set while a rollback waits for the application to save the affected writes in a file.
+    /// Set while this node delays a rollback, so that the application can first save the discarded writes in a file.
     pub(super) diverged: Option<Diverged>,
     /// Set once this node has warned the leader that a rollback would discard writes. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
     /// Last entry in common with the leader. Set only if a rollback is impossible, so that the node needs the leader's whole state.
     pub(super) resync_fork: Option<Position>,
-    /// True if some writes after `resync_fork` are compacted and therefore could not be saved in a file yet.
+    /// True if the application could not yet save all writes after `resync_fork`, because some were compacted out of the log.
     pub(super) has_unsaved_writes: bool,
     /// The full copy of the leader's state that this node is receiving.
     pub(super) incoming: Option<Box<Incoming>>,
@@ -52,8 +52,8 @@ pub(super) struct Diverged {
     pub(super) fork: Position,
 }
 
-/// A follower's warning to the leader that a rollback would discard writes. The follower delays the rollback until the leader responds that
-/// it has accepted writes of its own. Never used with `Rule::Vote`.
+/// Tracks a follower's warning to the leader that a rollback would discard writes. The rollback waits until the leader responds that it
+/// also has accepted writes. Never used with `Rule::Vote`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -65,7 +65,8 @@ pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
     pub(super) restorer: Restorer,
-    /// The fully received state. It replaces the old state once the values that would be lost are saved in a file.
+    /// The leader's state, once all chunks have arrived. It replaces the local state after the values that would be lost are saved in a
+    /// file.
     pub(super) complete_state: Option<State>,
 }
 
@@ -137,11 +138,12 @@ pub(super) struct Progress {
     pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
     pub(super) resends: u32,
-    /// Size of the log up to `matched`. Recorded before that entry is compacted, so that the follower's lag in bytes stays known.
+    /// Size in bytes of the log up to `matched`. Stored here so that the follower's lag can still be computed after log compaction.
     pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// A past end of the leader's log, and when it was recorded. `behind_since` moves to that time once the follower gets there.
+    /// A sample of the leader's last offset, with the sample time. When the follower reaches this offset, `behind_since` is set to this
+    /// time.
     pub(super) lag_checkpoint: (Offset, Time),
     /// True while the follower catches up through a full copy of the state. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) is_recovering: bool,
@@ -222,7 +224,7 @@ impl Progress {
         }
     }
 
-    /// Stops sending the full copy of the state and keeping entries for this follower. Returns the copy's view for the caller to close.
+    /// Aborts the state copy to this follower, so that the log can be compacted again. Returns the state view that the caller must close.
     pub(super) fn abandon_copy(&mut self) -> Option<ViewId> {
         self.is_recovering = false;
         let Flow::Install(install) = &self.flow else { return None };

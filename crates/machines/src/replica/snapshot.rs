@@ -80,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// Abandons any snapshot in progress and any state hashes that a rollback to `offset` makes invalid.
+    /// Abandons the snapshot in progress and the state hashes, if a rollback to `offset` makes them invalid.
     pub(super) fn invalidate_views_after(&mut self, offset: Offset) {
         if let Some(taking) = self.snapshot.in_progress.take_if(|taking| taking.base.at.offset >= offset) {
             self.state.close_view(taking.view);
@@ -90,7 +90,7 @@ impl Replica {
         }
     }
 
-    /// Records the log size at each lagging follower's offset before compaction, so that the follower's lag in bytes stays known.
+    /// Stores the log size at each lagging follower's offset, so that the follower's lag in bytes can still be computed after compaction.
     fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();

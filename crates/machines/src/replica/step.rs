@@ -88,7 +88,8 @@ impl Replica {
         }
     }
 
-    /// Returns true if `peer` is a member of the cluster. A new name is accepted if the name of some member is still unknown.
+    /// Returns true if `peer` is a member of the cluster. If some member has no known name yet, an unknown `peer` is recorded as that
+    /// member.
     pub(super) fn introduce(&mut self, peer: NodeId) -> bool {
         if self.peers.contains_key(&peer) {
             return true;
@@ -101,8 +102,8 @@ impl Replica {
         true
     }
 
-    /// Removes a peer whose name was unknown and that has turned out to be a duplicate. The majority may safely shrink, because that peer
-    /// was never a separate node.
+    /// Removes one unnamed peer, whose address has turned out to be a duplicate. This may lower the majority, which is safe because that
+    /// peer was never a separate node.
     fn forget_unnamed(&mut self) {
         if self.unnamed > 0 && self.config.unnamed > 0 {
             self.unnamed -= 1;

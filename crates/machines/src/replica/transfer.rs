@@ -7,7 +7,7 @@ use super::types::{Rule, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// The leader pauses writes when a successor lacks at most this many entries. The successor catches up quickly, so the pause is short.
+/// During a leadership transfer, the leader pauses writes once its successor lacks at most this many entries. This keeps the pause short.
 const MAX_SUCCESSOR_LAG: u64 = 1000;
 /// Number of times that `TakeOver` is resent to one successor before the leader tries another follower.
 const MAX_TAKE_OVER_REPEATS: u8 = 1;
@@ -94,7 +94,8 @@ impl Replica {
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 
-    /// Takes over at the leader's request. Starts an election without a pre-vote, or leads at once if no votes are needed.
+    /// Handles the leader's request that this node become the leader. Starts an election without a pre-vote, or becomes the leader at once
+    /// if no votes are needed.
     pub(super) fn on_take_over(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let is_leader = follower.leader.is_some_and(|leadership| leadership.leader == from);

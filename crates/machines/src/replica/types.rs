@@ -99,7 +99,7 @@ pub enum Payload {
     },
 }
 
-/// SHA-256 of the key-value state, computed over the chunks of a view.
+/// SHA-256 hash of the whole key-value state at one moment.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub struct StateHash(pub [u8; 32]);
 

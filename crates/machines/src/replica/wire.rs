@@ -192,7 +192,7 @@ impl Wire for Record {
     }
 }
 
-/// Flag in an entry's type byte that is set if the entry's epoch follows. The epoch is omitted if the previous entry has the same one.
+/// Flag in an entry's type byte: the next bytes are the entry's epoch. The epoch is omitted if the previous entry has the same epoch.
 const NEW_EPOCH: u8 = 0x80;
 
 fn put_entries(out: &mut BytesMut, entries: &[Entry]) {
@@ -536,7 +536,7 @@ mod tests {
         }
 
         #[test]
-        fn decoding_then_encoding_returns_same_bytes(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
+        fn decoded_message_encodes_to_original_bytes(tag in 0u8..16, rest in vec(any::<u8>(), 0..120)) {
             let bytes = Bytes::from([vec![tag], rest].concat());
             if let Ok(message) = Message::decode(bytes.clone()) {
                 prop_assert_eq!(encoded(&message), bytes.clone());

@@ -27,7 +27,7 @@ pub enum Kind {
     Pause,
     /// Disks are slow.
     Disk,
-    /// A named fault that a scenario injects itself.
+    /// A protocol-specific fault, identified by its name. The protocol's scenario injects it.
     Own(&'static str),
 }
 
@@ -50,7 +50,7 @@ impl Kind {
         }
     }
 
-    /// Returns the index of this kind in [`Kind::ALL`], or `None` for a fault that a scenario defines.
+    /// Returns the index of this kind in [`Kind::ALL`], or `None` for a protocol-specific fault.
     const fn index(self) -> Option<usize> {
         match self {
             Self::Loss => Some(0),
@@ -108,7 +108,8 @@ pub struct Faults {
     pub duplication: u32,
     /// Range of message delays. Different delays reorder messages.
     pub delay: RangeInclusive<Duration>,
-    /// Probability of a partition per tick. It is equally likely to block one direction of a link, block both, or isolate a node.
+    /// Probability per tick of a partition. A partition blocks a link in one direction, blocks a link in both, or isolates a node, with
+    /// equal probability.
     pub cut: u32,
     /// Duration of a partition.
     pub cut_for: RangeInclusive<Duration>,

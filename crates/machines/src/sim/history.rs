@@ -54,7 +54,7 @@ where
         if visited.len() > max_configurations {
             return Verdict::Undecided;
         }
-        // An operation can be placed next only if it started before any other unplaced operation returned.
+        // An operation can be next in the order only if it started before any other remaining operation returned.
         let mut earliest_return = u64::MAX;
         let mut candidates = Vec::new();
         for (place, span) in done.iter().enumerate().skip(configuration.low) {
@@ -159,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn checker_detects_if_reads_go_back_in_time() {
+    fn checker_rejects_old_value_after_new_value_was_read() {
         let back = [span(0, 10, Register::Write(1)), span(1, 2, Register::Read(1)), span(3, 4, Register::Read(0))];
         assert_eq!(verdict(&back), Verdict::Violation);
     }

@@ -28,12 +28,12 @@ const RESERVED_MESSAGE_FIELDS: [&str; 8] = ["time_us", "step", "event", "msg", "
 
 /// A named group of values ("facts") from a node's state. When one value changes, the trace records the whole group as one event.
 ///
-/// `netsim draw` shows a look according to its name:
-/// - `role`: a band in the node's lane, coloured by the fact `state`. `leader`, `candidate` and `follower` get Raft's colours. If the role
-///   has a number `voters`, the message types of the trace are also treated as Raft's;
+/// The name of the group determines how `netsim draw` shows it:
+/// - `role`: a band on the node's timeline, coloured by the value `state`. `leader`, `candidate` and `follower` get Raft's colours. If the
+///   group has a number `voters`, the message types of the trace are also treated as Raft's;
 /// - `commit` with a number `commit`: the commit index of the node;
-/// - `log` with the numbers `first` and `keep` and with `entries`: the log, drawn under the lane;
-/// - any other name, or a look without the required facts: a mark that lists the facts.
+/// - `log` with the numbers `first` and `keep` and with `entries`: the log, drawn under the timeline;
+/// - any other name, or a group without the required values: a mark that lists the values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Look {
     pub(super) event: &'static str,
@@ -41,7 +41,7 @@ pub struct Look {
 }
 
 impl Look {
-    /// Creates a group of facts that appears in the trace under the name `event`.
+    /// Creates a group of named values that appears in the trace under the name `event`.
     ///
     /// # Panics
     /// Panics if `event` is a reserved name: `trace`, `send`, `deliver`, `drop`, `persist`, `crash`, `wipe`, `start`, `pause`, `cut`,
@@ -96,19 +96,19 @@ mod tests {
 
     #[test]
     #[should_panic(expected = "join")]
-    fn trace_event_panics_if_its_name_is_reserved() {
+    fn trace_event_cannot_have_reserved_name() {
         Look::new("join", facts([("bucket", json!(3))]));
     }
 
     #[test]
     #[should_panic(expected = "id")]
-    fn trace_event_panics_if_field_name_is_reserved() {
+    fn trace_event_cannot_have_reserved_field() {
         Look::new("role", facts([("id", json!("f0"))]));
     }
 
     #[test]
     #[should_panic(expected = "from")]
-    fn message_label_panics_if_field_name_is_reserved() {
+    fn traced_message_cannot_have_reserved_field() {
         Label::new("sync", facts([("from", json!(7))]));
     }
 }

@@ -1,4 +1,4 @@
-//! Tests of sending a full copy of the leader's state to a follower.
+//! Tests of sending a snapshot (a full copy of the leader's state) to a follower.
 
 use bytes::Bytes;
 
@@ -12,7 +12,7 @@ fn chunk_numbers(effects: &StepEffects<Replica>) -> Vec<u64> {
     sent_to(effects, 2).into_iter().filter_map(number).collect()
 }
 
-/// Makes the leader start to send a full copy of its state to node 2.
+/// Makes the leader start to send a snapshot of its state to node 2.
 fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
     let Some((epoch, _)) = leader.machine().log().histories().last().copied() else { panic!("it leads") };
     let (base, last) = (Offset(0), Offset(0));
@@ -20,7 +20,7 @@ fn begin_copy(leader: &mut TestNode) -> StepEffects<Replica> {
 }
 
 #[test]
-fn copied_state_survives_restart_of_follower() {
+fn follower_keeps_received_snapshot_after_restart() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("copied", "yes").remove(0), false);
@@ -36,7 +36,7 @@ fn copied_state_survives_restart_of_follower() {
 }
 
 #[test]
-fn leader_stops_copying_state_when_follower_has_caught_up() {
+fn leader_stops_sending_snapshot_if_follower_catches_up() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     assert_eq!(chunk_numbers(&begin_copy(&mut leader)), [0]);
@@ -48,7 +48,7 @@ fn leader_stops_copying_state_when_follower_has_caught_up() {
 }
 
 #[test]
-fn leader_restarts_state_copy_when_follower_reconnects() {
+fn leader_resends_snapshot_when_follower_reconnects() {
     let mut leader = leader(config(1));
     leader.write(1, "a", "1".into());
     begin_copy(&mut leader);
@@ -60,7 +60,7 @@ fn leader_restarts_state_copy_when_follower_reconnects() {
 }
 
 #[test]
-fn follower_does_not_mix_chunks_of_different_state_copies() {
+fn follower_does_not_mix_chunks_of_two_snapshots() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let effects = follower.chunk(at(1, 6), 6, 1, Bytes::new(), true);
@@ -76,7 +76,7 @@ fn follower_does_not_mix_chunks_of_different_state_copies() {
 }
 
 #[test]
-fn follower_ignores_outdated_state_copy() {
+fn follower_ignores_outdated_snapshot() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     follower.rest_of_copy(at(1, 5), 5, "a", "5");
@@ -88,7 +88,7 @@ fn follower_ignores_outdated_state_copy() {
 }
 
 #[test]
-fn follower_keeps_entries_newer_than_copied_state() {
+fn follower_keeps_newer_entries_when_it_installs_snapshot() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=7, "a"), 7);
     follower.bench.machine.has_hash_mismatch = true; // simulates a failed hash comparison
@@ -114,7 +114,7 @@ fn leader_skips_chunks_if_follower_already_has_them() {
 }
 
 #[test]
-fn follower_drops_state_copy_after_catching_up_from_log() {
+fn follower_drops_partial_snapshot_after_catching_up() {
     let mut follower = TestNode::new(config(2));
     follower.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
@@ -124,7 +124,7 @@ fn follower_drops_state_copy_after_catching_up_from_log() {
 }
 
 #[test]
-fn follower_restarts_state_copy_if_chunk_is_missing() {
+fn follower_requests_snapshot_again_if_chunk_is_missing() {
     let mut follower = TestNode::new(config(2));
     follower.chunk(at(1, 5), 5, 0, state_chunks("a", "5").remove(0), false);
     let effects = follower.chunk(at(1, 5), 5, 2, Bytes::new(), true);

@@ -35,7 +35,7 @@ fn leader_with_compacted_log() -> Bench<Replica> {
 }
 
 #[test]
-fn leader_abandons_state_copy_if_follower_times_out() {
+fn leader_stops_sending_snapshot_if_follower_times_out() {
     let mut bench = leader_with_compacted_log();
     let epoch = epoch(&bench);
     let rejection = |whole| Body::Histories {
@@ -88,7 +88,7 @@ fn leader_resends_less_often_if_follower_is_slow() {
 }
 
 #[test]
-fn candidate_retries_sooner_if_election_timeout_is_random() {
+fn candidate_retries_after_short_random_delay() {
     let vote = Config { rule: Rule::Vote, ..config(3) };
     let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
     let spread = *timeout.end() - *timeout.start();
@@ -120,7 +120,7 @@ fn write_is_acknowledged_only_after_enough_nodes_store_it() {
 }
 
 #[test]
-fn leader_has_voted_for_itself() {
+fn leader_records_vote_for_itself() {
     let bench = leader(config(2));
     assert_eq!(bench.machine.promise(), Promise { term: Term(1), to: Some(id(1)) });
 }
@@ -275,10 +275,10 @@ fn leader_keeps_entries_until_follower_has_caught_up() {
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
-/// In `sync` mode, writes cannot be committed until the follower has the copy. If the leader abandoned the copy because too many writes are
-/// waiting, those writes would never be committed.
+/// In `sync` mode, no write can be committed until the follower has the snapshot. If the leader stopped sending the snapshot because too
+/// many writes are waiting, those writes would never be committed.
 #[test]
-fn uncommitted_writes_do_not_abort_state_copy() {
+fn leader_keeps_sending_snapshot_if_writes_are_waiting() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });
     for number in 0..200 {
         put(&mut bench, number, "key", &"x".repeat(100));
@@ -296,7 +296,7 @@ fn uncommitted_writes_do_not_abort_state_copy() {
 }
 
 #[test]
-fn leader_abandons_state_copy_if_log_grows_too_large() {
+fn leader_stops_sending_snapshot_if_log_grows_too_large() {
     let mut bench = leader_with_compacted_log();
     let (epoch, first) = (epoch(&bench), Offset(1));
     let rejection = |bench: &Bench<Replica>| {

@@ -23,7 +23,7 @@ fn id(number: usize) -> NodeId {
     NodeId::numbered(number)
 }
 
-/// Returns the configuration of node 1 in a cluster of size `nodes`, with the default rule (no votes).
+/// Returns the configuration of node 1 in a cluster of size `nodes`. By default, the leader is chosen without voting.
 fn config(nodes: usize) -> Config {
     Config::new(id(1), 7, (2..=nodes).map(id))
 }

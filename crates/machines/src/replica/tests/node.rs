@@ -119,7 +119,7 @@ impl TestNode {
         self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
-    /// Delivers one chunk of a full copy of the state. The sender is node 1, the leader of term 1, whose log ends at `last`.
+    /// Delivers one chunk of a snapshot of the leader's state. The sender is node 1, the leader of term 1, whose log ends at `last`.
     pub(super) fn chunk(
         &mut self,
         base: Position,
@@ -142,7 +142,7 @@ impl TestNode {
         self.receive(1, 1, Body::Chunk(chunk))
     }
 
-    /// Delivers the rest of a full copy of the state, after its first chunk. In the copied state, `key` has `value`.
+    /// Delivers all chunks of the leader's snapshot except the first. In this snapshot, `key` has `value`.
     pub(super) fn rest_of_copy(
         &mut self,
         base: Position,

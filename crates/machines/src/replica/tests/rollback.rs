@@ -1,4 +1,4 @@
-//! Tests of the rollback of entries that a node has and its leader lacks.
+//! Tests of how a node rolls back the entries that its leader does not have.
 
 use bytes::Bytes;
 
@@ -15,7 +15,7 @@ fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
     events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
 }
 
-/// Plays a new leader that sends conflicting entries. When the node warns that it would lose writes, the leader insists and resends.
+/// Delivers conflicting entries from a new leader. The node first only warns about losing writes, so the entries are then sent again.
 fn force_append(
     node: &mut TestNode,
     from: usize,
@@ -62,7 +62,7 @@ fn follower_saves_writes_before_rolling_them_back() {
 }
 
 #[test]
-fn follower_requests_state_copy_if_rollback_is_impossible() {
+fn follower_requests_snapshot_if_it_cannot_roll_back() {
     let mut node = with_a_snapshot();
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert_eq!(rejected(&effects).len(), 1);
@@ -72,13 +72,13 @@ fn follower_requests_state_copy_if_rollback_is_impossible() {
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = TestNode::restarted(config(2), node.records);
     assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
-    // A later leader has the same entries as this node, so the node does not need a copy of the state any more.
+    // A later leader has the same entries as this node, so the node does not need a snapshot any more.
     node.append_in_epoch(1, epoch(3), at(1, 6), Vec::new(), 6);
     assert!(!node.machine().differs());
 }
 
 #[test]
-fn follower_saves_its_values_before_installing_state_copy() {
+fn follower_saves_its_values_before_installing_snapshot() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert!(rejected(&effects).is_empty(), "it does not know yet which values the leader has: {effects:?}");
@@ -105,7 +105,7 @@ fn follower_saves_its_values_before_installing_state_copy() {
 
 /// The node must install the leader's older state although it has applied later entries. Otherwise it could never follow the new leader.
 #[test]
-fn follower_accepts_older_state_if_it_cannot_roll_back() {
+fn follower_accepts_older_snapshot_if_it_cannot_roll_back() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let base = Base { at: at(1, 3), bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
     let chunks = state_chunks("b", "3").into_iter().chain([Bytes::new()]);
@@ -126,7 +126,7 @@ fn follower_accepts_older_state_if_it_cannot_roll_back() {
 }
 
 #[test]
-fn follower_acknowledges_late_heartbeat_after_log_compaction() {
+fn follower_accepts_heartbeat_that_refers_to_compacted_entry() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let effects = node.append(1, at(1, 4), Vec::new(), 4);
     assert_eq!(
@@ -174,7 +174,7 @@ fn follower_warns_leader_before_rolling_back_writes() {
 }
 
 #[test]
-fn leader_hands_over_if_peer_has_more_writes() {
+fn leader_transfers_leadership_if_peer_has_more_writes() {
     let mut node = leader(config(1));
     let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
     assert_eq!((node.machine().role(), sent_to(&effects, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));

@@ -65,7 +65,7 @@ fn leader_rejects_write_after_losing_its_majority() {
 }
 
 #[test]
-fn delayed_read_reports_current_replication_lag() {
+fn read_reports_no_lag_after_follower_catches_up() {
     let mut node = TestNode::new(config(2));
     node.ask(1, Ask::Read { key: "a".into(), after: Some(Offset(2)) });
     let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
@@ -85,7 +85,7 @@ fn node_does_not_become_leader_if_peer_is_ahead() {
 }
 
 #[test]
-fn delayed_acknowledgements_do_not_confirm_leadership() {
+fn stale_acknowledgements_do_not_extend_leadership() {
     let mut node = leader(votes());
     assert!(
         !node.machine().leads(node.bench.now),
@@ -106,7 +106,7 @@ fn delayed_acknowledgements_do_not_confirm_leadership() {
 }
 
 #[test]
-fn follower_echoes_timestamp_of_leader_in_response() {
+fn follower_echoes_timestamp_of_heartbeat() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
     node.bench.advance_time(node.machine().config().heartbeat);
@@ -140,7 +140,7 @@ fn write_is_invisible_until_enough_nodes_store_it() {
 }
 
 #[test]
-fn write_waits_until_removal_of_slow_follower_is_durable() {
+fn synchronous_write_waits_until_slow_follower_is_excluded() {
     let mut node = leader(Config { replication: Replication::Sync, ..config(1) });
     for other in [2, 3] {
         node.appended(other, 2);
@@ -202,7 +202,7 @@ fn follower_persists_entries_before_acknowledging() {
 }
 
 #[test]
-fn newly_started_node_waits_for_peers_before_promotion() {
+fn new_node_waits_for_peers_before_becoming_leader() {
     let mut node = TestNode::new(config(3));
     assert!(answers(&node.ask(1, Ask::Promote { force: false })).is_empty(), "it has heard nobody");
     node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
@@ -231,7 +231,7 @@ fn isolated_node_does_not_become_leader_in_sync_mode() {
             node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
         }
         node.fire(Timer::Election);
-        // An isolated node must not lead: the in-sync set may have shrunk to the other two nodes, which may have newer writes.
+        // An isolated node must not become the leader. The other two nodes may have acknowledged newer writes without this node.
         assert_eq!(node.machine().role() == RoleName::Leader, leads, "{min_replicas} {reaches_peer}");
     }
 }
@@ -244,9 +244,9 @@ fn follower_keeps_uncommitted_entries_when_leader_changes() {
     assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
 }
 
-/// Node 2 has lost its disk, and with it the votes and writes that an earlier majority may have relied on.
+/// Node 2 has lost its disk. It has thus forgotten its votes and its writes, which may have been part of a majority.
 #[test]
-fn node_must_catch_up_before_voting_if_it_lost_its_disk() {
+fn wiped_node_does_not_vote_until_it_has_caught_up() {
     let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };
     let machine = Replica::recover(config, []).unwrap().without_memory();
     let mut node = TestNode { bench: Bench::start(machine), records: Vec::new() };

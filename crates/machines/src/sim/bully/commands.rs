@@ -21,7 +21,7 @@ pub(super) const RESIGN: Kind = Kind::Own("resign");
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(5);
-/// Interval for polling a paused node. Also the time within which a running leader must step down after its lease expires.
+/// Interval for polling a paused node. A leader that is not paused must also step down within this time after its lease expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Commands {
@@ -51,10 +51,10 @@ pub(super) enum Guarantee {
 /// The state of one node's command, and the actions that are scheduled for that node.
 #[derive(Default)]
 struct Slot {
-    /// The leader's term and the start time of a command that has not started yet.
+    /// Set while the command is scheduled but has not started: the leader's term and the planned start time.
     pending_start: Option<(Term, Time)>,
     running: Option<Running>,
-    /// The fencing token of a command that has exited, and the time at which the node is notified of the exit.
+    /// Set after the command has exited: its fencing token, and the time at which the node will be notified.
     pending_exit: Option<(Term, Time)>,
     /// Time by which the leader must step down because its lease has expired. Does not apply while the node is paused.
     step_down_deadline: Option<Time>,
@@ -62,7 +62,7 @@ struct Slot {
 
 struct Running {
     token: Term,
-    /// The lease expiry as last reported to the guard process, which stops the command at this time.
+    /// Time at which the guard process (a watchdog) stops the command. This is the lease expiry that the node reported last.
     guard: Option<Time>,
     /// Time at which the command exits by itself.
     self_exit_at: Option<Time>,
@@ -132,7 +132,7 @@ impl Commands {
         }
     }
 
-    /// Prevents commands from exiting by themselves once the faults have ended.
+    /// Called when fault injection ends. From then on, commands do not exit by themselves.
     pub(super) fn on_healed(&mut self) {
         self.max_lifetime = None;
         for slot in self.slots.values_mut() {
@@ -220,7 +220,7 @@ impl Commands {
         world.request(node, Command::Ended);
     }
 
-    /// Starts a due command if its node is still the leader.
+    /// Starts the node's command if its start time has come and the node is still the leader.
     fn start(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let slot = self.slot(node);

@@ -1,4 +1,4 @@
-//! The bully scenario: nodes elect a leader, and the leader runs a command.
+//! A simulated test of the bully algorithm: nodes elect a leader, and the leader runs a command.
 //!
 //! | property, with a quorum | check |
 //! |---|---|

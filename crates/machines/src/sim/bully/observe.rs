@@ -5,7 +5,7 @@ use serde_json::json;
 use crate::bully::{Body, Bully, Id, Message};
 use crate::sim::observe::{Label, Look, Observable, facts};
 
-/// The message types that a script can name. The classic messages have their textbook names.
+/// The message types that a script can name. The messages of the original bully algorithm keep their textbook names.
 pub(super) const MESSAGE_TYPES: &[&str] =
     &["election", "answer", "willing", "claim", "promise", "coordinator", "following", "alive", "released"];
 

@@ -38,7 +38,7 @@ pub struct Settings {
 pub enum Own {
     /// Makes a leader resign.
     Resign(usize),
-    /// Notifies a former leader that its command has exited.
+    /// Notifies a former leader that the program it ran as the leader has exited.
     Ended(usize),
 }
 

@@ -1,4 +1,4 @@
-//! The phase after the faults in a small network: new nodes join, and then each node restarts once.
+//! The last part of a small-network simulation: after fault injection ends, new nodes join, and then each node restarts once.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -20,7 +20,7 @@ const SETTLE: Duration = Duration::from_secs(20);
 /// The saved id and items that each node loads at its next start.
 pub(super) type Disks = Rc<RefCell<BTreeMap<Endpoint, (Option<Id>, Vec<StoredItem>)>>>;
 
-/// The schedule of joins and restarts that follows the faults.
+/// The schedule of the joins and restarts that happen after fault injection ends.
 pub(super) struct Aftermath {
     pub(super) newcomers: Vec<Endpoint>,
     /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
@@ -50,7 +50,7 @@ impl Aftermath {
         Self { newcomers, has_state, interval, disks: Disks::default(), steps }
     }
 
-    /// Makes the next node join or restart. Returns the time of the following step, or `None` if no step was left.
+    /// Performs the next join or restart. Returns the time at which to call this function again, or `None` if the schedule is finished.
     pub(super) fn step(&mut self, world: &mut World<Witness>) -> Option<Time> {
         let pause = match self.steps.pop_front()? {
             Step::Join(node) => {

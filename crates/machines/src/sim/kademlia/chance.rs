@@ -75,7 +75,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn random_round_trip_times_follow_configured_distribution() {
+    fn round_trip_times_follow_configured_distribution() {
         let trips = RoundTrips { median: Duration::from_millis(100), spread: 0.6 };
         let mut drawn: Vec<_> = (1..10_000).map(|other| trips.between(other, 0)).collect();
         assert_eq!(drawn[6], trips.between(0, 7));

@@ -13,14 +13,14 @@ use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
 const CONTACTS_PER_RESPONSE: usize = 8;
-/// The UDP port for the false contacts around the first attacked id. Each further id uses the next port.
+/// UDP port that attackers advertise in fake contacts for the first target id. Each further target uses the next port.
 const FIRST_PORT: u16 = 10_000;
 /// Maximum number of attacked ids. Each id needs its own UDP port.
 pub const MOST_TARGETS: usize = 50_000;
 
 #[derive(Debug, Default)]
 pub struct Crowd {
-    /// The attackers with their real contacts, sorted by node index.
+    /// The node index and the real contact (id and address) of each attacker, sorted by index.
     liars: Vec<(Node, Contact)>,
     targets: Vec<Id>,
     target_indices: BTreeMap<Id, u16>,
@@ -28,7 +28,7 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Turns the nodes in `liars`, given with their real contacts, into attackers of `targets`.
+    /// Makes the nodes in `liars` attack the ids in `targets`. Each node is given with its real id and address.
     ///
     /// # Panics
     /// Panics if there are more than [`MOST_TARGETS`] targets.
@@ -70,7 +70,7 @@ impl Crowd {
         })
     }
 
-    /// Returns the next attacker in round-robin order, with a false id close to the target with index `target_index`.
+    /// Returns a fake contact: the address of the next attacker (round-robin), with an id close to the target `target_index`.
     fn next_false_contact(&mut self, target_index: u16) -> Contact {
         self.lies += 1;
         let (liar, known) = self.liars[self.lies % self.liars.len()];

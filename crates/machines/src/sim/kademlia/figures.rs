@@ -49,7 +49,7 @@ pub struct Figures {
     pub idle_bytes: Option<f64>,
     /// Number of nodes that accepted each stored item.
     pub copies: Sample,
-    /// Number of searches for items that at least one reachable node still stores.
+    /// Number of searches, counting only those whose item is still stored on a reachable node.
     pub gets: usize,
     /// Number of the searches counted in `gets` that found their item.
     pub found: usize,
@@ -71,7 +71,7 @@ pub struct Figures {
     pub lookup_ms: Sample,
     /// For each lookup, how many of the eight closest live nodes it found.
     pub closest: Sample,
-    /// For each lookup, how many of the eight nodes in its result store the item.
+    /// For each lookup, how many of the eight returned nodes have a copy of the item.
     pub overlap: Sample,
 }
 

@@ -38,7 +38,7 @@ pub struct Setup {
     pub dead: f64,
     /// Fraction of the nodes that stop responding before the lookups but keep sending queries.
     pub silent: f64,
-    /// Fraction of the nodes that attack the items. The attack starts before the items are stored.
+    /// Fraction of the nodes that are attackers and try to make the items unfindable. The attack starts before the items are stored.
     pub liars: f64,
     pub trips: RoundTrips,
     /// The distribution of session lengths, and the duration of the churn period before the items are stored. During this period, a new
@@ -165,7 +165,7 @@ impl Network {
         while self.advance(end) {}
     }
 
-    /// Processes the next event or replaces the next node that leaves. Returns false if nothing is due by `end`.
+    /// Processes the next event, which may be the replacement of a departing node. Returns false if nothing is due by `end`.
     fn advance(&mut self, end: Time) -> bool {
         let leaves = self.leaving.peek().map(|Reverse((at, _))| *at).filter(|at| *at <= end);
         if self.swarm.advance(leaves.unwrap_or(end)) {

@@ -101,7 +101,7 @@ pub struct Nodes {
     down: BTreeMap<Endpoint, Time>,
     /// The nodes with an empty routing table, with the time of their next bootstrap.
     bootstrap_at: BTreeMap<Endpoint, Time>,
-    /// The items that clients still have to find. `None` until the faults end.
+    /// Ids of the items that clients must find to prove the recovery. `None` until fault injection ends.
     remaining_targets: Option<BTreeSet<Id>>,
     phase: Phase,
     healed_at: Time,
@@ -159,14 +159,14 @@ impl Scenario for Nodes {
     type Figures = Figures;
 
     const NODES: usize = 12;
-    const MOST_NODES: usize = 100_000; // applies to the large networks that are used for measurements
+    const MOST_NODES: usize = 100_000; // only the performance measurements use networks this large
     const RECOVERY: Duration = EXPIRY.saturating_add(RECOVERY);
     const RECOVERED: &'static str = "kept every remaining item until it expired";
 
     fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
         let mut up_to = |most: u64| rng.next_u64() % (most + 1);
         let (is_public, is_small) = (up_to(1) == 0, up_to(3) == 0);
-        // Some seeds use public addresses, because only there do nodes enforce the rules against one party running many nodes.
+        // Some seeds use public addresses, because nodes apply their defences against Sybil attacks only to public addresses.
         let address = |node: usize| {
             let node = node as u8;
             if is_public { Ipv4Addr::new(100 + node, 1 + node, 7, 1) } else { Ipv4Addr::new(10, 0, 0, 1 + node) }
@@ -336,7 +336,7 @@ impl Nodes {
         self.nodes.keys().copied().take(BOOTSTRAP_NODES).collect()
     }
 
-    /// Performs the next step of the phases that follow the faults. Returns false if a client must send a request instead.
+    /// Performs the next step of the checks that run after fault injection. Returns false if the next step is a client request.
     fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
         let now = world.now();
         let has_found_all = self.pending.is_empty() && self.remaining_targets.as_ref().is_some_and(BTreeSet::is_empty);

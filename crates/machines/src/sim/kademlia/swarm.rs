@@ -39,7 +39,7 @@ pub struct Swarm {
     pub sent: Sent,
     /// Bytes of `find_node` queries and their responses, by target. Only targets that the caller has inserted into this map are counted.
     pub watched: BTreeMap<Id, u64>,
-    /// Target of the `find_node` query that a node is handling, so that the response is counted in `watched`.
+    /// Target of the `find_node` query that is being handled. The size of the response is added to `watched` under this target.
     current_target: Option<Id>,
 }
 
@@ -230,7 +230,7 @@ impl Swarm {
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => match record {},
-                // This effect is for sending during a disk write, which a DHT node never needs.
+                // A DHT node never emits this effect, which sends a message while a disk write is in progress.
                 Effect::Meanwhile { .. } => {}
                 Effect::Send { to, message } => self.send(endpoint(node), to, message),
                 Effect::SetTimer(timer, length) => self.set_timer(node, timer, &length),

@@ -12,7 +12,7 @@ use crate::kademlia::{
 };
 use crate::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
-/// Size of the largest response in bytes. Converts a limit on the number of responses into a limit on bytes.
+/// Size of the largest response in bytes. Used to convert the rate limit from responses to bytes.
 const MAX_RESPONSE_BYTES: u64 = 1472;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
@@ -34,7 +34,7 @@ pub struct Witness {
     pending_queries: BTreeSet<(Endpoint, Bytes)>,
     /// The contacts that have responded to a query of this node.
     responders: BTreeSet<Contact>,
-    /// The current second, and the response bytes sent to each address in that second.
+    /// The current second of simulated time, and the bytes of responses sent to each address during that second.
     response_bytes: (u64, BTreeMap<Endpoint, u64>),
     rng: ChaCha8Rng,
 }

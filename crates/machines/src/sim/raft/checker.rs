@@ -12,7 +12,7 @@ pub(super) struct Checker {
     /// Every entry that was ever durable on any node, with the position of its predecessor.
     entries: BTreeMap<Position, (Entry, Position)>,
     disks: BTreeMap<NodeId, Disk>,
-    /// Every committed entry, with the latest term in which it can have been committed.
+    /// Every committed entry, with an upper bound on the term in which it was committed.
     pub(super) committed: BTreeMap<Index, (Entry, Term)>,
     /// For each node, the last log index that was compared with `committed`. Reset when the node restarts.
     compared: BTreeMap<NodeId, Index>,
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn checker_detects_commit_before_majority_has_stored_entry() {
+    fn checker_detects_commit_without_majority() {
         let (raft, records) = single_node_leader();
         assert_violates(Checker::default().on_commit(n(1), &raft), "durability");
         let mut checker = Checker::default();
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn checker_detects_if_snapshot_contradicts_committed_entry() {
+    fn checker_detects_snapshot_with_wrong_term() {
         let (raft, records) = single_node_leader();
         let mut checker = Checker::default();
         assert_eq!(checker.on_durable(n(1), &records), Ok(()));

@@ -37,7 +37,7 @@ struct Client {
     in_flight: Option<RequestId>,
     /// A write whose outcome is unknown. The write has a session, so the client can retry it on a random node.
     retry: Option<PendingRequest>,
-    /// All names that the client has used. The last name identifies its current session.
+    /// All client ids that this client has used, one per session. The last id belongs to the current session.
     names: Vec<String>,
 }
 
@@ -94,7 +94,7 @@ impl Clients {
         self.history.iter().try_for_each(|(key, spans)| check(key, spans))
     }
 
-    /// Treats the outcome of every pending request as unknown if it was sent to the crashed `node`.
+    /// Marks the outcome of all pending requests to the crashed `node` as unknown.
     pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
         let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
         for id in lost {
@@ -143,7 +143,7 @@ impl Clients {
         self.clients[client].names.last().expect("it has one").clone().into()
     }
 
-    /// Gives a client a new name after the cluster has evicted its session. Every second name has a `;since=VERSION` suffix.
+    /// Gives a client a new id after the cluster has evicted its session. Half of the ids get the optional suffix `;since=VERSION`.
     fn rename(&mut self, world: &World<RaftKv>, client: usize) {
         let number = self.clients[client].names.len();
         let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();

@@ -86,7 +86,7 @@ pub struct Cluster {
     election_timeout: RangeInclusive<Duration>,
     /// Probability per tick, in millionths, that the operator requests a membership change, a leadership transfer or a snapshot.
     operator_rate: u32,
-    /// Optional limit on the client sessions that the store remembers. The limit is so low that sessions are evicted during retries.
+    /// Maximum number of client sessions in the store, if set. It is deliberately low, so that sessions are evicted while clients retry.
     session_limit: Option<usize>,
     checker: Checker,
     clients: Clients,
@@ -288,7 +288,7 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Shuts down the nodes that have certainly been removed from the cluster. The operator may have missed a removal because of faults.
+    /// Shuts down the nodes whose removal from the cluster is committed. A fault may have hidden the removal from the simulated operator.
     fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
         for node in operator::non_members(world) {
             world.retire(node);

@@ -50,7 +50,7 @@ pub(super) enum WriteResult {
 }
 
 impl WriteResult {
-    /// Converts an outcome. Returns `None` if the store rejected the session, or if the outcome does not belong to a client write.
+    /// Converts the store's outcome of a write. Returns `None` if the store rejected the session, or for an outcome of any other request.
     pub(super) fn new(outcome: &Outcome) -> Option<Self> {
         match outcome {
             Outcome::Set { .. } => Some(Self::Set),
@@ -98,15 +98,15 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
                 if let Some(WriteResult::Refused(current)) = result {
                     seen.extend(current.clone());
                 }
-                // The expected value of a compare-and-set counts as seen.
+                // A client that uses a value as the precondition of a compare-and-set has seen that value.
                 seen.extend(write.expected.clone().flatten());
             }
         }
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // Omit a write whose condition failed in an earlier attempt. It changed nothing, and the conflicting value is unknown and may come
-        // from a write that is removed here.
+        // Omit a retried write whose precondition failed in an earlier attempt. The write changed nothing. The value that made it fail is
+        // unknown, and may come from a write that this function removes.
         KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };

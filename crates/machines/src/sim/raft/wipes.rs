@@ -46,7 +46,7 @@ struct Directory {
     has_begun: bool,
     is_wiped: bool,
     known_peers: BTreeMap<NodeId, u64>,
-    /// The peers that have agreed that this node may join the new cluster, each with the id of its data directory. Lost in a crash.
+    /// The peers that allow this node to join the new cluster, with the ids of their data directories. Kept in memory only.
     vouched: BTreeMap<NodeId, u64>,
 }
 
@@ -104,7 +104,7 @@ impl Run {
         });
         let survivor = pick(&mut self.rng, &nodes);
         let mut wipes = BTreeMap::new();
-        // The disks are wiped within one second of each other, because that is the dangerous case.
+        // Wipe all chosen disks within one second, because nearly simultaneous losses are the most dangerous.
         let at = draw_within(&mut self.rng, &(FAULTS_FOR / 4..=FAULTS_FOR / 2));
         for node in nodes.iter().filter(|node| **node != survivor) {
             if !self.rng.next_u64().is_multiple_of(3) {
@@ -135,7 +135,7 @@ impl Run {
     fn heal(&mut self) -> Result<Report, String> {
         self.world.heal();
         for node in self.nodes.clone() {
-            self.isolate(node); // `heal` also restores the links that still need a handshake
+            self.isolate(node); // `World::heal` has restored all links, but each link needs a handshake first
         }
         let end = self.world.now() + RECOVERY;
         while self.world.now() < end {

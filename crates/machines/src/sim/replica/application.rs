@@ -28,7 +28,7 @@ impl Applications {
         saved.chain(self.introductions.values().copied()).min()
     }
 
-    /// Starts saving the writes that a node has but its leader lacks.
+    /// Starts saving the writes that a node is about to roll back.
     pub(super) fn on_rejected(&mut self, world: &mut World<Replica>, node: NodeId, rejected: Rejected) {
         let at = world.now() + draw_within(world.rng(), &SAVE_LATENCY);
         self.saving.insert(node, (at, rejected));
@@ -42,7 +42,7 @@ impl Applications {
         }
     }
 
-    /// Cancels the pending work of a crashed node. In half of the crashes, the node has already saved its rolled-back writes.
+    /// Cancels the pending work of a crashed node. If the node was saving writes before a rollback, the save succeeds with probability 1/2.
     pub(super) fn on_crash(&mut self, world: &mut World<Replica>, ledger: &mut Ledger, node: NodeId) {
         self.introductions.retain(|(of, _), _| *of != node);
         if let Some((_, rejected)) = self.saving.remove(&node)
@@ -74,7 +74,7 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// Returns the positions of the compacted entries that a rollback affects: those after `fork` up to `base`, newest first.
+/// Returns the positions after `fork` up to and including `base`, newest first. These entries are rolled back, but already compacted.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

@@ -46,18 +46,18 @@ pub(super) struct Checker {
     pub(super) leaderships: usize,
     /// The candidate that each node voted for in each term.
     votes: BTreeMap<(NodeId, Term), NodeId>,
-    /// The committed entries in order, each with the latest term in which it can have been committed. Used only if the configuration
+    /// The committed entries in order, each with an upper bound on the term in which it was committed. Used only if the configuration
     /// guarantees that no write is lost.
     committed: Vec<(Position, Term)>,
     last_checks: BTreeMap<NodeId, LastCheck>,
 }
 
-/// The offsets that a node had at its last check. A restart clears them.
+/// A node's commit offset and applied offset at the previous check. Cleared when the node restarts.
 #[derive(Clone, Copy, Debug, Default)]
 struct LastCheck {
     commit: Offset,
     applied: Offset,
-    /// Time at which the node's applied offset decreased. Cleared when the node reports a rollback or a state copy as the cause.
+    /// Time at which the node's applied offset decreased. Cleared when the node reports a valid cause: a rollback or a received snapshot.
     decreased_at: Option<Time>,
 }
 
@@ -122,7 +122,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a node restarts with the vote and the log that its disk had.
+    /// Checks that the vote and the log of a restarted node match the contents of its disk.
     pub(super) fn on_start(&mut self, node: NodeId, machine: Option<&Replica>) -> Result<(), String> {
         self.last_checks.remove(&node);
         let Some(machine) = machine else { return Ok(()) };
@@ -146,8 +146,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a new leader is the only leader of `term` and has all committed entries, as far as the configuration guarantees this.
-    /// `machine` may already be in a later term.
+    /// Checks that a new leader is the only leader of `term` and has all committed entries. Each check runs only if the configuration
+    /// guarantees that property. `machine` may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, machine: Option<&Replica>) -> Result<(), String> {
         self.leaderships += 1;
         let first = *self.leaders.entry(term).or_insert(node);
@@ -300,7 +300,7 @@ impl Checker {
         Err(format!("reads: at {last:?}, {node} has {key:?} = {expected:?}, but answers {value:?}"))
     }
 
-    /// Handles a node's event. A rollback or a state copy permits the node's applied offset to decrease. A hash mismatch is an error.
+    /// Handles a node's event. After a rollback or a received snapshot, the applied offset may decrease. A hash mismatch is an error.
     pub(super) fn on_event(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {

@@ -117,7 +117,7 @@ impl Clients {
             let id = RequestId(*next_request);
             *next_request += 1;
             let command = Command::Ask { id, ask: kind.ask(), timeout };
-            // The node may respond immediately, but `on_answer` handles the response only after this function returns.
+            // Registering the request after sending it is safe, because `on_answer` runs only after this function returns.
             if world.request(node, command) {
                 self.pending.insert(id, PendingRequest { client: number, node, at: now, kind });
                 self.clients[number].is_busy = true;

@@ -123,7 +123,7 @@ pub struct Cluster {
     /// Time of the next test request. `None` before the faults end and after the recovery is confirmed.
     probe_at: Option<Time>,
     probes: BTreeMap<RequestId, Probe>,
-    /// Offset of the test write that checks the recovery after the faults, and the nodes on which a read has returned this write.
+    /// Offset of the test write that is made after fault injection ends, and the nodes that have served this write to a reader.
     served: Option<(Offset, BTreeSet<NodeId>)>,
     verified: bool,
 }
@@ -340,8 +340,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Returns true if the lag timeout limits how many writes can be lost. This requires `Rule::Vote`, `async` mode, and a `min_replicas`
-    /// that forms a majority together with the leader.
+    /// Returns true if the configuration guarantees that lost writes span less than the lag timeout. This requires `Rule::Vote`, `async`
+    /// mode, and that the leader plus `min_replicas` followers are a majority.
     fn bounds_losses(&self) -> bool {
         let Config { rule, replication, min_replicas, .. } = &self.config;
         *rule == Rule::Vote && *replication == Replication::Async && min_replicas + 1 >= majority(self.peers.len())
@@ -380,8 +380,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks the writes that a node saves before a rollback. `base` is the end of the node's snapshot. For writes that the snapshot has
-    /// compacted, the node only has to save the last value of each key.
+    /// Checks that a node saves all required writes before a rollback. The node's snapshot ends at `base`. Up to `base`, only the last
+    /// value of each key is required.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -499,7 +499,7 @@ impl Cluster {
                     served.insert(node);
                 }
             }
-            // The test write is lost and must be repeated. Two simultaneous leaders can cause this if the configuration allows data loss.
+            // The test write was lost, so repeat it. This can happen with two simultaneous leaders, if the configuration allows data loss.
             (Probe::Read { .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
                 self.served = None;
             }

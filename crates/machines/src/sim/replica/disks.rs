@@ -19,7 +19,7 @@ pub(super) struct Disk {
 pub(super) struct LogPositions {
     base: Position,
     after: Vec<Position>,
-    /// The in-sync sets in log order, each with the offset of its entry. The first set comes from the snapshot, if there is one.
+    /// Each version of the in-sync set, with the offset of the entry that introduced it, oldest first. The first may come from a snapshot.
     in_sync: Vec<(Offset, BTreeSet<NodeId>)>,
 }
 

@@ -49,7 +49,7 @@ impl Ledger {
         self.compacted.insert((write.epoch, write.offset));
     }
 
-    /// Counts the writes that are missing from the log that ends at `last`.
+    /// Counts the lost writes. `last` is the last position of the log to check.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
         let is_lost =
             |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
@@ -61,7 +61,7 @@ impl Ledger {
         }
     }
 
-    /// Checks that the log that ends at `last` has every acknowledged write. Rolled-back writes are exempt if they were saved or compacted.
+    /// Checks that each acknowledged write is in the log, or was saved or compacted before its rollback. The log ends at `last`.
     pub(super) fn check_nothing_vanishes(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let vanished = |write: &&(Epoch, Offset)| {
             !chains.holds(last, Position { epoch: write.0, offset: write.1 })
@@ -83,7 +83,7 @@ impl Ledger {
         all.into_iter().find(|write| chains.holds(has, *write) && !chains.holds(has_not, *write))
     }
 
-    /// Checks that the log that ends at `last` has every write that was acknowledged or read.
+    /// Checks that the log contains every write that was acknowledged or read. The log ends at `last`.
     pub(super) fn check_nothing_is_lost(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let both = [("acknowledged", &self.acknowledged.keys().copied().collect()), ("read", &self.seen)];
         for (how, writes) in both {
@@ -98,7 +98,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks that the lost writes of each leader span less than `lag_timeout`, from the first acknowledgement to the last request.
+    /// Checks that each leader lost writes only within a period shorter than `lag_timeout`. The period starts when the first lost write was
+    /// acknowledged, and ends when the last lost write was requested.
     pub(super) fn check_lost_within(
         &self,
         lag_timeout: Duration,

@@ -12,7 +12,7 @@ use crate::sim::world::World;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The statistics count the requests of the operator as faults of this kind.
+/// The fault kind under which the statistics count the simulated operator's requests.
 pub(super) const OPERATOR: Kind = Kind::Own("operator");
 
 /// Sends administrative requests at random intervals.

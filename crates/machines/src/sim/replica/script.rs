@@ -37,7 +37,8 @@ pub struct ReplicaScript {
     put_results: BTreeMap<usize, String>,
     get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
-    /// The guarantees that hold for all nodes. They are not checked after a disk is wiped, because that node has forgotten its votes.
+    /// The safety guarantees that all nodes' configurations share. Not checked after a disk is wiped, because the wiped node forgets its
+    /// votes.
     guarantees: Option<Guarantees>,
     is_wiped: bool,
     /// Number of calls of `on_settled`. The checker uses this count as its clock.
@@ -65,13 +66,13 @@ pub enum Setting {
     Rule(Rule),
     /// The replication mode, which determines when a write is acknowledged.
     Replication(Replication),
-    /// Number of followers that must have a write, or that must be within the lag timeout.
+    /// Minimum number of followers that must store each write. In `async` mode, the minimum number whose lag must be below the timeout.
     MinReplicas(usize),
     /// Maximum lag of a follower, in milliseconds.
     LagTimeout(u64),
-    /// If true, the current leader stays when a node that would win the tie-break by id returns.
+    /// If true, the current leader stays the leader when a node with a preferred id returns.
     Sticky(bool),
-    /// If true, a node saves the writes that it must roll back only when the script runs the `save` command.
+    /// If true, a node delays each rollback until the script's `save` command saves the affected writes.
     SavesByHand(bool),
 }
 
@@ -90,7 +91,7 @@ pub struct Settings {
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
-    /// The rollback points whose writes are saved, but not yet reported to the node as saved.
+    /// Rollback positions for which the affected writes have been saved. The node has not been notified yet.
     saved: Vec<Position>,
 }
 
@@ -295,7 +296,7 @@ impl Scripted for ReplicaScript {
         let peers = (1..=nodes.began).filter(|peer| *peer != node).map(Self::peer);
         let seed = node as u64 * 1000 + nodes.node(node).boot;
         let usual = Config::new(Self::peer(node), seed, peers);
-        // Cap the required copies at the number of followers, because a script may have very few nodes.
+        // Limit `min_replicas` to the number of followers, because a script may have very few nodes.
         let most = nodes.began.saturating_sub(1);
         let config = Config {
             rule: settings.rule,
@@ -557,7 +558,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
     Ok(Answer::Done)
 }
 
-/// Describes a write that every running node lacks. The description names the stopped nodes and the files that still have the write.
+/// Describes a write that no running node has. The description lists where the write still exists: on stopped nodes or in saved files.
 fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }: &Acknowledged) -> LostWrite {
     let script = &nodes.own;
     let has_rejected = |(_, writes): &(&usize, &Vec<(Position, String)>)| writes.iter().any(|(at, _)| at == entry);

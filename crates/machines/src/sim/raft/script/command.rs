@@ -16,7 +16,7 @@ pub enum Own {
     Add(usize, Vec<Setting>),
     /// Requests the leader to remove a node.
     Remove(usize),
-    /// Shows the replication progress of each follower of a leader.
+    /// Shows how far a leader has replicated its log to each follower.
     Progress(usize),
 }
 

@@ -89,7 +89,7 @@ impl Settings {
 
 #[derive(Default)]
 pub struct Application {
-    /// The commit index that the script sees. Updated only when the node has no pending disk writes.
+    /// The commit index that script output shows. Updated only when the node has no pending disk writes.
     pub(super) commit: Index,
     pub(super) applied: Index,
     pub(super) data: Vec<String>,
@@ -105,7 +105,7 @@ pub(super) enum RequestKind {
     Read,
 }
 
-/// Rebuilds the machine and the application of a node from its disk.
+/// Rebuilds a node's Raft state and application state from its disk.
 pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> (Raft, Application) {
     let config = config(state, node, initial_nodes);
     let mut recovery = Recovery::new(config.initial.clone());

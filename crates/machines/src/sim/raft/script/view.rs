@@ -12,8 +12,8 @@ use crate::sim::observe::{Facts, facts};
 use crate::sim::raft::observe::EntryLabel;
 use crate::sim::script::{Answer, Field, Late, Nodes, Refusal};
 
-/// The fields that the `expect` command can check. In addition to the output of the `state` command, these are `terms` (the terms of the
-/// log entries) and `read` (the result of the latest read).
+/// The fields that the `expect` command can check: all fields that the `state` command prints, plus `terms` (the terms of the log entries)
+/// and `read` (the result of the latest read).
 pub(super) const FIELDS: &[Field] = &[
     Field::plain("up"),
     Field::plain("state"),
