@@ -28,7 +28,7 @@ pub struct Stamp {
     pub at: Duration,
     /// Time from the start of sending until this datagram was sent.
     pub since: Duration,
-    /// A hash that identifies the sending computer; see `Machine::mark`.
+    /// A hash that identifies the sending computer, see `Machine::mark`.
     pub machine: Option<u64>,
 }
 
@@ -73,7 +73,7 @@ fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// The identity of this computer. A listener compares timestamps only if the sender has the same identity, and thus the same clock.
+/// The identity of this computer. A receiver compares the send time with its own clock only if the sender runs on the same computer.
 #[derive(Debug)]
 pub struct Machine {
     /// The random id that Linux generates at boot. All containers on a computer see the same id.
@@ -85,7 +85,7 @@ impl Machine {
         Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
-    /// Returns a hash of the Linux boot id and the sender's random id `run`. The random id keeps others from tracking this computer.
+    /// Returns a hash that identifies this computer. It covers the Linux boot id and the random value `run`, which prevents tracking.
     pub fn mark(&self, run: u64) -> Option<u64> {
         let hash = blake3::Hasher::new().update(self.boot_id.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));
@@ -133,7 +133,7 @@ mod tests {
     }
 
     #[test]
-    fn host_hash_changes_only_with_run_id() {
+    fn computer_hash_is_stable_until_run_id_changes() {
         let local = Machine::here();
         assert!(local.mark(1).is_some());
         assert_eq!(local.mark(1), Machine::here().mark(1));

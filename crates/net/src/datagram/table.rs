@@ -13,8 +13,8 @@ pub fn dropped(socket: &UdpSocket) -> Option<u64> {
     drops(&row(&read_table(socket)?, inode(socket)?)?)
 }
 
-/// Returns true if outgoing data is still queued on this host, usually because address resolution has had no response. Returns `None` if
-/// `/proc` does not have this information.
+/// Returns true if the socket has unsent data, usually because an ARP or neighbour request is unanswered. Returns `None` if `/proc` does
+/// not have this information.
 pub fn is_unsent(socket: &UdpSocket) -> Option<bool> {
     unsent(&row(&read_table(socket)?, inode(socket)?)?).map(|bytes| bytes > 0)
 }

@@ -34,7 +34,7 @@ impl DialOutcome {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
             // Waiting cannot fix a wrong command line, so these errors are permanent even if this node's data directory is new.
             Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
-            // If this node's data directory is new, other rejections are temporary, because the peers may not know this node yet.
+            // Any other rejection is temporary for a node with a new data directory, because the peers may not know that node yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
             Some(_) | None => Self::NoConflict,
         }
@@ -54,8 +54,8 @@ pub(super) fn duplicate_in(outcomes: &BTreeMap<NodeId, DialOutcome>) -> Option<&
     outcomes.values().find_map(DialOutcome::duplicate)
 }
 
-/// Derives the error code from the message, because older versions send no code. This matters in a rolling upgrade: a restarted node must
-/// recognise the rejection by an older peer that still holds its previous connection.
+/// Derives the error code from the error text, because older versions send no code. A node needs this during a rolling upgrade, when an
+/// older peer rejects it because its previous connection still looks open.
 fn code_from_message(why: &str) -> Option<&'static str> {
     let words = [
         ("there are two nodes ", DUPLICATE),

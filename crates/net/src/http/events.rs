@@ -11,7 +11,7 @@ use super::hangup::StreamSlot;
 use super::reply::{Body, BrokenOff, Refusal, Reply};
 use netbelt_machines::wire::sse;
 
-/// Returns true if the client reconnects although it was sent `event: gone`. Browsers do this automatically, with `Last-Event-ID: gone`.
+/// Returns true if the client reconnects to a stream that the server ended with `event: gone`. Browsers do this automatically.
 pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {
     headers.get(sse::LAST_EVENT_ID).is_some_and(|id| id == sse::GONE)
 }
@@ -36,7 +36,7 @@ pub(super) fn resume_after(headers: &HeaderMap, after: Option<&str>) -> Result<O
         .map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, "after and Last-Event-ID must be a version, such as 42"))
 }
 
-/// Returns a response that streams `events`. The stream counts against the limit on streams (`slot`) until its connection closes.
+/// Returns a response that streams `events`. The permit `slot` limits the number of streams and is held until the connection closes.
 pub(super) fn reply(events: mpsc::Receiver<Result<Bytes, BrokenOff>>, slot: StreamSlot) -> Reply {
     let mut reply = Response::new(Body::Events(events));
     reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));

@@ -1,12 +1,12 @@
 //! The handshake in which two nodes verify each other's identity during a connection [upgrade](super::upgrade). It applies to all nodes
 //! that have a data directory, whatever their protocol.
 //!
-//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged. The response
-//! therefore also contains the [`hello`](super::hello) headers, even if it is a rejection. While either data directory is new, the response
-//! is a 503, and its headers still let new nodes confirm each other's identity.
+//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged. So every
+//! response contains the [`hello`](super::hello) headers, even a rejection. If either node has a new data directory, the response is a 503.
+//! New nodes use its headers to confirm each other's identity.
 //!
-//! A `knows` header in a request asks for a `start` header in the response. A `knows` header in a rejection makes the dialler retry with
-//! the requested `start`.
+//! Each start of a node has a random id. A node requests such an id with the `knows` header, and the peer sends it in the `start` header.
+//! If the request comes in a rejection, the dialling node retries with the `start` header.
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
@@ -23,14 +23,14 @@ use netbelt_machines::node_id::NodeId;
 pub(super) const NO_HELLO: &str =
     "a peer says which incarnation it is, and its starts: run the same version everywhere";
 
-/// The dialling node's side of the handshake. If the peer rejects the dial and requests the id of an earlier start of this node, the dial
-/// is retried once with that id.
+/// The dialling node's side of the handshake. The peer may request proof of identity: the random id of an earlier start of this node. The
+/// dial is then retried once with that id.
 pub(super) struct Handshake<'a> {
     known: &'a KnownPeers,
     to: NodeId,
     /// Whether this node's data directory was new when the handshake started.
     was_new: bool,
-    /// Number of the earlier start of this node whose random id the peer has requested.
+    /// Each start of this node has a number and a random id. If the peer has requested such an id, this is the start's number.
     requested_boot: Option<u64>,
 }
 
@@ -72,7 +72,7 @@ impl<'a> Handshake<'a> {
     }
 }
 
-/// Records the result of dialling `to`. Returns true if this node's data directory is new and the peer sent 409, which need not be logged.
+/// Records the result of dialling `to`. Returns true for an expected error that needs no log line: a 409 while the data directory is new.
 pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -108,9 +108,9 @@ pub(super) fn verify_peer(
     result
 }
 
-/// Records the rejection of `from` and builds the error response.
+/// Records that this node has rejected the peer `from`, and builds the error response.
 pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
-    // Do not record a rejection yet if the peer can still prove its identity, by retrying with the id of an earlier start.
+    // Do not record the rejection if the peer can still prove its identity in a retry.
     if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
         known.turn_away(from.as_str(), rejected);
     }
@@ -125,7 +125,7 @@ pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: 
     error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
 }
 
-/// Returns this node's identity headers for a verified peer. If either data directory is new, returns them in a 503 response instead.
+/// Returns the identity headers with which to accept a verified peer. Fails with a 503 response if either node's data directory is new.
 pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {

@@ -89,8 +89,8 @@ impl EventStream {
     }
 }
 
-/// A TCP stream whose flush fails if the client half-closes the connection during an event stream. hyper sees this error at once, because
-/// the half-close wakes it and it flushes on every wake-up.
+/// A TCP stream that detects when the client of an event stream half-closes the connection. `flush` then fails. hyper notices this at once,
+/// because it flushes whenever the socket wakes its task.
 #[derive(Debug)]
 pub(super) struct HangupAware {
     stream: TcpStream,
@@ -103,7 +103,7 @@ impl HangupAware {
         Self { stream, events, is_buffer_limited: false }
     }
 
-    /// Limits the kernel's send buffer once the connection streams events, to bound the memory per watcher.
+    /// Shrinks the kernel's send buffer if the connection carries an event stream. This limits the memory per client.
     fn limit_send_buffer(&mut self) {
         if !self.is_buffer_limited && self.events.slot().is_some() {
             self.is_buffer_limited = true;
@@ -117,7 +117,7 @@ impl HangupAware {
 impl Drop for HangupAware {
     fn drop(&mut self) {
         if self.events.slot().is_some_and(|slot| slot.abort.is_cancelled()) {
-            // The client has stopped reading. Reset the connection, or the kernel would keep the unsent data after the close.
+            // The client has stopped reading, so reset the connection. After a normal close, the kernel would keep the unsent data.
             let _ = SockRef::from(&self.stream).set_linger(Some(Duration::ZERO));
         }
     }

@@ -1,8 +1,7 @@
 //! A minimal HTTP/1.1 client for load generators.
 //!
 //! A load generator on the server's computer takes CPU time away from the server, so this client does as little as possible. It keeps one
-//! connection, sends one request at a time, and accepts only responses with a `Content-Length`. Chunked bodies and bodies that end with the
-//! connection cause a specific error.
+//! connection and sends one request at a time. A response without `Content-Length`, such as a chunked response, is an error.
 
 use std::io::{self, Write};
 use std::pin::{Pin, pin};

@@ -15,7 +15,7 @@ use crate::net::writer::DiskMetrics;
 use netbelt_machines::defaults::REQUEST_TIMEOUT;
 use netbelt_machines::protocol::Protocol;
 
-/// The reason why the node halted, unset until then. A halted node keeps running to report this reason.
+/// The error that halted the node, if any. The process keeps running after such an error, so that it can report the error.
 pub type Halted = Arc<OnceLock<String>>;
 
 /// The effect that a request may have had even if it got no response.
@@ -39,7 +39,7 @@ pub(super) struct Machine<P: Protocol, A> {
 }
 
 impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
-    /// `pending` must receive the state machine's responses. `first_id` must exceed every request id used before a restart.
+    /// The caller must deliver the state machine's responses to `pending`. `first_id` must be higher than all request ids of earlier runs.
     pub(super) fn new(
         handle: Handle<P>,
         pending: Arc<PendingRequests<A>>,
@@ -51,8 +51,8 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         Self { handle, halted, pending, next_id: AtomicU64::new(first_id), disk }
     }
 
-    /// Sends a command to the state machine and waits slightly longer than `timeout` for the response. `command` receives a request id that
-    /// is unique across restarts.
+    /// Sends a command to the state machine and waits slightly longer than `timeout` for the response. The closure `command` builds the
+    /// command from a request id, which is unique across restarts.
     pub(super) async fn request(
         &self,
         command: impl FnOnce(u64) -> P::Command,
@@ -93,7 +93,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
     }
 
-    /// Runs a closure on the machine's state. See [`inspect_with_timeout`].
+    /// Runs a closure on the state machine. See [`inspect_with_timeout`].
     pub(super) async fn inspect<T: Send + 'static>(
         &self,
         read: impl FnOnce(&P) -> T + Send + 'static,
@@ -102,7 +102,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
     }
 }
 
-/// Runs a closure on the machine's state. Times out so that status requests do not hang when the machine stalls.
+/// Runs a closure on the state machine. The call has a timeout, so status requests do not hang if the state machine stalls.
 pub(super) async fn inspect_with_timeout<P: Protocol, T: Send + 'static>(
     handle: &Handle<P>,
     read: impl FnOnce(&P) -> T + Send + 'static,

@@ -1,7 +1,7 @@
 //! Limits the total memory of request bodies and of large responses.
 //!
-//! A small body is not counted, because it fits into the connection's buffer. If a larger body finds no free memory, the largest unfinished
-//! upload is aborted (evicted), but only if it is larger than the new body. So stalled uploads never block smaller ones.
+//! A small body is not counted, because it fits into the connection's buffer. If no memory is free for a new body, the largest unfinished
+//! upload is aborted (evicted), provided that it is larger than the new body. So stalled uploads never block smaller ones.
 //!
 //! A read is rejected if there is no memory for its response. A write is never rejected for this reason, because it cannot be undone. The
 //! response to a write echoes the request, so it can reuse the memory reserved for the request. If a write's condition fails and no memory
@@ -78,8 +78,8 @@ impl Memory {
         Some(attach_reservation(reply, reservation))
     }
 
-    /// Reserves memory for a response that echoes its request. If no memory is free, reuses the request's reservation. This is safe because
-    /// compact JSON makes the response at most a few bytes larger than the request.
+    /// Reserves memory for a response that repeats the data of its request. If no memory is free, takes over the request's reservation,
+    /// because such a response is at most a few bytes larger than the request.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
         let reservation = self.reservation_for(&reply).unwrap_or(request);
         attach_reservation(reply, reservation)
@@ -100,15 +100,15 @@ impl Memory {
 struct Uploads {
     /// The tokens that abort each upload, keyed by `(reserved bytes, upload id)`.
     by_size: BTreeMap<(usize, u64), CancellationToken>,
-    /// Bytes that evicted uploads have not released yet.
+    /// Bytes that aborted uploads have not released yet.
     evicted_bytes: usize,
     /// Total bytes that uploads are waiting to reserve. This count keeps two uploads from both relying on the same freed memory.
     awaited_bytes: usize,
 }
 
 impl Uploads {
-    /// Evicts the largest upload, so that an upload of `size` bytes can grow by `more` bytes. Evicts nothing if earlier evictions already
-    /// free enough memory. Returns false if an eviction is needed but no upload is larger than `size + more`.
+    /// Aborts the largest upload, so that another upload of `size` bytes can grow by `more` bytes. Does nothing if enough memory is already
+    /// being freed. Returns false if memory is needed but no upload is larger than `size + more`.
     fn evict_for(&mut self, size: usize, more: usize) -> bool {
         if self.evicted_bytes < self.awaited_bytes + more {
             let largest = self.by_size.last_entry().filter(|largest| largest.key().0 > size + more);
@@ -185,12 +185,12 @@ impl Upload<'_> {
         };
         match arriving.by_size.remove(&before) {
             Some(token) => drop(arriving.by_size.insert((before.0 + more.num_permits(), self.id), token)),
-            None => arriving.evicted_bytes += more.num_permits(), // this upload was evicted but has not noticed yet
+            None => arriving.evicted_bytes += more.num_permits(), // this upload has been aborted, but its task is still running
         }
         reservation.merge(more);
     }
 
-    /// Removes this upload from the accounting, so it cannot be evicted.
+    /// Removes this upload from the table of unfinished uploads, so that it can no longer be aborted to free memory.
     fn unregister(&self) {
         if self.reservation.is_some() || self.awaited_bytes > 0 {
             let mut arriving = self.bodies.uploads();
@@ -308,9 +308,9 @@ fn attach_reservation(reply: Reply, reservation: Reservation) -> Reply {
 mod tests {
     use super::*;
 
-    /// A growing upload must not evict another upload if earlier evictions already free enough memory.
+    /// An upload that needs memory must not abort another upload if enough memory is already being freed.
     #[tokio::test]
-    async fn uploads_are_evicted_only_as_needed() {
+    async fn upload_is_aborted_only_if_its_memory_is_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
         let (bodies, end) = (Arc::new(Bodies::default()), CancellationToken::new());

@@ -1,4 +1,4 @@
-//! Encodes the response to `GET /metrics` for any protocol. The values are read from the machine at scrape time.
+//! Encodes the response to `GET /metrics` for any protocol. The values are read from the state machine on each request.
 
 use std::sync::atomic::AtomicU64;
 
@@ -41,7 +41,7 @@ pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers two metrics: the age of the current fsync, and the fsync durations. `what` names the synced data in the help texts.
+/// Registers metrics for the duration of the running fsync and of finished fsyncs. `what` describes the written data, for the help texts.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let fsync_age = Gauge::<f64, AtomicU64>::default();
     fsync_age.set(disk.pending_write_time().as_secs_f64());

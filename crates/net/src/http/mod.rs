@@ -1,4 +1,4 @@
-//! The HTTP and JSON layer. It converts requests into commands for a machine, and the machine's results into responses.
+//! The HTTP and JSON layer. It converts requests into commands for a protocol's state machine, and the results into responses.
 //!
 //! These modules are independent of any protocol:
 //!

@@ -44,7 +44,7 @@ pub(super) fn check<B>(
     check_host_name(host, on_loopback, names)
 }
 
-/// Rejects requests for an unknown host name, like [`check`], but allows cross-origin requests.
+/// Rejects a request if its host name is unknown. Unlike [`check`], allows cross-origin requests.
 pub(super) fn check_host<B>(
     request: &Request<B>,
     on_loopback: bool,

@@ -18,7 +18,7 @@ struct Cut {
     peers: Vec<String>,
 }
 
-/// Handles `POST /cut`: passes the listed peers to `ignore`.
+/// Handles `POST /cut`, which simulates a network partition. Calls `ignore` with the peers that the request lists.
 pub(super) async fn cut(
     memory: &Memory,
     request: Request<Incoming>,

@@ -33,7 +33,7 @@ pub(super) trait Call {
         if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Accept } else { Verdict::RejectedByPeer }
     }
 
-    /// Called after a peer has accepted the upgrade. The argument is the address that this node advertised to the peer.
+    /// Called after a peer has accepted the connection. The argument is this node's own address, as it was sent to the peer.
     fn on_addr_advertised(&self, _own: String) {}
 }
 
@@ -41,7 +41,7 @@ pub(super) trait Call {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Verdict {
     Accept,
-    /// Close the connection without an error. The condition is temporary or has already been logged.
+    /// Close the connection without reporting an error, because the problem is temporary or has already been logged.
     Skip,
     /// The peer rejected this node. The response contains the reason.
     RejectedByPeer,
@@ -106,7 +106,7 @@ impl Streams {
     }
 }
 
-/// Responds to a peer's upgrade request. If the peer is accepted, forwards its messages to the machine.
+/// Responds to a peer's upgrade request. If the peer is accepted, forwards its messages to the state machine.
 pub(super) fn accept<A, P>(
     request: Request<Incoming>,
     admission: &Arc<A>,

@@ -1,4 +1,4 @@
-//! Tracks the requests that wait for a response from the machine.
+//! Tracks the requests that wait for a response from the state machine.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -53,8 +53,8 @@ impl<A> PendingRequests<A> {
 }
 
 impl<A: Send + 'static> PendingRequests<A> {
-    /// Starts a task that drops overdue requests, because a slow disk can delay the state machine's own timeout response. The task ends
-    /// when `self` is dropped.
+    /// Starts a task that drops expired requests. The state machine also reports timeouts, but a slow disk can delay it. The task ends when
+    /// `self` is dropped.
     pub(super) fn spawn_expiry_task(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {

@@ -16,8 +16,8 @@ struct Replace {
     id: Value,
 }
 
-/// Handles `POST /replace`. `known` is `None` if the cluster elects its leader without votes. `is_alive` returns true if the named peer is
-/// running.
+/// Handles `POST /replace`. `known` holds the peers' identities, and is `None` if the cluster chooses its leader without voting. `is_alive`
+/// returns true if the named peer is running.
 pub(super) async fn replace(
     memory: &Memory,
     request: Request<Incoming>,

@@ -30,8 +30,9 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;
-/// Number of extra connections for peers and health checks beyond the client limit, capped at a quarter of all connections. If all are in
-/// use, a new one replaces the oldest. At 10,000 connections per second, each still has a few milliseconds to send its request.
+/// Number of spare connections that let peers and health checks in when the client limit is reached. At most a quarter of all connections
+/// are spare. When they run out, a new connection replaces the oldest. Even at 10,000 connections per second, each then has a few
+/// milliseconds to send its request.
 const OVERFLOW_SLOTS: usize = 64;
 /// Time limit for sending the request on a connection that exceeds the client limit.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
@@ -79,7 +80,7 @@ struct Overflow {
 }
 
 impl Overflow {
-    /// Closes the oldest of these extra connections if there is no space for another. Waits until its file descriptor is released.
+    /// Makes space for a new connection by closing the oldest one, if the list is full. Waits until the file descriptor is released.
     async fn evict_if_full(&mut self) {
         self.latest.retain(|visitor| !visitor.is_finished());
         while self.latest.len() >= self.size

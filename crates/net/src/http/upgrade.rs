@@ -124,8 +124,7 @@ pub(super) trait Admission {
         std::future::pending()
     }
 
-    /// Called when the stream from `from` has failed or contained invalid data. `_was_established` is true if the link had been up for a
-    /// while.
+    /// Called when the connection from a peer fails or delivers invalid data. `_was_established` is true if it had been up for a while.
     fn on_receive_error(&self, from: NodeId, why: &str, _was_established: bool) {
         tracing::info!("disconnected {from}: {why}");
     }
@@ -214,7 +213,7 @@ pub(super) async fn send_request(
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let stream = tcp::dial(addr).await.map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
     prepare(&stream, PEER_STALL);
-    // If the connection is already closed, the request below reports the error.
+    // Errors are ignored here. They mean that the connection is closed, so sending the request will fail too.
     let own =
         stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;

@@ -41,7 +41,7 @@ pub enum OutOfReach {
 }
 
 impl ServerAddress {
-    /// Returns the address to advertise to the peer of a connection from `local` to `remote`.
+    /// Returns the address at which the peer at `remote` can reach this server. `local` is this host's end of the connection to the peer.
     pub fn toward(&self, local: SocketAddr, remote: SocketAddr) -> Result<String, OutOfReach> {
         let listening = match self {
             Self::Said(addr) => return Ok(addr.clone()),
@@ -87,7 +87,7 @@ mod tests {
     }
 
     #[test]
-    fn server_advertises_local_ip_if_bound_to_wildcard() {
+    fn wildcard_address_is_replaced_by_local_ip() {
         let there = Ok("192.0.2.4:7001".to_owned());
         assert_eq!(toward("0.0.0.0:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
         assert_eq!(toward("[::]:7001", "192.0.2.4:40000", "192.0.2.1:7001"), there);
@@ -114,7 +114,7 @@ mod tests {
     }
 
     #[test]
-    fn route_to_loopback_uses_loopback_source_address() {
+    fn source_address_is_loopback_if_destination_is_loopback() {
         assert_eq!(local_toward(addr("127.0.0.1:9")).unwrap().ip(), IpAddr::V4(Ipv4Addr::LOCALHOST));
     }
 }

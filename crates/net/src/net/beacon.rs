@@ -9,7 +9,7 @@ use ed25519_dalek::{SigningKey, VerifyingKey};
 const MAGIC: &[u8; 4] = b"nbs1";
 const NONCE_BYTES: usize = 8;
 const MARK_BYTES: usize = 8;
-/// Maximum number of peers that one announcement can address. With this limit, the announcement fits into one datagram.
+/// Maximum number of peers that can discover a device. Each peer adds bytes to the announcement, which must fit into one datagram.
 pub const MOST_PEERS: usize = 140;
 
 /// Creates this device's announcements and recognises those of its peers.

@@ -77,7 +77,7 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
             let health = inspect_with_timeout(&node.handle, move |machine| info.health(machine)).await?;
             Ok(json(health_status(health == HEALTHY), &object!({ "status": health })))
         }
-        // Liveness does not depend on a leader, because a restart would not help a node without one.
+        // The liveness check passes even if no leader is known, because restarting the node would not help.
         (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
         (&Method::GET, "/metrics") => {
             let info = node.info.clone();

@@ -15,7 +15,7 @@ use crate::net::writer::DiskMetrics;
 use netbelt_machines::bully::{Bully, Id, RoleName};
 use netbelt_machines::protocol::Time;
 
-/// The health status of a node that knows a leader.
+/// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";
 
 /// Node state that is kept outside the Bully state machine.
@@ -124,7 +124,8 @@ impl NodeInfo {
         }
     }
 
-    /// Returns true if this node is the leader and its lease, if any, is still valid. The role alone can be outdated after a stall.
+    /// Returns true if this node is the leader and its lease, if any, is still valid. The lease may have expired while the process was
+    /// paused.
     pub(super) fn is_leader(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)

@@ -1,9 +1,9 @@
 //! Sends changes to all watchers from a single task. A node has one thread, and waking a thousand tasks on every commit would leave little
 //! time for writes.
 //!
-//! The task scans new changes once and matches them against the watchers' prefixes. Watchers with matching changes are queued and served
-//! round-robin. In each turn a watcher gets one page, provided that it has consumed the previous page. A watcher whose keys do not change
-//! costs nothing.
+//! The task scans each new change once and compares its key with the watchers' prefixes. Watchers with matching changes are queued and
+//! served round-robin. A watcher gets one batch of events (a page) at a time, and only after it has consumed the previous page. A watcher
+//! whose keys do not change costs nothing.
 //!
 //! The time spent in this task and in the watchers' connections is limited to 1/[`WATCH_SHARE`] of the thread's time. Above that limit,
 //! changes wait and are sent in batches. Watchers may therefore fall behind, but writes do not.
@@ -30,16 +30,16 @@ use netbelt_machines::kv::changes::{Changes, Gone};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::sse;
 
-/// Maximum number of watchers served in one round, during which the state machine must wait. This takes about half a millisecond.
+/// Maximum number of watchers that are served before the state machine can run again. Serving them takes about half a millisecond.
 const WATCH_TURNS: usize = 32;
-/// Time limit for one round of serving watchers. A round can be slow if it must search many changes for those that match a watcher.
+/// Time limit for one round of sending events to watchers. A round can be slow if many changes must be searched.
 const WATCH_SLICE: Duration = Duration::from_micros(500);
 /// Serving watchers may use at most 1/`WATCH_SHARE` of a node's time, because writes have priority.
 const WATCH_SHARE: u32 = 8;
-/// Maximum time that a node may spend on watchers in one burst after an idle period. This is enough for a few hundred pages of events.
+/// Maximum time that a node may spend on sending events in one burst after an idle period. This is enough for a few hundred batches.
 const WATCH_BURST: Duration = Duration::from_millis(5);
-/// Maximum amount by which the time budget for watchers can go negative. The node pauses sending until the budget is back at zero. A larger
-/// deficit arises only if the process was suspended.
+/// Upper limit on the deficit in the time budget for sending events. A larger deficit arises only if the process was suspended, and would
+/// pause sending for too long.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
 /// Interval at which a node checks whether watchers with a full channel can accept more events.
 const WATCH_PAUSE: Duration = Duration::from_millis(20);
@@ -54,7 +54,7 @@ pub(super) struct Watcher {
     pub(super) prefix: Bytes,
     /// The position in the stream of changes up to which this watcher has been served.
     pub(super) cursor: Cursor,
-    /// The channel to the watcher's connection. It holds one page of events.
+    /// The channel to the watcher's connection. It holds one batch of events.
     pub(super) parts: mpsc::Sender<Result<Bytes, BrokenOff>>,
     /// Cancelling this token aborts the connection.
     pub(super) abort: CancellationToken,
@@ -97,7 +97,7 @@ pub(super) async fn run<P: Protocol + 'static>(
             dispatcher = returned;
             spent.add(took);
         }
-        // `spent` already includes the time for sending the new events, because the connection tasks were woken before this task.
+        // The connection tasks were woken first, so they have already added their sending time to `spent`.
         if let Some(pause) = budget.charge(spent.take(), clock.read()) {
             sleep(pause).await;
         }
@@ -111,11 +111,11 @@ struct Dispatcher {
     /// Watcher ids by prefix.
     groups: BTreeMap<Bytes, BTreeSet<u64>>,
     next_id: u64,
-    /// Version up to which changes were matched against the watchers' prefixes. A watcher that is not queued is up to date to this version.
+    /// Store version up to which changes have been checked against the watchers' prefixes. Idle watchers have all their changes up to it.
     scanned_version: u64,
     /// Round-robin queue of the watchers that may have changes to receive.
     ready: VecDeque<u64>,
-    /// Watchers whose connection has not yet taken the last page of events from the channel.
+    /// Watchers whose channel is still full, because their connection has not sent the previous events yet.
     waiting: Vec<u64>,
     pages: Pages,
     last_stall_check: Option<Instant>,
@@ -152,7 +152,7 @@ impl Dispatcher {
 
     fn join(&mut self, watcher: Watcher, through: u64) {
         if self.watchers.is_empty() {
-            self.scanned_version = through; // no watcher needed the earlier changes
+            self.scanned_version = through; // without watchers, earlier changes can be skipped
         }
         let id = self.next_id;
         self.next_id += 1;
@@ -230,7 +230,7 @@ impl Dispatcher {
             keys
         });
         if new.is_err() {
-            self.scanned_version = through; // the changes were discarded, so every watcher is queued to detect the gap
+            self.scanned_version = through; // the changes are no longer stored; queue every watcher, in case it missed any
         }
         for (prefix, group) in &self.groups {
             let is_theirs = new.as_ref().map_or(true, |keys| {
@@ -291,7 +291,7 @@ impl Dispatcher {
                 }
                 Err(gone) if watcher.cursor.value_offset == 0 => (gone_event(gone), Next::Remove),
                 Err(_) => {
-                    watcher.abort.cancel(); // a `gone` event cannot be sent in the middle of another event
+                    watcher.abort.cancel(); // abort, because an error event cannot be sent in the middle of another event
                     return Next::Remove;
                 }
             };
@@ -325,7 +325,8 @@ fn keep_alive(at: Cursor) -> Bytes {
     out.freeze()
 }
 
-/// Encodes the last event for a watcher whose missed changes were discarded. Its id, `gone`, identifies browsers that reconnect anyway.
+/// Encodes the final event for a watcher that needs changes which are no longer stored. If a browser reconnects anyway, it sends this
+/// event's id, `gone`, so the server can stop it.
 fn gone_event(gone: Gone) -> Bytes {
     #[derive(Serialize)]
     struct Data {
@@ -450,7 +451,7 @@ mod tests {
     }
 
     #[test]
-    fn watcher_gets_its_change_after_many_unrelated_changes() {
+    fn watcher_skips_long_series_of_unrelated_changes() {
         let (mut dispatcher, mut keys) = (Dispatcher::default(), vec!["other"; 3 * WATCH_SCAN_LIMIT]);
         keys.push("mine");
         let (through, all) = (keys.len() as u64, changes(&keys));

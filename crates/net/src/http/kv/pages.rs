@@ -9,13 +9,15 @@ use serde::Serialize;
 use netbelt_machines::kv::changes::{Change, Changes, Gone};
 use netbelt_machines::wire::sse;
 
-/// Maximum number of changes scanned for watchers at once, during which the state machine must wait. This takes tens of microseconds.
+/// Maximum number of changes that are checked against watchers' prefixes in one step. A step blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
-/// Size of one page of events sent to a watcher. Each watcher holds at most three pages, in addition to its kernel buffer.
+/// Maximum size of a page, which is a batch of events for a watcher. At most three pages per watcher are in memory, plus the kernel's
+/// buffer.
 const WATCH_PAGE_BYTES: usize = 16 << 10;
-/// A page of events ends at every multiple of this version count, so that watchers with different start versions soon share pages.
+/// A batch of events always ends at a version that is a multiple of this number. Watchers that start at different versions can thus soon
+/// share the same cached batches.
 const WATCH_BLOCK: u64 = 256;
-/// Size of the cache of event pages. Watchers of the same keys can reuse a page if they reach it within a second or two.
+/// Size of the cache of encoded events. It lets watchers with the same prefix share events if they are at most a second or two apart.
 const WATCH_PAGES_BYTES: usize = 8 << 20;
 
 /// A watcher's position in the stream of changes.
@@ -63,7 +65,7 @@ impl Page {
                 }
             }
             end = Cursor::after(change.version);
-            // End pages at multiples of `WATCH_BLOCK`, so that watchers with different start versions soon share pages.
+            // Always end a page at a multiple of `WATCH_BLOCK`, so that different watchers need the same pages and can share them.
             if !out.is_empty() && change.version % WATCH_BLOCK == 0 {
                 break;
             }
@@ -129,7 +131,7 @@ fn put(out: &mut BytesMut, Change { version, key, value }: &Change) {
 /// Number of bytes of a large value that are encoded at a time. JSON escaping expands each byte to at most six bytes.
 const STEP: usize = 1 << 10;
 
-/// Appends the next piece of an event that is larger than a page. Returns the position after the piece.
+/// Appends the next piece of an event that is too large to send at once. Returns the position after the piece.
 fn put_piece(out: &mut BytesMut, change: &Change, mut at: Cursor) -> Cursor {
     let value = change.value.as_deref().unwrap_or_default();
     if at.value_offset == 0 {

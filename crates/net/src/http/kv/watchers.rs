@@ -28,7 +28,7 @@ pub(in crate::http) struct Watchers {
 }
 
 impl Watchers {
-    /// Starts the task that sends the changes of `node` to watchers, up to `published_version`. Cancelling `shutdown` stops the task.
+    /// Starts the task that sends changes to watchers. The task sends no change newer than `published_version`, and stops on `shutdown`.
     pub(in crate::http) fn new<P>(
         node: Handle<P>,
         changes_of: fn(&P) -> &Changes,

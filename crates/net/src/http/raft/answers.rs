@@ -6,7 +6,7 @@ use crate::http::reply::Refusal;
 use netbelt_machines::raft;
 use netbelt_machines::raft_kv::{Answer, RequestError};
 
-/// The machine's response to a request.
+/// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;
 
 impl From<RequestError> for Refusal {

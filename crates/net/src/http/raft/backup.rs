@@ -40,7 +40,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
     let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);
-    // Use a separate task, so that the frozen copy of the store is released even if the client disconnects.
+    // The backup reads from a frozen copy of the store. A separate task ensures that this copy is released even if the client disconnects.
     tokio::spawn(async move {
         let _slot: OwnedSemaphorePermit = slot;
         match node.request(ask, open_timeout).await.and_then(|answered| Ok(answered?)) {
@@ -70,7 +70,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
     Ok(reply)
 }
 
-/// Sends the whole backup. Returns `None` if the client disconnects or stalls, or if the frozen copy of the store has been released.
+/// Sends the whole backup. Returns `None` if the client disconnects or stops reading, or if the data can no longer be read.
 async fn send(
     node: &RaftApi,
     id: ViewId,

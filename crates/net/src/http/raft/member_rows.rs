@@ -22,7 +22,7 @@ pub(super) struct Member {
     /// Highest index known to be replicated on the member. Only the leader reports it.
     #[serde(skip_serializing_if = "Option::is_none")]
     match_index: Option<u64>,
-    /// The member's netbelt version, if this node has learned it since this node started.
+    /// The member's netbelt version, if known. This node does not remember it across restarts.
     #[serde(flatten, skip_serializing_if = "Option::is_none")]
     version: Option<Version>,
 }
@@ -33,7 +33,7 @@ impl Member {
     }
 }
 
-/// Returns one row for each member in the machine's configuration. `own_addr` is this node's listening address.
+/// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
 pub(super) fn rows(machine: &RaftKv, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();

@@ -23,7 +23,7 @@ pub struct Members {
     id: NodeId,
     known_peers: Arc<KnownPeers>,
     links: Links<NodeId>,
-    /// The address that this node advertised to the peer that it dialled most recently.
+    /// This node's own address, as it was last sent to a peer.
     advertised_addr: Mutex<Option<String>>,
     view: watch::Sender<View>,
 }
@@ -125,12 +125,12 @@ impl Members {
         self.view.send_if_modified(|view| view.addrs.called(from, addr));
     }
 
-    /// Records the address that this node advertised to a peer.
+    /// Records this node's own address, as it was sent to a peer.
     pub fn reached_at(&self, addr: String) {
         *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
     }
 
-    /// Returns the address that this node last advertised, or the listening address `own_addr` if it has not advertised any.
+    /// Returns this node's address as it was last sent to a peer. Falls back to the listening address `own_addr`.
     pub(super) fn own_addr(&self, own_addr: &str) -> String {
         let reached = self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner);
         reached.clone().unwrap_or_else(|| own_addr.to_owned())
@@ -170,7 +170,7 @@ impl Members {
         }
     }
 
-    /// Waits until `id` has been a member and was then removed. Returns `LEAVE_PAUSE` after the removal.
+    /// Waits until `id` is removed from the cluster, plus the delay `LEAVE_PAUSE`. If `id` is not a member yet, first waits for it to join.
     pub(super) async fn wait_until_removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
         for expected in [true, false] {

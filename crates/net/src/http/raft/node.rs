@@ -19,7 +19,7 @@ use crate::net::driver::Handle;
 use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
-/// Returns the error for reading local data on a node that never joined a cluster. An empty result could be mistaken for real data.
+/// Returns the error for a local read on a node that has never joined a cluster. An empty result would wrongly suggest an empty store.
 pub(super) fn no_data_error() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
@@ -53,7 +53,7 @@ impl RaftApi {
         }
     }
 
-    /// Sends a request to the machine and extracts a result of type `T`.
+    /// Sends a request to the state machine and extracts a result of type `T`.
     pub(super) async fn request<T: TryFrom<Answer>>(
         &self,
         ask: Ask,
@@ -82,7 +82,8 @@ impl RaftApi {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // For `consistency=stale`, first try the state that is already durable, to avoid waiting for other disk writes.
+                // A stale read does not need the latest writes. So first try the state that is already on disk, which needs no wait for
+                // fsync.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
                     // A node can have data but no cluster id, because the first write can be applied before the id is assigned.

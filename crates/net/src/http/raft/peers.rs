@@ -29,8 +29,8 @@ pub struct Dialler {
     pub members: Arc<Members>,
 }
 
-/// Dials peer `to` at `addr`. Returns `None` if either node's data directory is still new. Also returns `None`, and logs the reason, if the
-/// peer's identity differs from the recorded identity.
+/// Dials peer `to` at `addr`. Returns `None` if either node has a new, empty data directory. Also returns `None`, and logs the reason, if
+/// the peer's identity has changed since an earlier connection.
 ///
 /// # Errors
 /// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.

@@ -69,7 +69,7 @@ impl Api {
         match self.0.request::<()>(Ask::Snapshot, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if self.0.machine.halted.get().is_some() => Err(Stopped),
-            // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
+            // The request timed out, but the snapshot may still succeed. Return false, so that the caller tries again.
             Err(_) => self.0.machine.handle.inspect(|_| false).await,
         }
     }
@@ -88,7 +88,7 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, Members::PROTOCOL) {
             return refusal.into_reply();
         }
-        // If there is no memory for the response, only a read may be rejected. A write has already taken effect by then.
+        // Only a read may be rejected for lack of memory for the response. A write has already taken effect when its response is built.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         // hyper copies this future for each request. To keep the future small, all routes except key reads are boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {

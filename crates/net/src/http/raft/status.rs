@@ -21,7 +21,7 @@ use netbelt_machines::raft_kv::RaftKv;
 
 /// Maximum bytes of the store that `/debug` shows.
 const MAX_DEBUG_BYTES: usize = 1 << 20;
-/// The health status of a node that can serve requests.
+/// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";
 
 /// Node state that is kept outside the Raft state machine.
@@ -86,7 +86,7 @@ impl NodeInfo {
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
         let (state_machine, state_machine_truncated) = with_store.then(|| store_of(machine)).unzip();
-        // After a halt, the state machine still holds its last role. That role would be misleading, so report "halted".
+        // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
         Status {
             node_id: name(self.id),
@@ -147,7 +147,7 @@ impl NodeInfo {
         })
     }
 
-    /// Returns advice for a node that has not received a configuration yet.
+    /// Returns a hint for the operator of a node that has not received the cluster's member list yet.
     fn join_hint(&self) -> String {
         match self.members.known_peers().cluster() {
             Some(cluster) => format!(
@@ -159,7 +159,7 @@ impl NodeInfo {
         }
     }
 
-    /// Returns warnings about disconnected members, rejected connections and missing reserve space on the disk.
+    /// Returns warnings if members are disconnected, if connections are rejected, or if no emergency disk space is reserved.
     fn warnings(&self, machine: &RaftKv) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
@@ -167,7 +167,8 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // Warn only if the member is disconnected. Otherwise the rejected process was a different one with the same name.
+                // Report a rejection only if the member is disconnected. If it is connected, the rejected process merely used the same
+                // name.
                 (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,

@@ -153,7 +153,7 @@ impl TestNode {
         self.members.cut(peers.into_iter().collect());
     }
 
-    /// Reserves all remaining memory of the response budget or of the request body budget.
+    /// Uses up the node's memory budget for either responses or request bodies.
     fn exhaust(&self, memory: Memory) -> Option<OwnedSemaphorePermit> {
         let (bodies, answers) = self.api.0.memory.budgets();
         let (all, size) = match memory {
@@ -242,7 +242,7 @@ struct Chaos {
     nodes: Vec<TestNode>,
     rng: ChaCha8Rng,
     requests: BTreeMap<TestWrite, RequestLog>,
-    /// The kinds of responses seen so far, each as the status code and the first two words of the error.
+    /// The distinct kinds of responses so far. A kind is the status code plus the first two words of the error message.
     kinds: BTreeSet<String>,
     next: u64,
 }
@@ -331,7 +331,7 @@ impl Chaos {
         self.record_kind(&answer);
     }
 
-    /// Triggers the memory and size errors that the random requests may have missed.
+    /// Provokes the "out of memory" and "too large" errors, which random requests do not always hit.
     async fn trigger_memory_errors(&mut self) {
         let set = |value: &str, more: Value| {
             let mut body = json!({ "key": "large", "value": value });

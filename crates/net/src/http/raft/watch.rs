@@ -20,9 +20,9 @@
 //! without an event to advance the client's position.
 //!
 //! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
-//! `{"error","oldest"}`. The client must then read the keys again and start a new watch. A final `id: gone` follows that event. A browser's
-//! EventSource reconnects with this id and gets a 204 response, which stops it permanently. A client that falls behind in the middle of a
-//! large event is disconnected, and gets `gone` when it reconnects.
+//! `{"error","oldest"}`, followed by `id: gone`. The client must then read the keys again and start a new watch. A browser reconnects
+//! automatically with that id, and gets a 204 response that stops it. A client that falls behind in the middle of a large event is
+//! disconnected, and gets the `gone` event when it reconnects.
 //!
 //! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
@@ -48,7 +48,8 @@ pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result
         Some(version) => version,
         None => node.read(Query::Version, &parameters).await??,
     };
-    // Reject a future version, because the stream would skip all changes up to it. It comes from another cluster or predates a restore.
+    // Reject a version that does not exist yet, because the client would miss all changes up to it. Such a version comes from another
+    // cluster or from before a restore.
     if after > node.watchers.published_version() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {

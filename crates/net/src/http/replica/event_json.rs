@@ -7,8 +7,7 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// Returns the name and the JSON of `event`. Returns `None` for responses to requests. Also returns `None` for rolled-back writes, which
-/// [`rejected`] reports after they are saved.
+/// Returns the name and the JSON of `event`, or `None` for a response or a rollback. [`rejected`] builds the event for a rollback.
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {
@@ -53,7 +52,7 @@ pub(super) fn position_json(position: Position) -> Value {
     json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
 }
 
-/// Formats the leader's random id in `position` as a hexadecimal string, because JSON numbers cannot safely hold 64 bits.
+/// Returns the random id of the leader that wrote `position`. The id is a hexadecimal string, because JSON numbers cannot hold 64 bits.
 pub(super) fn history(position: Position) -> String {
     format!("{:016x}", position.epoch.history)
 }

@@ -186,7 +186,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn stream_resumes_only_if_missed_events_are_still_stored() {
+    fn stream_cannot_resume_if_events_were_discarded() {
         let feed = Feed::new(100);
         assert!(feed.after(99).is_ok_and(|(part, through)| part.is_empty() && through == 99));
         for number in 0..FEED_EVENTS + 2 {

@@ -122,7 +122,7 @@ fn number(parameters: &Parameters<'_>, name: &str, what: &str) -> Result<Option<
     number.map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, &format!("{name} must be {what}, not {text:?}")))
 }
 
-/// Builds the 412 response. It omits the current value, because there may be no memory for a large response.
+/// Builds the 412 response to a write whose condition failed. The key's current value is left out, because memory may be short.
 fn condition_failed(key: &Bytes, outcome: &Outcome) -> Reply {
     let version = match outcome {
         Outcome::ConditionFailed { current: Some(Versioned { version, .. }) } => Some(version),

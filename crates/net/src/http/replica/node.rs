@@ -44,7 +44,7 @@ impl ReplicaApi {
         }
     }
 
-    /// Sends a request to the machine, and converts a failure into an error response.
+    /// Sends a request to the state machine, and converts a failure into an error response.
     pub(super) async fn request(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
         let side_effect = match ask {
             Ask::Write { .. } | Ask::StepDown { .. } | Ask::Promote { .. } => SideEffect::StateChange,

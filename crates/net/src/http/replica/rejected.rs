@@ -81,7 +81,7 @@ impl LineSummary {
     }
 }
 
-/// The first line of a file that lacks some of the rolled-back writes.
+/// A line at the start of a file, which warns that some of the rolled-back writes could not be included.
 #[derive(Serialize)]
 struct Incomplete<'a> {
     complete: bool,
@@ -97,8 +97,8 @@ impl RejectedFiles {
         Self { dir: data_dir.join(FOLDER) }
     }
 
-    /// Renames or deletes the temporary files that a crash left behind. `is_in_log` returns true if the replication log contains a
-    /// position.
+    /// Cleans up after a crash. Deletes a temporary file if its writes are still in the replication log, as reported by `is_in_log`.
+    /// Otherwise gives the file its final name.
     pub fn settle(&self, is_in_log: impl Fn(Position) -> bool) -> io::Result<()> {
         for name in self.names()? {
             let path = self.dir.join(&name);
@@ -106,7 +106,7 @@ impl RejectedFiles {
                 fs::remove_file(&path)?;
             } else if let Some(final_name) = name.strip_suffix(SAVING) {
                 if first_of(&path)?.is_some_and(&is_in_log) {
-                    fs::remove_file(&path)?; // the log was not truncated, so the writes will be reported again
+                    fs::remove_file(&path)?; // these writes have not been rolled back yet, and will be saved again before they are
                 } else {
                     fs::rename(&path, self.dir.join(final_name))?;
                 }
@@ -153,7 +153,7 @@ impl RejectedFiles {
         File::open(&self.dir)?.sync_all()
     }
 
-    /// Deletes the temporary file. Call this if the leader changed and the writes stay in the log.
+    /// Deletes the temporary file. Call this if the rollback is cancelled because the leader has changed.
     pub fn discard(&self, saved: &Saved) -> io::Result<()> {
         match fs::remove_file(&saved.saving) {
             Err(error) if error.kind() == ErrorKind::NotFound => Ok(()),
@@ -166,8 +166,8 @@ impl RejectedFiles {
         Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// Returns the file name, normally `TERM-OFFSET.jsonl`. If that file holds writes of another leader in the same term, returns
-    /// `TERM-OFFSET-HISTORY.jsonl`.
+    /// Returns the name of the file for a rollback, normally `TERM-OFFSET.jsonl`. If another leader's writes already use that name, the
+    /// leader's random id is appended.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
@@ -194,7 +194,7 @@ impl RejectedFiles {
         Ok(names)
     }
 
-    /// Returns the page that starts at `after`, with at most `limit` lines and about [`REJECTED_PAGE_BYTES`] bytes.
+    /// Reads the saved writes that follow `after`. Stops after `limit` writes or about [`REJECTED_PAGE_BYTES`] bytes.
     pub(super) fn page(&self, after: Option<&Cursor>, limit: usize) -> io::Result<Page> {
         let names = self.final_names()?;
         let mut page = Page { files: names.len(), writes: Vec::new(), more: false, next: None };
@@ -273,7 +273,7 @@ fn first_of(path: &Path) -> io::Result<Option<Position>> {
     Ok(None)
 }
 
-/// Writes all `rejected` writes to `out`, merged in log order with the lines of an `earlier` file.
+/// Writes one line per rolled-back write to `out`, in log order. `earlier` holds previously saved lines, which are merged in.
 fn write_all(out: &mut impl Write, rejected: &Rejected, earlier: &[String]) -> io::Result<()> {
     let mut known = BTreeMap::new();
     for line in earlier {
@@ -364,7 +364,7 @@ mod tests {
         assert_eq!(files.files().unwrap(), [dir.path().join("rejected/3-12.jsonl")]);
         assert_eq!(content(&saved.file), LINES);
 
-        // After a crash, the node saves the same writes with less information. The earlier information must be kept.
+        // After a crash, the node saves the same writes again, but knows less about them. The file must keep the details of the first save.
         let partial = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", None)];
         let again = files.save(&Rejected { writes: partial, ..rejected.clone() }).unwrap();
         files.keep(&again).unwrap();
@@ -379,7 +379,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_keeps_file_only_if_writes_were_rolled_back() {
+    fn recovery_deletes_rollback_file_if_rollback_did_not_happen() {
         let dir = tempfile::tempdir().unwrap();
         let files = RejectedFiles::of(dir.path());
         files.settle(|_| true).unwrap();

@@ -70,7 +70,7 @@ impl Api {
         match machine.request(command, SideEffect::DiskWrite, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if machine.halted.get().is_some() => Err(Stopped),
-            // The snapshot may just be slower than the request timeout. Return false; the next call shows the result.
+            // The request timed out, but the snapshot may still succeed. Return false, so that the caller tries again.
             Err(_) => machine.handle.inspect(|_| false).await,
         }
     }
@@ -94,7 +94,7 @@ impl AsyncHandler for Api {
         } else {
             origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
         };
-        // If there is no memory for the response, only a read may be rejected. A write has already taken effect by then.
+        // Only a read may be rejected for lack of memory for the response. A write has already taken effect when its response is built.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = match checked {
             Ok(()) => route(node, request).await.unwrap_or_else(Refusal::into_reply),

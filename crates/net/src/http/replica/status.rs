@@ -24,14 +24,14 @@ use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, 
 
 /// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;
-/// The health status of a node that can serve requests.
+/// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";
 
 pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
     if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }
 
-/// A clock that returns the current time as the state machine counts it.
+/// The state machine's clock, which measures the time since a fixed instant.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Clock(Instant);
 
@@ -184,7 +184,7 @@ impl NodeInfo {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = (ms(*config.election_timeout.start()), ms(*config.election_timeout.end()));
-        // After a halt, the state machine still holds its last role. That role would be misleading, so report "halted".
+        // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (role, leader) =
             if halted.is_some() { ("halted", None) } else { (machine.role().as_str(), machine.leader()) };
         let lag = |follower: FollowerStatus| Lag {
@@ -412,7 +412,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn unelected_leader_warns_if_it_cannot_reach_majority() {
+    fn leader_warns_of_split_brain_if_it_lacks_majority() {
         assert!(
             minority_leader_warning(Rule::Lowest, true, 0, 3)
                 .is_some_and(|warning| warning.contains("connected to none of its 2 peers"))

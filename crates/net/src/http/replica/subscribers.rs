@@ -6,7 +6,7 @@ use super::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_machines::replica::{Answer, RequestError, RequestId};
 
-/// The machine's response to a request.
+/// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;
 
 /// The pending requests and the event feed of a node. Cheap to clone.

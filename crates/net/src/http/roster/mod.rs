@@ -48,14 +48,14 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 
-/// How long a restarted node waits for peers to close its old connections. If the peers still report a duplicate after this time, another
-/// node uses the same name. This covers `PEER_STALL` plus the time to reconnect.
+/// How long a node waits when peers report that its name is in use. After a restart, the cause may be the node's own old connection. The
+/// value covers the peers' connection timeout (`PEER_STALL`) plus the time to reconnect.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 
-/// How long an incoming peer connection waits for this node's outgoing connection to that peer. Long enough for several dial attempts.
+/// When a peer connects, this node waits this long for its own connection to that peer. The time allows several dial attempts.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks whether the outgoing connection to a peer is up.
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
@@ -71,7 +71,7 @@ pub struct Roster<S: RosterProtocol> {
     /// This node's cluster id. `None` if the protocol does not compare cluster ids.
     cluster: Option<Arc<Cluster>>,
     links: Links<S::Peer>,
-    /// Whether the settings that peers compare include the number of nodes and their names.
+    /// Whether peers must also agree on the number of nodes and their names.
     has_node_settings: bool,
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, PeerState>>,
@@ -85,10 +85,10 @@ struct View {
     peers: BTreeMap<NodeId, String>,
     /// Addresses of the peers whose names are unknown, each with the error of the last attempt to query the name.
     unnamed: BTreeMap<String, Option<String>>,
-    /// Whether this node has tried once to query every unknown peer name.
+    /// Whether each peer that is known only by its address has been asked for its name at least once.
     is_name_query_done: bool,
     addrs: PeerAddrs<NodeId>,
-    /// The random per-start id that each peer returned when this node last dialled it.
+    /// The random id that each peer sent when this node last dialled it. The id changes when the peer restarts.
     dialled_boots: BTreeMap<NodeId, RandomId>,
     /// Outcome of the latest dial to each peer.
     outcomes: BTreeMap<NodeId, DialOutcome>,
@@ -104,7 +104,7 @@ impl View {
 
 #[derive(Clone, Debug, Default)]
 struct PeerState {
-    /// The random per-start id that the peer sent on its latest accepted incoming connection.
+    /// The random id that the peer sent when it last connected to this node. The id changes when the peer restarts.
     incoming_boot: Option<RandomId>,
     /// The reason why the peer rejects this node, if it does.
     remote_rejection: Option<String>,
@@ -233,7 +233,7 @@ impl<S: RosterProtocol> Roster<S> {
         lookups
     }
 
-    /// Records that every unknown peer name has been queried once. The number of nodes is then known.
+    /// Records that each peer known only by its address has been asked for its name. The number of nodes is then known.
     pub fn were_asked(&self) {
         self.view.send_modify(|view| view.is_name_query_done = true);
     }
@@ -247,7 +247,7 @@ impl<S: RosterProtocol> Roster<S> {
         });
     }
 
-    /// Stops querying the name at `addr`. Call this if the address belongs to no new peer, for example if it is this node's own address.
+    /// Removes the unnamed peer at `addr`. Call this if `addr` turns out to belong to this node or to an already known peer.
     pub fn forget(&self, addr: &str) {
         self.view.send_modify(|view| drop(view.unnamed.remove(addr)));
     }
@@ -316,7 +316,8 @@ impl<S: RosterProtocol> Roster<S> {
                 }
             }
             match duplicate {
-                // The reported duplicate may be this node's own connection from before a restart, so wait for that connection to close.
+                // A peer reports that this node's name is in use. The cause may be a connection from before a restart, so give it time to
+                // close.
                 Some(why) if start.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
                 Some(_) => deadline = deadline.max(start + DUPLICATE_TIMEOUT),
                 None if view.peers.keys().all(|peer| outcomes.contains_key(peer)) => break,
@@ -329,8 +330,8 @@ impl<S: RosterProtocol> Roster<S> {
         Ok(())
     }
 
-    /// Waits until peers have reported for `DUPLICATE_TIMEOUT`, without interruption, that this node's name is already in use. Returns a
-    /// peer's error message. The delay lets connections from before a restart close. Unreachable peers are ignored.
+    /// Waits until peers report that another node uses this node's name, and returns a peer's error message. The reports must persist for
+    /// `DUPLICATE_TIMEOUT`, so that connections from before a restart can close. Unreachable peers are ignored.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
         let duplicate_message = |view: &View| {
@@ -390,7 +391,7 @@ impl<S: RosterProtocol> Roster<S> {
         of_known.or_else(|| self.state().iter().find_map(refused))
     }
 
-    /// Writes this node's settings, its random per-start id and its cluster id into `headers`.
+    /// Writes this node's settings, the random id of this process and the cluster id into `headers`.
     fn introduce(&self, headers: &mut HeaderMap) {
         let value = |text: String| HeaderValue::try_from(text).expect("names and numbers are a header's value");
         headers.insert(SETTINGS, value(self.settings().to_string()));
@@ -403,7 +404,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Adopts a peer's cluster id if the peer has data. Does nothing if this node already has both data and a cluster id.
+    /// Copies the cluster id from a peer that has data. A node that has data of its own keeps its existing id.
     fn adopt_cluster_id(&self, theirs: Option<ClusterInfo>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
             && let Err(error) = cluster.adopt_from_peer(theirs)
@@ -492,7 +493,7 @@ async fn dial<S: RosterProtocol>(
     if dialled.is_ok() || rejection.is_some() {
         roster.update_peer(to, |peer| peer.remote_rejection = rejection.map(|refused| refused.why.to_owned()));
     }
-    // Avoid duplicate reports: a conflict during start-up is printed on exit, and a node without data logs why it is waiting.
+    // Do not report the error twice. A conflict during start-up is printed on exit, and a new node logs separately why it waits.
     let is_reported_elsewhere = if is_conflict { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_reported_elsewhere { Ok(None) } else { dialled }
 }
@@ -646,7 +647,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
             peer.incoming_boot = Some(intro.boot);
             peer.local_rejection = None;
         });
-        // If the peer has restarted since this node dialled it, that link is down. Forget the id of the old process.
+        // If the peer has restarted, this node's outgoing connection leads to the old process. Forget that process's id.
         self.view.send_if_modified(|view| match view.dialled_boots.get(&from) {
             Some(there) if *there != intro.boot => view.dialled_boots.remove(&from).is_some(),
             Some(_) | None => false,

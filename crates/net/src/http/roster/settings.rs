@@ -3,12 +3,12 @@
 use std::collections::BTreeMap;
 use std::fmt;
 
-/// Key of the setting that lists the names of all nodes. A node sends this setting once it knows all names.
+/// Key of the setting that lists the names of all nodes. A node omits this setting until it knows every name.
 pub(super) const NAMES: &str = "names";
 
-/// Key of the setting that lets a node accept peers whose settings differ. An operator can then change the settings node by node.
+/// Key of the flag that makes a node accept peers with different settings. It allows a rolling change of the settings.
 pub const CHANGES: &str = "changes";
-/// Settings that must match even if [`CHANGES`] is set, because they decide which node can be the leader.
+/// Settings that must match on all nodes even during a rolling change ([`CHANGES`]), because they decide which node can be the leader.
 const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];
 
 /// Names and values of options that must be the same on every node, such as `timeout` and `1500ms`.

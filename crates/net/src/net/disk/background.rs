@@ -20,7 +20,7 @@ pub(super) struct Background<T> {
     thread: Option<JoinHandle<T>>,
 }
 
-/// Slows down background work with pauses. The flag is set when a caller waits for the result, and disables the pauses.
+/// Slows down background work with pauses. Setting the inner flag disables the pauses, for when a caller needs the result.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Throttle(Arc<AtomicBool>);
 
