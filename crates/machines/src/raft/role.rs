@@ -33,7 +33,7 @@ pub(super) struct Leader {
     pub(super) first_of_term: Index,
     /// Proposals for the next batch, not yet appended to the log.
     pub(super) proposals: Vec<(Ticket, Bytes)>,
-    /// Time since which the queued `proposals` have been waiting for the commit of the previous batch.
+    /// Time at which the queued `proposals` started to wait for the previous batch to commit.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,
@@ -43,7 +43,7 @@ pub(super) struct Leader {
 pub(super) struct Transfer {
     pub(super) ticket: Ticket,
     pub(super) to: NodeId,
-    /// Time at which the leader abandons the transfer. Until then, the leader appends no new entries.
+    /// Time at which the leadership transfer times out. Until then, the leader appends no new entries.
     pub(super) deadline: Time,
     /// True once the leader has sent `TimeoutNow` to the node `to`.
     pub(super) has_sent_timeout_now: bool,

@@ -69,7 +69,7 @@ impl Raft {
     ) {
         self.pending_snapshot = Some(PendingSnapshot { last, source });
         out.persist(Record::SnapshotBegin(Checkpoint { hard_state: self.hard_state, last, configuration }));
-        // The stored commit index will be deleted with the other records before the snapshot, so it must be written again.
+        // Log records older than the snapshot will be deleted, including the stored commit index. So persist the commit index again.
         self.persisted_commit.through = self.persisted_commit.through.min(last.index);
         self.schedule_commit_persist(out);
         if self.log.contains(last) && !mutant!("snapshot_forgets_tail") {
@@ -132,7 +132,7 @@ impl Raft {
         }
     }
 
-    /// Lowers the compaction limit `through` to keep the entries that followers will need after their snapshot transfers.
+    /// Lowers `through`, the last index to compact, so that the log keeps all entries after any snapshot that is being sent.
     fn limit_to_installs(&self, through: Index) -> Index {
         let in_flight =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
@@ -153,7 +153,7 @@ impl Raft {
         out.emit(Event::ChunkWanted { to, number: 0 });
     }
 
-    /// Sends a snapshot chunk to a follower. The application provides the chunk after an `Event::ChunkWanted`.
+    /// Sends a snapshot chunk to a follower. The application supplies the chunk in response to `Event::ChunkWanted`.
     pub(super) fn offer_chunk(
         &mut self,
         now: Time,

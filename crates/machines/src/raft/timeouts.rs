@@ -10,10 +10,10 @@ use crate::protocol::Time;
 /// The election timeout stops growing after this number of consecutive failed elections.
 const MAX_FAILED_ELECTIONS: u32 = 4;
 
-/// A slow disk extends the timeouts only up to this disk sync time, so that a node with a very slow disk still detects a dead leader.
+/// Upper limit on the disk sync time that is used to extend timeouts, so that a node with a very slow disk still detects a dead leader.
 const MAX_SYNC_TIME: Duration = Duration::from_secs(1);
 
-/// The measurements that are used to extend the configured timeouts.
+/// Disk sync times and the number of failed elections. Both are used to extend the configured timeouts.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct AdaptiveTimeouts {
     /// When the disk started its current write. `None` if all records are durable.
@@ -67,7 +67,7 @@ impl AdaptiveTimeouts {
         *configured.start() + more..=*configured.end() + more
     }
 
-    /// Returns true if a disk write has been pending for both the `configured` time and four times the usual sync time.
+    /// Returns true if a disk write has been pending for longer than both `configured` and four times the usual sync time.
     pub(super) fn is_disk_stalled(&self, now: Time, configured: Duration) -> bool {
         let timeout = configured.max(self.usual_sync().saturating_mul(4));
         self.busy_since.is_some_and(|since| now.since(since) >= timeout)

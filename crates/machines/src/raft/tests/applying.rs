@@ -20,7 +20,7 @@ fn large_commit_is_applied_in_batches() {
 
 /// The commit index is persisted, so that a restarted node can serve its committed data even without a majority.
 #[test]
-fn restarted_node_applies_committed_entries_on_its_own() {
+fn restarted_node_applies_committed_entries_without_leader() {
     let mut node = TestNode::with_log(1, &[1]);
     node.machine.config.note_commit = Duration::from_millis(1);
     let mut records = vec![hard_state_record(1, None), Record::Append(entries(1, &[1]))];

@@ -155,7 +155,7 @@ fn leader_steps_down_if_response_has_newer_term() {
 }
 
 #[test]
-fn only_node_of_cluster_elects_itself_at_start() {
+fn single_node_cluster_elects_leader_at_startup() {
     let config = Config::new(n(1), 0, [n(1)]);
     let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
     let effects = node.step(Input::Started);

@@ -128,7 +128,7 @@ fn leader_steps_down_after_its_removal_is_committed() {
     assert!(node.fire(Timer::Election).sent.is_empty());
 }
 
-/// The removed node has the longer log, so the only other voter cannot win an election (simulation seed 90).
+/// The node that is being removed has the longest log, so no other node can win an election (simulation seed 90).
 #[test]
 fn node_can_be_elected_while_its_removal_is_uncommitted() {
     let mut node = TestNode::with(2, vec![]);

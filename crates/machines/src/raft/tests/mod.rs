@@ -1,4 +1,4 @@
-//! Unit tests of the rules in the Raft paper. Each test gives inputs to a single machine and checks the effects.
+//! Unit tests of the rules in the Raft paper. Each test feeds inputs to a single Raft node and checks the node's output.
 
 #![expect(clippy::wildcard_enum_match_arm, reason = "each helper picks one kind of effect out of many")]
 

@@ -62,7 +62,7 @@ fn follower_serves_read_after_catching_up_with_leader() {
 }
 
 #[test]
-fn read_is_dropped_if_leader_is_unknown_or_changes() {
+fn read_is_dropped_if_leader_changes() {
     let mut node = TestNode::with_log(2, &[1]);
     assert_eq!(read(&mut node, 1).dropped(), 1);
     node.append(3, 2, (1, 1), &[], 0);

@@ -44,7 +44,7 @@ fn delayed_append_does_not_truncate_log() {
 
 /// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
 #[test]
-fn follower_commits_only_entries_known_to_match_leader() {
+fn follower_does_not_commit_entries_that_may_conflict() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);
     let effects = node.append(2, 3, (1, 1), &[], 3);
     assert_eq!(effects.committed(), [Index(1)], "2 and 3 may differ from the leader's");
@@ -66,7 +66,7 @@ fn leader_sends_batch_before_persisting_it() {
 
 /// Raft §5.4.2 and Figure 8: a majority of replicas is not enough to commit an entry of an old term.
 #[test]
-fn leader_commits_old_entries_only_together_with_new_entry() {
+fn leader_does_not_commit_old_term_entries_on_their_own() {
     let mut node = TestNode::leader(4, &[1, 2]); // The leader's no-op of term 4 is at index 3.
     assert!(node.matched(2, 4, 2).committed().is_empty(), "2 is on a majority, but of term 2");
     assert_eq!(node.machine.commit_index(), Index(0));
@@ -90,7 +90,7 @@ fn leader_skips_back_a_whole_term_after_log_conflict() {
 }
 
 #[test]
-fn leader_resends_from_end_of_log_if_follower_is_behind() {
+fn leader_sends_missing_entries_if_follower_is_behind() {
     let mut node = TestNode::leader(2, &[1; 100]);
     let outcome = AppendOutcome::Conflict { prev: at(1, 100), first: Index(3), term: None };
     let effects = node.receive(2, 2, Body::Appended { round: Round(0), outcome });
@@ -99,7 +99,7 @@ fn leader_resends_from_end_of_log_if_follower_is_behind() {
 }
 
 #[test]
-fn leader_sends_appends_until_window_is_full() {
+fn leader_limits_number_of_appends_in_flight() {
     let mut node = TestNode::leader(2, &[1]);
     node.matched(2, 2, 2);
     for _ in 0..100 {

@@ -160,7 +160,7 @@ fn duplicate_or_reordered_chunks_are_harmless() {
 }
 
 #[test]
-fn follower_ignores_snapshot_if_it_has_committed_more() {
+fn follower_ignores_outdated_snapshot() {
     let mut node = follower_with_applied(5);
     let effects = node.install(1, at(1, 4), 0, true);
     assert_eq!((effects.persisted.len(), effects.outcomes()), (0, vec![AppendOutcome::Matched(Index(4))]));
@@ -169,7 +169,7 @@ fn follower_ignores_snapshot_if_it_has_committed_more() {
 
 /// Figure 13, InstallSnapshot RPC 6: entries that follow the snapshot are kept.
 #[test]
-fn follower_keeps_entries_after_snapshot_only_if_log_matches() {
+fn follower_keeps_newer_entries_if_snapshot_matches_its_log() {
     let mut node = TestNode::with_log(1, &[1, 1, 1]);
     let effects = node.install(1, at(1, 2), 0, true);
     assert_eq!(effects.persisted[1], Record::SnapshotTail(entries(3, &[1])));
@@ -267,7 +267,7 @@ fn node_frees_old_entries_if_log_exceeds_memory_limit() {
     assert_eq!(node.machine.log().first_index(), Index(3));
 }
 
-/// Based on the etcd-io/raft test `slow_follower_after_compaction`. In this test, heartbeat responses do not free the send window.
+/// Based on the etcd-io/raft test `slow_follower_after_compaction`. Unlike in etcd, a heartbeat response does not free the send window.
 #[test]
 fn slow_follower_gets_snapshot_after_log_compaction() {
     let mut node = without_retained_entries(TestNode::leader(2, &[1]));

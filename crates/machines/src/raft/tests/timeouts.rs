@@ -5,7 +5,7 @@ use super::*;
 const MS: Duration = Duration::from_millis(1);
 
 impl TestNode {
-    /// Simulates two consecutive disk syncs, each of which lasts `took`.
+    /// Simulates two consecutive disk syncs. `took` is the duration of each sync.
     fn with_syncs_of(mut self, took: Duration) -> Self {
         for _ in 0..2 {
             self.step_with_busy_disk(Input::Synced { took, more: false });
@@ -99,7 +99,7 @@ fn leader_steps_down_if_its_disk_stalls() {
         node.advance_time(50 * MS);
         beats += 1;
         for follower in [2, 3] {
-            // The leader's appends wait for its disk, so the followers send only heartbeat replies.
+            // The leader cannot send entries until its disk has finished writing, so the followers send only heartbeat replies.
             let message = Message { term: Term(2), body: heartbeat_reply(0) };
             node.step_with_busy_disk(Input::Received { from: n(follower), message });
         }
@@ -114,7 +114,7 @@ fn leader_steps_down_if_its_disk_stalls() {
 }
 
 #[test]
-fn only_node_of_cluster_stays_leader_if_its_disk_stalls() {
+fn single_node_cluster_keeps_leader_if_disk_stalls() {
     let mut node = TestNode::with(1, Vec::new());
     assert_eq!(node.machine.role(), RoleName::Leader);
     node.step_with_busy_disk(Input::Requested(Command::Propose { ticket: Ticket(1), command: Bytes::new() }));

@@ -22,7 +22,7 @@ impl StepEffects {
 }
 
 #[test]
-fn leader_hands_over_only_after_successor_has_caught_up() {
+fn leadership_transfer_waits_until_successor_has_caught_up() {
     let mut node = TestNode::leader(1, &[]);
     node.matched(2, 1, 1);
     assert_eq!(node.transfer(Some(2)).timeout_now_recipients(), [n(2)]);
