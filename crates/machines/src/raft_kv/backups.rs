@@ -1,4 +1,4 @@
-//! Serves backups. Each backup reads a view, which is a frozen image of the store, in chunks.
+//! Serves backups. A backup reads a frozen image of the store (a view), one chunk at a time.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ impl RaftKv {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer is not reset here. When it expires, it is set to the new deadline.
+            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer keeps its old deadline. When it fires, it is restarted.
             let chunk = self.state.next_chunk(view);
             if chunk.is_none() {
                 self.forget_backup(view);

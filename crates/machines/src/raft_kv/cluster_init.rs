@@ -13,11 +13,11 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
-/// A follower that is ready for the cluster upgrade reports this again after this number of entries, in case the report was lost.
+/// Number of log entries after which a follower repeats that it supports the cluster upgrade, in case its earlier message was lost.
 const READY_REPORT_INTERVAL: u64 = 256;
 
 impl RaftKv {
-    /// Returns true if a follower should report that it is ready for the upgrade: after a new leader's first entry, and periodically.
+    /// Returns true if a follower should report that it supports the cluster upgrade. It does so for each new leader, and periodically.
     pub(super) const fn should_report_ready(index: u64, is_noop: bool) -> bool {
         is_noop || index.is_multiple_of(READY_REPORT_INTERVAL)
     }
@@ -52,7 +52,7 @@ impl RaftKv {
     }
 
     fn init_request(&self) -> SessionRequest {
-        let cluster = self.raft.config().boot_nonce; // The nonce is random, so it serves as a unique cluster id.
+        let cluster = self.raft.config().boot_nonce; // `boot_nonce` is random, so it can serve as a unique cluster id.
         SessionRequest::once(Operation::InitCluster { cluster, keep_forgotten: true })
     }
 

@@ -10,8 +10,8 @@ use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
 impl RaftKv {
-    /// Handles a write that a follower forwarded. A possible duplicate is ignored instead of rejected, because a rejection would tell the
-    /// follower that the write had no effect.
+    /// Handles a write that a follower forwarded. A possible duplicate gets no response, because a rejection would wrongly imply that the
+    /// original write had no effect.
     pub(super) fn on_forward(
         &mut self,
         now: Time,
@@ -33,7 +33,7 @@ impl RaftKv {
         let result = if !leads {
             Forwarding::NotLeader
         } else {
-            // Record the request even if it is rejected below, so that a duplicate cannot be accepted later.
+            // Record the request id even if the request is rejected below. Otherwise a duplicate could be accepted later.
             self.forwards.insert(term, node, id);
             if self.accepts_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);

@@ -7,11 +7,11 @@ use crate::defaults::MAX_REQUESTS;
 use crate::node_id::NodeId;
 use crate::raft::Term;
 
-/// The ids of the latest [`MAX_REQUESTS`] requests that each follower has forwarded to this leader in one term. The leader uses the ids to
-/// avoid proposing a duplicated request twice.
+/// The ids of the requests that followers have forwarded to this leader in one term, so that no request is proposed twice. Holds the latest
+/// [`MAX_REQUESTS`] ids of each follower.
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
-    /// Latest term whose request ids were discarded or lost in a restart. Any request up to this term may be a duplicate.
+    /// The latest term for which the request ids are no longer known. Any request from this term or an earlier one may be a duplicate.
     forgotten_term: Term,
     term: Term,
     by_node: BTreeMap<NodeId, (Option<RequestId>, BTreeSet<RequestId>)>,

@@ -19,7 +19,7 @@ pub struct RequestId(pub u64);
 
 #[derive(Debug)]
 pub struct Command {
-    /// Id of the request, which [`Event::Answered`] repeats.
+    /// Id of the request. The response, [`Event::Answered`], carries the same id.
     pub id: RequestId,
     pub ask: Ask,
     pub timeout: Duration,
@@ -126,7 +126,7 @@ answer_holds! {
 /// The reason why a request failed. The request had no effect, unless the error is [`RequestError::OutcomeUnknown`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum RequestError {
-    /// No leader was known before the deadline.
+    /// The request timed out while no leader was known.
     #[error("no leader")]
     NoLeader,
     /// A read timed out because the leader could not confirm its leadership with a majority in time.
@@ -146,7 +146,7 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Returns true if the error can be reported before pending disk writes finish. A slow disk may be the cause of these errors.
+    /// Returns true if the error may be reported without waiting for pending disk writes, because a slow disk may be its cause.
     pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -164,8 +164,7 @@ pub enum Event {
     /// this term.
     SnapshotRefused { from: NodeId, why: SnapshotError },
     Changed {
-        /// Version of the latest change. The application may send clients the [`RaftKv::changes`](super::RaftKv::changes) up to this
-        /// version.
+        /// Version of the latest change. [`RaftKv::changes`](super::RaftKv::changes) up to this version may be sent to clients.
         through: u64,
     },
     /// The role, the term or the known leader changed.

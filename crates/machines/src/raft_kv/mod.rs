@@ -1,4 +1,4 @@
-//! A key-value store that is replicated with Raft, as one protocol machine.
+//! A key-value store that is replicated with Raft. Each node is a state machine without I/O.
 //!
 //! A request first waits until a leader is known, or until its deadline. A read is then served on this node, using Raft's read index. The
 //! leader proposes a write itself, and a follower forwards the write to the leader.

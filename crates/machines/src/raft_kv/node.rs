@@ -32,7 +32,7 @@ pub struct RaftKv {
     pub(super) state: State,
     pub(super) changes: Changes,
     pub(super) requests: BTreeMap<RequestId, Request>,
-    /// The origin of each request that is pending in Raft. A write moves to `proposed` once it is appended to the log.
+    /// The sender of each request that is pending in Raft. A write moves to the map `proposed` once it is appended to the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
@@ -90,7 +90,7 @@ pub(super) enum Stage {
 /// The sender of a request. The response goes back to this sender.
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Origin {
-    /// The machine created the request itself, and needs no response.
+    /// The node created the request itself, and needs no response.
     Internal,
     Local(RequestId),
     Peer {
@@ -100,7 +100,7 @@ pub(super) enum Origin {
     },
 }
 
-/// The members that have told the leader of `term` that they are ready for the cluster upgrade (see the `cluster_init` module).
+/// The members that have reported to the leader of `term` that they support the cluster upgrade (see the `cluster_init` module).
 #[derive(Debug, Default)]
 pub(super) struct UpgradeReadiness {
     pub(super) term: Term,
@@ -109,8 +109,8 @@ pub(super) struct UpgradeReadiness {
 }
 
 impl RaftKv {
-    /// Creates a node from a recovered Raft log and the state of its snapshot. Later entries are applied as they are committed. Called by
-    /// [`Recovery`](super::recovery::Recovery).
+    /// Creates a node from a recovered Raft log and the state in the log's snapshot. Entries after the snapshot are applied once they are
+    /// committed. Called by [`Recovery`](super::recovery::Recovery).
     pub(super) fn new(raft: Raft, state: State, snapshots: Snapshots) -> Self {
         Self {
             forwards: ForwardsSeen::since(raft.hard_state().current_term),

@@ -85,8 +85,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Call this after the last record. Returns the number of the latest complete snapshot if that snapshot was not restored. The caller
-    /// must then replay all records into a new `Recovery::keeping`.
+    /// Returns the number of the latest complete snapshot if a different snapshot was restored. The caller must then replay all records
+    /// again with `Recovery::keeping`. Call this after the last record.
     pub fn lacks(&self) -> Option<usize> {
         self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }
@@ -116,7 +116,7 @@ impl RaftKv {
         Ok(state)
     }
 
-    /// Recovers a node from all its records, with a second pass if necessary.
+    /// Recovers a node from all its records. Reads the records twice if the first snapshot is not the latest complete one.
     pub fn recover(
         config: Config,
         snapshot_every: u64,

@@ -157,7 +157,7 @@ impl RaftKv {
     }
 
     /// Retries or completes the requests that were sent to the previous leader, because their responses may never arrive. A write without a
-    /// session stays pending if this node appended it. The new leader's commits will show whether that write succeeded.
+    /// client session stays pending if it is in this node's log, until the new leader's commits show its outcome.
     pub(super) fn on_leader_change(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
             return; // The old leader may still come back and respond.
@@ -171,7 +171,7 @@ impl RaftKv {
         let ids: Vec<_> = self.requests.iter().filter(|(_, request)| lost(request)).map(|(id, _)| *id).collect();
         for id in ids {
             match (&self.requests[&id].work, leader) {
-                // The transfer succeeded if the requested node is the new leader, or if no particular node was requested.
+                // A leadership transfer succeeded if the requested node is the new leader, or if no particular node was requested.
                 (Work::Administer(Administration::Transfer(to)), Some(leader)) => {
                     let taken_over = to.is_none_or(|to| to == leader);
                     let error = RequestError::Refused(Refusal::NotTakenOver);
@@ -194,8 +194,8 @@ impl RaftKv {
         }
     }
 
-    /// Schedules an immediate retry of the requests that wait for a leader. The new leader may already be known, in which case no role
-    /// change would trigger the retry.
+    /// Schedules an immediate retry of the requests that wait for a leader. This is needed if the new leader is already known, because no
+    /// further leader change will trigger a retry.
     pub(super) fn schedule_retry(&mut self, out: &mut Effects<Self>) {
         self.deadlines.ring_soon(out);
     }

@@ -32,7 +32,7 @@ pub(super) struct Snapshots {
     pub(super) incoming: Option<Incoming>,
     /// The last term in which this node rejected a snapshot from the leader.
     pub(super) rejected_term: Option<Term>,
-    /// The open backup views, each with the time at which it expires unless it is read again.
+    /// The open backups, each with the time at which it expires unless its client reads again.
     pub(super) backups: BTreeMap<ViewId, Time>,
 }
 
@@ -89,7 +89,7 @@ impl Snapshots {
         }
     }
 
-    /// Adds an applied command of `size` bytes to the byte count that triggers the next snapshot.
+    /// Counts `size` more bytes of applied commands. The next snapshot starts when this count reaches a threshold.
     pub(super) const fn count_applied(&mut self, size: usize) {
         self.applied_bytes += size as u64;
     }

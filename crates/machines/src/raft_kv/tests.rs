@@ -74,7 +74,7 @@ fn node_ignores_duplicate_of_forwarded_write() {
 }
 
 #[test]
-fn restarted_node_ignores_writes_forwarded_in_earlier_term() {
+fn node_ignores_old_forwarded_writes_after_restart() {
     let mut node = leader();
     assert!(receive(&mut node, forward(7, 1)).is_empty());
     assert_eq!(receive(&mut node, forward(7, 9)), refusal(7, 9));
@@ -110,9 +110,9 @@ fn read_times_out_if_leader_cannot_reach_majority() {
     assert_eq!(answers.collect::<Vec<_>>(), [Err(RequestError::TooLate)]);
 }
 
-/// Two complete snapshots remain if the node crashes after the second one ends, but before the older records are deleted.
+/// The log holds two complete snapshots if the node crashes after writing the second one, but before deleting the older records.
 #[test]
-fn recovery_uses_later_of_two_complete_snapshots() {
+fn recovery_restores_latest_complete_snapshot() {
     let mut node = leader();
     let mut records = vec![Record::HardState(node.raft().hard_state())];
     let mut persist = |node: &mut RaftKv, input| {
@@ -149,7 +149,7 @@ fn leader_ignores_malformed_forwarded_write() {
 }
 
 #[test]
-fn request_counts_as_duplicate_after_its_id_is_evicted() {
+fn duplicate_is_detected_even_after_its_id_is_evicted() {
     let mut seen = ForwardsSeen::since(Term(0));
     let node = NodeId::numbered(2);
     for id in 0..=MAX_REQUESTS as u64 {
@@ -184,7 +184,7 @@ fn first_leader_sets_permanent_cluster_id() {
 
 /// The upgrade command would crash any member that still runs an older netbelt.
 #[test]
-fn old_cluster_is_upgraded_once_all_members_are_ready() {
+fn cluster_upgrade_waits_until_all_members_are_ready() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
@@ -206,9 +206,9 @@ fn old_cluster_is_upgraded_once_all_members_are_ready() {
     assert_eq!(node.state().cluster(), Some(5));
 }
 
-/// The leader checks only the first bytes of an upgrade readiness report, so that a newer netbelt can change the rest.
+/// The leader checks only the first bytes of a follower's "ready to upgrade" message, so that a newer netbelt can change the rest.
 #[test]
-fn leader_accepts_truncated_upgrade_readiness_report() {
+fn leader_accepts_truncated_upgrade_message() {
     let mut node = leader();
     node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
     acknowledge(&mut node, 2);
@@ -279,7 +279,7 @@ fn follower_ignores_response_of_wrong_type() {
 }
 
 #[test]
-fn only_writes_with_session_are_retried_after_leader_change() {
+fn write_is_retried_only_if_it_has_client_session() {
     let session = SessionId { client: Bytes::from_static(b"c"), sequence: 1 };
     let expected = [(Some(session), Some(4)), (None, None)];
     for (session, sent_again_in) in expected {
