@@ -13,9 +13,9 @@ use crate::protocol::{Effects, Time};
 impl Replica {
     /// Commits the entries that are stored on as many nodes as the replication mode requires.
     ///
-    /// An entry of an earlier leader is committed only together with an entry of the current leader, because it could otherwise still be
-    /// overwritten (Raft §5.4.2). The leader counts itself before its disk write has finished. This is safe because all later effects wait
-    /// for that write.
+    /// An entry from an earlier leader is committed only together with an entry from the current leader. Otherwise it could still be
+    /// overwritten (Raft §5.4.2). The leader counts its own copy before its disk write has finished. This is safe because no response is
+    /// sent before that disk write ends.
     pub(super) fn advance_commit(&mut self, now: Time, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let reached = match self.config.replication {
@@ -46,12 +46,12 @@ impl Replica {
         }
     }
 
-    /// Returns the highest offset that all nodes of the in-sync set have stored. After a change of the set, the nodes of the old set are
-    /// also required until all nodes of the new set have stored the change.
+    /// Returns the highest offset that all nodes of the in-sync set have stored. If the set has changed, the nodes of the old set also
+    /// count until all nodes of the new set have stored the change.
     fn offset_on_in_sync_set(&self, now: Time) -> Offset {
         let (since, nodes) = self.log.in_sync();
         if nodes.len() < self.config.min_in_sync() {
-            return Offset(0); // the set is incomplete, because the names of some peers are not known yet
+            return Offset(0); // the in-sync set is incomplete until all peer names are known
         }
         let reached = self.offset_on_all(nodes);
         if mutant!("replica_shrinks_after_acknowledging") {

@@ -18,7 +18,7 @@ const REPLICA_WINDOW: usize = 4 << 20;
 /// A leader resends data that a follower has not acknowledged within this time. The time is longer than a disk write, and much shorter than
 /// the election timeout.
 const REPLICA_RESEND: Duration = Duration::from_millis(250);
-/// Delay before a leader announces a commit in a separate message, if no append has announced the commit by then.
+/// How long a leader waits for an append that can carry the new commit offset, before it sends the offset in a separate message.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 
 /// Configuration of a node. The election rule, the replication mode and the timeouts must be the same on all nodes.
@@ -30,7 +30,7 @@ pub struct Config {
     /// Number of peers whose names are not known yet. They report their names when they connect.
     pub unnamed: usize,
     pub rule: Rule,
-    /// If true, the current leader stays when a node with a better id (see `rule`) returns. Ignored with `Rule::Vote`.
+    /// If true, the current leader keeps its role when a node that `rule` prefers comes back. Ignored with `Rule::Vote`.
     pub sticky: bool,
     pub replication: Replication,
     /// Minimum number of followers. Its meaning depends on the replication mode:
@@ -46,7 +46,7 @@ pub struct Config {
     pub heartbeat: Duration,
     /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Number of log bytes that are kept so that returning followers can catch up. Also the log growth that triggers a snapshot.
+    /// Number of log bytes to keep, so that a follower can catch up after an outage. This much log growth also triggers a snapshot.
     pub backlog: u64,
     /// Number of writes between two consistency checks, in which all nodes hash their state. Zero disables the checks.
     pub hash_every: u64,
@@ -56,7 +56,7 @@ pub struct Config {
     pub window: usize,
     /// Time after which an unacknowledged append or chunk is resent.
     pub resend: Duration,
-    /// Delay before the leader announces a commit in a separate message, if no append has announced the commit by then.
+    /// How long the leader waits for an append that can carry the new commit offset, before it sends the offset in a separate message.
     pub note: Duration,
     /// Seed for the random id that each new leader generates. The seed must be random and must never be reused.
     pub seed: u64,
@@ -158,9 +158,8 @@ impl Config {
         *self.election_timeout.start()
     }
 
-    /// Returns the range from which a candidate draws its wait before it retries an election. The random wait separates simultaneous
-    /// candidates. The range is one to two times the spread of the election timeout, so a split vote is resolved quickly. If the election
-    /// timeout has no spread, the wait is one election timeout.
+    /// Returns the range of the random delay before a candidate retries an election. The delay is short, so that a split vote is resolved
+    /// quickly: one to two times the width of the `election_timeout` range. If that width is zero, the delay is one election timeout.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {
@@ -238,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn guarantee_warns_of_data_loss_in_unsafe_modes() {
+    fn description_of_unsafe_mode_warns_of_data_loss() {
         for rule in Rule::ALL {
             for replication in Replication::ALL {
                 let config = Config { rule, replication, ..three() };

@@ -22,8 +22,8 @@ impl Replica {
         self.elect_if_all_peers_are_up(now, out);
     }
 
-    /// Returns the log position by which nodes are ranked in an election: the last entry with `Rule::Vote`, and otherwise the last client
-    /// write. Without votes, the last entry is unsuitable, because an isolated node can elect itself and append a `Begin` entry.
+    /// Returns the log position that ranks this node in an election. With `Rule::Vote`, this is its last entry. Other rules use the last
+    /// client write, because an isolated node could raise its rank by electing itself and appending an entry.
     pub(super) fn election_position(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
@@ -58,7 +58,7 @@ impl Replica {
         }
     }
 
-    /// Returns true if the log of `peer` was more up to date than this node's log at the peer's last report.
+    /// Returns true if the log position that `peer` last reported is ahead of this node's log.
     fn is_peer_ahead(&self, peer: NodeId) -> bool {
         let own = self.election_position().reach();
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
@@ -128,8 +128,8 @@ impl Replica {
 
     /// Returns true if this node is eligible to become the leader.
     ///
-    /// In `sync` mode without votes, this node must reach enough nodes to include a member of any possible in-sync set. The best candidate
-    /// among these nodes then has all acknowledged writes. This condition does not apply if `min_replicas` is 0.
+    /// In `sync` mode without votes, this node must reach enough nodes to be sure that one of them is in the in-sync set. The best
+    /// candidate among these nodes then has all acknowledged writes. This condition does not apply if `min_replicas` is 0.
     pub(super) fn may_start_election(&self) -> bool {
         let is_exempt = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();

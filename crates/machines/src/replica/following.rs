@@ -20,7 +20,7 @@ impl Replica {
         (self.lag.last, self.lag.bytes) = (last, bytes);
         let Role::Follower(follower) = &self.role else { return };
         if follower.diverged.is_some() {
-            return; // a rollback is waiting until the affected writes are saved in a file
+            return; // a rollback is pending, and its writes are still being saved to a file
         }
         if !self.log.had(prev) || self.differs() {
             return self.send_histories(from, epoch, out);
@@ -51,7 +51,7 @@ impl Replica {
             self.commit = commit;
         }
         if matched.offset >= last {
-            self.lag.caught_up_at = Some(now); // must be set before `apply`, which serves reads that report the lag
+            self.lag.caught_up_at = Some(now); // set this first: `apply` serves reads, which report the lag
         }
         self.apply(now, out);
         if let Role::Follower(follower) = &mut self.role {
@@ -88,8 +88,8 @@ impl Replica {
         self.send(to, body, out);
     }
 
-    /// Starts to roll back the entries after `fork`, which the leader lacks. The affected writes are first saved in a file. If some of
-    /// these entries are already compacted, [`Replica::end_copy`] saves the affected values later instead.
+    /// Starts to roll back the entries after `fork`, which the leader lacks. The writes in these entries are first saved to a file. If some
+    /// entries are already compacted, [`Replica::end_copy`] saves their values later instead.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
         let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)).collect();
@@ -105,9 +105,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Warns the leader that a rollback would discard this node's writes, so that a leader without writes of its own can step down. Returns
-    /// true while the rollback must wait for the leader's response. The wait ends after an election timeout, because older netbelt versions
-    /// do not respond. Always returns false with `Rule::Vote`.
+    /// Warns the leader that a rollback would discard this node's writes. The leader may then step down if it has no writes of its own.
+    /// Returns true if the rollback must still wait for the leader's response. It waits for at most one election timeout, because older
+    /// netbelt versions do not respond. Always returns false with `Rule::Vote`.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };

@@ -53,7 +53,8 @@ impl Replica {
     }
 
     /// Appends the leader's state hash to the log, once all live followers have reported their hashes or one heartbeat interval has passed.
-    /// If a majority agrees on a different hash, the leader steps down instead, so that no follower copies its wrong state.
+    /// If a majority agrees on a different hash, the leader's state is wrong. The leader then steps down, so that no follower copies that
+    /// state.
     pub(super) fn settle_hash(&mut self, now: Time, out: &mut Effects<Self>) {
         let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waiting_since) else { return };
         if !matches!(self.role, Role::Leader(_)) {

@@ -1,4 +1,4 @@
-//! Full copies: the leader sends its state in chunks to a follower that cannot catch up from the log. The follower keeps its old state
+//! Sends a full copy of the leader's state, in chunks, to a follower that cannot catch up from the log. The follower keeps its old state
 //! until the copy is complete.
 
 use bytes::Bytes;
@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// Returns the highest offset that may be compacted while followers catch up through a full copy of the state. If later entries were
-    /// compacted, a follower would need yet another copy.
+    /// Returns the highest offset that may be compacted while followers are receiving a full copy of the state. A follower needs the later
+    /// entries after its copy, and would need a second copy if they were compacted.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
@@ -122,12 +122,12 @@ impl Replica {
         needed.min()
     }
 
-    /// Abandons all full copies in progress if the log that is kept for their followers uses too much memory. The limit is the size of the
-    /// state plus four times `Config::backlog`.
+    /// The leader keeps log entries for each follower that is receiving a full copy of the state. Aborts all such copies if these entries
+    /// use more memory than the state plus four times `Config::backlog`.
     pub(super) fn abandon_slow_copies(&mut self) {
         let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        // Uncommitted entries do not count towards the limit. They must be kept anyway, and in `sync` mode their commit may need the
-        // follower that is receiving the copy.
+        // Uncommitted entries do not count towards the memory limit, because they must be kept anyway. In `sync` mode, they may even be
+        // waiting for the follower that is receiving the copy.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
         if log <= limit || !is_copying(&self.role) || log - self.memory_after(self.commit) <= limit {
@@ -156,7 +156,7 @@ impl Replica {
         }
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
-        // If the logs diverge at an entry that this node has compacted, the node cannot roll back. It then needs even an older copy.
+        // This node cannot roll back if the logs diverge at a compacted entry. It must then accept even a copy older than its state.
         let is_fork_compacted = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !is_fork_compacted {
             follower.incoming.take_if(|incoming| incoming.base == base);
@@ -212,7 +212,7 @@ impl Replica {
         data: Bytes,
         out: &mut Effects<Self>,
     ) {
-        // If this node has the leader's last entry, the logs have not diverged. Any later entries just arrived before this delayed chunk.
+        // If this node has the leader's last entry, the logs have not diverged. Any later entries have merely overtaken this chunk.
         let has_no_diverged_entries = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
@@ -259,8 +259,8 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));
     }
 
-    /// Returns the values that this node has and `other` lacks, as writes. A value also counts as missing if only its version differs,
-    /// because the leader may still overwrite it. The original log positions are unknown, so all writes get the snapshot's position.
+    /// Returns a write for each key whose value or version is not the same in `other`. The version matters because the leader may still
+    /// overwrite the value. The original log positions are unknown, so all writes get the snapshot's position.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);

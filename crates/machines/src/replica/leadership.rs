@@ -46,8 +46,8 @@ impl Replica {
         self.complete_promotions(out);
     }
 
-    /// Returns the in-sync set that a new leader must announce, or `None` if no change is needed. The new set is the latest set plus the
-    /// leader. The very first set contains all nodes.
+    /// Returns the in-sync set that a new leader must announce, which is the previous set plus the leader. If there is no previous set, it
+    /// contains all nodes. Returns `None` if the set does not change.
     fn first_in_sync_set(&self) -> Option<BTreeSet<NodeId>> {
         if self.config.replication != Replication::Sync {
             return None;
@@ -96,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// Accepts `from` as the leader and returns true. Returns false if `from` has a stale term. Also returns false if the current leader
-    /// has the same term and wins the tie-break by id.
+    /// Accepts `from` as the leader and returns true. Returns false if `from` has a stale term, or if the current leader has the same term
+    /// and a preferred id.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -191,17 +191,17 @@ impl Replica {
         }
     }
 
-    /// Returns true if this leader has had no response from a majority for an election timeout, even if only because it was paused. Another
-    /// leader may then exist (Raft thesis §6.2). Applies only to `Rule::Vote`.
+    /// Returns true if no majority has responded to this leader within the election timeout, for example because the leader was paused.
+    /// Another leader may then exist (Raft thesis §6.2). Applies only to `Rule::Vote`.
     pub(super) fn has_lost_its_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
-        // A new leader is exempt for one election timeout, because its followers have had no time to respond.
+        // Skip the check during a new leader's first election timeout, because its followers have had no time to respond.
         let is_new = leader.followers.values().any(|progress| now.since(progress.created_at) < self.config.timeout());
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
     /// Returns true if a majority has acknowledged a message that this leader sent within the last election timeout. Those followers cannot
-    /// have voted for another node yet. Unless the rule is `Rule::Vote`, returns true for every leader.
+    /// have voted for another node yet. With rules other than `Rule::Vote`, always returns true on a leader.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows =
@@ -209,7 +209,7 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader to hand over to this follower, if the follower has caught up and wins the tie-break by id. Does nothing with
+    /// Asks the leader for the leadership if this follower has caught up and the election rule prefers its id. Does nothing with
     /// `Rule::Vote` or `Config::sticky`.
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };

@@ -1,4 +1,4 @@
-//! The in-memory log: the entries after the last compaction, their epochs and the in-sync sets.
+//! The in-memory log. It holds the entries after the last compaction, and tracks changes of the leader and of the in-sync set.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -42,8 +42,7 @@ impl Log {
         self.entries.back().map_or(self.base.at, |entry| entry.position)
     }
 
-    /// Returns the position of the last client write. The types of compacted entries are unknown, so they count as writes, except for each
-    /// leader's first entry.
+    /// Returns the position of the last client write. A compacted entry is assumed to be a write, unless it is the first entry of a leader.
     pub fn last_write(&self) -> Position {
         let writes = |entry: &&Entry| matches!(entry.payload, Payload::Write(_));
         if let Some(entry) = self.entries.iter().rev().find(writes) {
@@ -173,7 +172,7 @@ impl Log {
         }
     }
 
-    /// Returns a summary of the entries up to `offset`, which would be the log's `base` after compacting them.
+    /// Returns the summary that would replace the entries up to `offset` if they were compacted.
     pub fn base_at(&self, offset: Offset) -> Base {
         let at = self.position(offset).unwrap_or(self.base.at);
         let mut histories: Vec<_> = self.histories.iter().filter(|(_, first)| *first <= at.offset).copied().collect();
@@ -284,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn last_common_entry_of_two_logs_is_found() {
+    fn log_finds_last_entry_shared_with_another_log() {
         let (a, b, c, d) = (epoch(1, 7), epoch(2, 8), epoch(3, 9), epoch(3, 10));
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a])), Some(2), "one is shorter");
         assert_eq!(common(&log(&[a, a, a]), &log(&[a, a, b])), Some(2), "they fork");
@@ -327,7 +326,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_entries_respects_byte_limit() {
+    fn log_returns_entries_up_to_byte_limit() {
         let log = log(&[epoch(1, 7); 5]);
         let size = log.get(Offset(1)).unwrap().size();
         assert_eq!(log.from(Offset(2), 2 * size).len(), 2);

@@ -13,15 +13,15 @@ use crate::protocol::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Message {
-    /// The sender's current term. In a vote request, this is the term that the candidate wants to lead.
+    /// The sender's current term. In a vote request, this is the term of the election.
     pub term: Term,
     pub body: Body,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Heartbeat that a follower or candidate sends to all peers. Unless the rule is `Rule::Vote`, a leader also sends this message to a
-    /// node that has no leader.
+    /// Heartbeat that a follower or candidate sends to all peers. With rules other than `Rule::Vote`, the leader also sends it to a node
+    /// that has no leader.
     Alive {
         /// Position of the sender's last client write, or of its last entry if the rule is `Rule::Vote`.
         last: Position,
@@ -48,7 +48,7 @@ pub enum Body {
     Append(Append),
     /// Acknowledges an append. The follower has stored all entries up to `matched` on its disk.
     Appended {
-        /// Epoch of the append.
+        /// Epoch (period of leadership) of the acknowledged append.
         epoch: Epoch,
         /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
@@ -57,7 +57,7 @@ pub enum Body {
     /// Rejects an append because the follower lacks the previous entry. Describes the follower's log, so that the leader can find the last
     /// common entry.
     Histories {
-        /// Epoch of the rejected append.
+        /// Epoch (period of leadership) of the rejected append.
         epoch: Epoch,
         /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
@@ -81,7 +81,7 @@ pub enum Body {
         /// Number of the next chunk that the follower expects.
         next: u64,
     },
-    /// Asks the leader to hand over to the sender, because the sender wins the tie-break by id or an operator has promoted it.
+    /// Asks the leader to hand over to the sender, because the election rule prefers the sender or an operator has promoted it.
     HandOver,
     /// Tells an up-to-date follower to become the leader.
     TakeOver,
@@ -155,7 +155,7 @@ pub enum Command {
     },
     /// Reports the name of a peer whose name was unknown so far.
     Introduced { peer: NodeId },
-    /// Reports that a peer with an unknown name has turned out to be this node or a known peer. The cluster thus has one node fewer.
+    /// Reports that a peer address belongs to this node itself or to an already known peer. The cluster therefore has one node fewer.
     NoPeer,
 }
 
@@ -217,7 +217,7 @@ pub enum Answer {
     /// This node is the leader.
     Promoted {
         term: Term,
-        /// Number of entries that a peer has and this node lacks. `None` if some peers are unreachable, so that the number is unknown.
+        /// Number of entries that a peer has and this node lacks. `None` if the number is unknown because some peers are unreachable.
         may_lose: Option<u64>,
         /// The unreachable peers, whose logs are unknown.
         unheard: BTreeSet<NodeId>,
@@ -387,7 +387,7 @@ pub enum Reason {
     HandedOver,
     /// An operator has promoted this node.
     Promoted,
-    /// Another leader has a higher term, or has the same term and wins the tie-break by id.
+    /// Another leader has a higher term, or has the same term and an id that the election rule prefers.
     OtherLeader,
     /// A node without a leader has reported a term that is higher than this leader's term.
     HigherTerm,
@@ -421,7 +421,7 @@ pub enum Timer {
     Heartbeat,
     /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
-    /// Expires after all queued inputs are processed, so that pending writes are appended together.
+    /// Expires once all queued inputs are processed. The leader then appends the pending writes in one batch.
     Flush,
     /// Sends the new commit offset to the followers.
     Note,

@@ -164,7 +164,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Marks a node that starts with an empty data directory. Such a node may have lost earlier votes and acknowledged writes. It therefore
+    /// Declares that this node starts with an empty data directory, and may have lost earlier votes and acknowledged writes. The node then
     /// votes only after it has received a message from every peer and has caught up with their logs.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
@@ -199,7 +199,7 @@ impl Replica {
     }
 
     /// Returns true if this node is the leader. With `Rule::Vote`, a majority must also have acknowledged a message that was sent within
-    /// the last election timeout. So the result is false after a long pause, even before the node learns of a new leader.
+    /// the last election timeout. A leader that was paused for long therefore returns false, even before it learns of a new leader.
     pub fn leads(&self, now: Time) -> bool {
         matches!(self.role, Role::Leader(_)) && self.is_followed_by_a_majority(now)
     }
@@ -323,8 +323,8 @@ impl Replica {
         self.counters
     }
 
-    /// Returns how long the follower has been behind or unresponsive, whichever is longer. A follower counts as unresponsive only after an
-    /// election timeout. Returns `None` if the follower has never responded.
+    /// Returns how long the follower has been behind or unresponsive, whichever is longer. A gap between responses is ignored if it is
+    /// shorter than the election timeout. Returns `None` if the follower has never responded.
     pub(super) fn follower_lag(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
         let since_ack = now.since(progress.acked_send_time?);

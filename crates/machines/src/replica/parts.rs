@@ -29,9 +29,9 @@ pub(super) enum Work {
     /// Waits until another node is the leader.
     StepDown,
     /// Waits until this node is the leader. `may_lose` is the number of entries that a peer has and this node lacks. `is_certain` is true
-    /// if that number is exact, because the old leader or a majority approves the promotion.
+    /// if `may_lose` is exact, which is the case when the old leader or a majority approves the promotion.
     Promote { may_lose: u64, is_certain: bool },
-    /// Waits for the hashes of the state at offset `at`.
+    /// Waits until the followers have reported the hashes of their state at offset `at`.
     Verify { at: Option<Offset> },
     /// Waits until a snapshot is complete.
     Snapshot,
@@ -51,7 +51,7 @@ pub(super) struct UndoList {
     entries: VecDeque<Undo>,
     /// Size of the old values in `entries`.
     bytes: u64,
-    /// Like `bytes`, but also counts the old values that `forget_oldest` has dropped.
+    /// Size of the old values in `entries`, plus the size of those that `forget_oldest` has dropped.
     total: u64,
 }
 
@@ -156,7 +156,7 @@ impl Hashing {
         self.running.is_some()
     }
 
-    /// Discards the hashes that were computed after `offset`. If this aborts a running hash, returns its view for the caller to close.
+    /// Discards the hashes of states after `offset`. If a hash in progress is aborted, returns its view, which the caller must close.
     pub(super) fn discard_after(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);
