@@ -1,4 +1,4 @@
-//! The driver: the task that owns a protocol machine and performs its I/O.
+//! The driver: the task that owns a protocol state machine and performs its I/O.
 
 use std::pin::Pin;
 use std::time::Duration;
@@ -31,7 +31,7 @@ enum QueueItem<P: Protocol> {
     Watch(Watch<P>),
 }
 
-/// A callback that is called with the machine after each batch of inputs, until it returns false.
+/// A callback that receives the state machine after each batch of inputs. It is removed when it returns false.
 type Watch<P> = Box<dyn FnMut(&P) -> bool + Send>;
 
 /// The driver has stopped and accepts no more input.
@@ -45,18 +45,18 @@ impl<P: Protocol> Handle<P> {
         self.enqueue(QueueItem::Input(Input::Started)).await
     }
 
-    /// Delivers a peer's message to the machine. Waits while the queue is full, which slows down a fast peer.
+    /// Delivers a peer's message to the state machine. Waits while the input queue is full, which slows down a fast peer.
     pub async fn received(&self, from: P::Peer, message: P::Message) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Received { from, message })).await
     }
 
-    /// Delivers a command of the application to the machine. Waits while the queue is full.
+    /// Delivers an application's command to the state machine. Waits while the input queue is full.
     pub async fn request(&self, command: P::Command) -> Result<(), Stopped> {
         self.enqueue(QueueItem::Input(Input::Requested(command))).await
     }
 
-    /// Calls `callback` with the machine between two inputs. The state may not be durable yet, so use the result only for reports, never
-    /// for decisions.
+    /// Runs `callback` on the current state of the state machine. This state may not be on the disk yet, so use the result only for
+    /// reports, never for decisions.
     pub async fn inspect<T: Send + 'static>(
         &self,
         callback: impl FnOnce(&P) -> T + Send + 'static,
@@ -106,7 +106,7 @@ pub struct Driver<P: Protocol, T, J, F> {
     busy_poll: Duration,
     /// Time of the driver's last wake-up.
     last_busy: Instant,
-    /// True if the last two wake-ups were less than `busy_poll` apart.
+    /// True if inputs arrive so often that the driver busy-polls: its last two wake-ups were less than `busy_poll` apart.
     is_polling: bool,
 }
 
@@ -228,8 +228,8 @@ where
         }
     }
 
-    /// Lets the connections read their sockets once more, and adds their requests to `batch`. Under load, more requests then share one round
-    /// of messages to the peers.
+    /// Yields so that the connection tasks can queue more requests, then adds these requests to `batch`. Under load, larger batches need
+    /// fewer messages to the peers.
     async fn extend_batch(&mut self, batch: &mut Vec<QueueItem<P>>) {
         tokio::task::yield_now().await;
         let capacity = DRIVER_BATCH - batch.len();
@@ -309,7 +309,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn handle_can_wait_for_condition_while_driver_runs() {
+    async fn caller_can_wait_for_state_machine_to_change() {
         let (mut driver, node) = Driver::new(Counter(1), 0, Duration::ZERO, NoJournal, NoPeers, |_| {});
         let stop = CancellationToken::new();
         let count = |least| node.until(move |counter| (counter.0 >= least).then_some(counter.0));

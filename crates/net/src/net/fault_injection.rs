@@ -116,7 +116,7 @@ mod tests {
         }
         let first = 1000;
         while !seen.0.lock().unwrap().iter().any(|(_, number)| *number >= first) {
-            Transport::<NoopProtocol>::put(&mut transport, 1, &first); // repeated until one is not dropped
+            Transport::<NoopProtocol>::put(&mut transport, 1, &first); // send repeatedly, because the transport may drop the message
             tokio::task::yield_now().await;
         }
         let seen = seen.0.lock().unwrap();

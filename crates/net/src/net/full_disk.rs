@@ -10,8 +10,8 @@ const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a node with a full disk retries a snapshot that it could not take.
 const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Periodically updates the snapshot size in `reserve`, until the node stops. Whenever the disk is full and the reserved space has been
-/// freed, calls `compact_log` until it returns true.
+/// Compacts the log whenever the disk is full, by calling `compact_log` until it returns true. Also keeps the snapshot size in `reserve` up
+/// to date. Runs until the node stops.
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,

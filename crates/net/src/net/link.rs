@@ -60,7 +60,7 @@ impl Queue {
 }
 
 impl Outbox {
-    /// Queues a message. Drops the message if the link is down or `LINK_QUEUE_BYTES` are already queued.
+    /// Queues a message. Drops the message if the connection is down or the queue has reached `LINK_QUEUE_BYTES`.
     pub fn put(&self, message: &impl Wire) {
         let Queue { stream, session, frames } = &mut *self.queue();
         if stream.is_some() && frames.len() < LINK_QUEUE_BYTES {
@@ -74,7 +74,7 @@ impl Outbox {
     pub fn flush(&self) {
         let mut queue = self.queue();
         if queue.send().is_err() || !queue.frames.is_empty() {
-            self.wake_task.notify_one(); // the link's task sends the rest, or detects the error itself
+            self.wake_task.notify_one(); // a background task sends the remaining bytes or handles the error
         }
     }
 
@@ -164,7 +164,7 @@ enum Disconnect {
     Late(io::Error),
 }
 
-/// Sends queued messages until the stream fails. If the previous attempt failed, "connected" is logged only once this connection is stable.
+/// Sends queued messages until the stream fails. After an earlier failure, logs "connected" only once the connection is stable.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_healthy = last_warning.is_empty();

@@ -1,4 +1,4 @@
-//! Keeps one link to each peer as the members of the cluster change.
+//! Keeps one outgoing connection (a link) to each peer as the members of the cluster change.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -31,8 +31,8 @@ pub struct LinkState {
 }
 
 impl<P: Copy + Ord> Links<P> {
-    /// Replaces the set of links with `wanted`. For each new peer or changed address, spawns the future that `keep_up` returns. The future
-    /// is cancelled when its link is removed.
+    /// Adds and removes links to match the peers and addresses in `wanted`. Each new link runs `keep_up` in a task, which is cancelled when
+    /// the link is removed.
     pub fn set<F>(&self, wanted: &BTreeMap<P, String>, keep_up: impl Fn(P, String, Arc<Outbox>) -> F)
     where
         F: Future<Output = ()> + Send + 'static,
@@ -130,7 +130,7 @@ mod tests {
             before.iter().map(|(peer, link)| (*peer, link.addr.as_str())).collect::<Vec<_>>(),
             [(1, "a"), (2, "b")]
         );
-        // Peer 1 stays, peer 2 moves and peer 3 is added. Then only peer 3 remains.
+        // Keep peer 1, change the address of peer 2 and add peer 3. Then remove all peers except peer 3.
         links.set(&BTreeMap::from([(1, addr("a")), (2, addr("c")), (3, addr("d"))]), keep);
         assert_eq!(started.load(Ordering::Relaxed), 4);
         links.set(&BTreeMap::from([(3, addr("d"))]), keep);

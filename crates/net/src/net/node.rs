@@ -13,8 +13,8 @@ use netbelt_machines::protocol::Protocol;
 /// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First, `on_stop` runs. Second, `server` gets up to [`DRAIN`] to
 /// finish its requests; it must watch `stop` itself. The driver stops last, because those requests need it.
 ///
-/// If the disk is full, calls `halt`. Until `stop`, the node's state can then be inspected, but all other input is dropped. Writes that did
-/// not reach the disk are never acknowledged.
+/// If the disk is full, calls `halt` and drops all further input. The node's state can still be inspected until `stop` is cancelled. Writes
+/// that did not reach the disk are never acknowledged.
 ///
 /// # Errors
 /// If the disk fails for another reason than lack of space, or stalls during shutdown.

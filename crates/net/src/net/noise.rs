@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn encrypted_session_delivers_only_unmodified_messages() {
+    async fn encrypted_session_rejects_tampered_message() {
         let (a, b) = duplex(1 << 16);
         let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 2), handshake(b, End::Listens, 2, "test 1", 1));
         let (mut seals, mut opens) = (Session::noise(a.unwrap(), 1 << 20), Session::noise(b.unwrap(), 1 << 20));
@@ -244,7 +244,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn handshake_fails_for_unknown_peer_or_other_protocol() {
+    async fn handshake_fails_if_peer_is_unknown() {
         let (a, b) = duplex(1 << 16);
         let (a, b) = tokio::join!(handshake(a, End::Dials, 1, "test 1", 2), handshake(b, End::Listens, 2, "test 1", 9));
         assert_eq!(a.unwrap_err().to_string(), "the peer rejected the connection: who are you?");

@@ -44,7 +44,7 @@ impl fmt::Display for Code {
 #[error("the other side broke the pairing protocol, so the connection may be intercepted")]
 pub struct Cheated;
 
-/// The state of one side of a pairing, until the code is known.
+/// The state of one device while two devices compute their pairing code.
 pub struct Pairing {
     end: End,
     binding: [u8; 32],
@@ -59,7 +59,7 @@ impl Pairing {
         (Self { end, binding, own, peer_commitment: None }, first)
     }
 
-    /// Handles a message from the peer. Returns the response, if any, and the code once both nonces are known.
+    /// Handles a message from the peer. Returns an optional response. Also returns the pairing code once both nonces are known.
     ///
     /// # Errors
     /// If the message is unexpected, or a nonce does not match its commitment.
@@ -160,7 +160,7 @@ mod tests {
     /// The attacker has a handshake with each side, and wins if both sides show the same code. The test compares only two digits, so
     /// guessing wins once in a hundred runs.
     #[test]
-    fn man_in_the_middle_does_no_better_than_guessing() {
+    fn man_in_the_middle_succeeds_only_by_chance() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
         let two = |code: Option<Code>| code.unwrap().0 % 100;
         // Searches 2000 nonces for one whose code ends in the two digits `wanted`.

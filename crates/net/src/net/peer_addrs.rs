@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum length of a peer's address: a DNS name and a port.
 const MAX_ADDR_BYTES: usize = 260;
 
-/// Peer addresses that override or extend the addresses known to the protocol.
+/// Peer addresses from the operator and from the peers themselves. They override the addresses in the cluster configuration.
 #[derive(Clone, Debug)]
 pub struct PeerAddrs<P> {
     /// Addresses that the operator gave at start-up, which take precedence. An entry is dropped when its peer leaves, because the peer may
@@ -28,7 +28,8 @@ impl<P: Copy + Ord> PeerAddrs<P> {
         is_addr(addr) && self.reported.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
     }
 
-    /// Forgets the operator-given address of each peer that has left, and the self-reported address of each peer that has moved.
+    /// Deletes outdated addresses. If a peer has left, deletes the address that the operator gave. If a peer has moved, deletes the address
+    /// that the peer reported.
     pub fn forget(&mut self, has_left: impl Fn(P) -> bool, has_moved: impl Fn(P) -> bool) {
         self.given.retain(|peer, _| !has_left(*peer));
         self.reported.retain(|peer, _| !has_moved(*peer));

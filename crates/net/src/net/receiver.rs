@@ -46,7 +46,7 @@ impl<'a> Datagram<'a> {
     }
 }
 
-/// Metadata that the kernel reports for each datagram, besides length and sender. Each level costs more processor time.
+/// Selects the extra metadata that the kernel reports for each datagram. More metadata costs more processor time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Details {
     None,

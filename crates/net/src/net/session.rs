@@ -14,8 +14,8 @@ use netbelt_machines::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
 use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
-/// Maximum size of a frame from a peer. An append message may exceed `MAX_APPEND_BYTES` by one log entry. A conditional write's entry may
-/// hold both a value and a condition of `MAX_VALUE_BYTES` each. The rest is for headers.
+/// Maximum size of a frame from a peer. The largest message is a Raft append of `MAX_APPEND_BYTES` plus one log entry. An entry holds up to
+/// two values (the new and the expected one). The remaining 256 KiB are for headers.
 const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
 /// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
@@ -66,7 +66,7 @@ impl Session {
         Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), max_message_bytes })
     }
 
-    /// Encodes `message`, encrypts it in a Noise session, and appends the result to `frames`.
+    /// Encodes `message` and appends it to `frames`. Encrypts the message if this is a Noise session.
     pub fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {
         match self {
             Self::Plain => envelope::put(frames, |out| message.encode(out)),

@@ -106,7 +106,7 @@ pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError 
     }
 }
 
-/// Listens on the first usable address in `addrs`, or returns the last error. Error messages show the address as `listen`. A socket on
+/// Listens on the first usable address in `addrs`, or returns the last error. `listen` is the address text for error messages. A socket on
 /// `[::]` also accepts IPv4.
 pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError> {
     bind_first(listen, addrs, bind_to)
@@ -180,8 +180,8 @@ fn is_exhaustion(error: &io::Error) -> bool {
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Returns the maximum number of connections: `wanted`, capped by the open-file limit. The cap leaves `RESERVED_FILES` descriptors free,
-/// but is at least a quarter of the limit.
+/// Limits `wanted` to the number of connections that the open-file limit allows. Leaves `RESERVED_FILES` descriptors for other uses, but
+/// always allows connections to use a quarter of the limit.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

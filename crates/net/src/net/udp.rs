@@ -39,7 +39,7 @@ pub struct Udp {
     socket: Arc<UdpSocket>,
     /// True for an IPv6 socket, which needs IPv4 addresses in IPv4-mapped form.
     is_v6: bool,
-    /// Senders of the datagrams being processed, so that responses get the right source address. `None` if bound to a single address.
+    /// Records which local address each peer sent to, so that the response uses that address. `None` if the socket has only one address.
     requesters: Option<Arc<Mutex<Requesters>>>,
     metrics: UdpMetrics,
     outbox: Outbox,
@@ -55,7 +55,6 @@ struct Requesters {
 /// Datagrams that will be sent with one system call.
 #[derive(Debug, Default)]
 struct Outbox {
-    /// The concatenated datagrams.
     bytes: BytesMut,
     /// End offset of each datagram in `bytes`.
     ends: Vec<usize>,
@@ -74,8 +73,8 @@ pub struct UdpMetrics {
 }
 
 impl Udp {
-    /// Binds to the first usable address in `addrs`, or returns the last error. Error messages show the address as `listen`. A socket on
-    /// `[::]` also accepts IPv4.
+    /// Binds to the first usable address in `addrs`, or returns the last error. `listen` is the address text for error messages. A socket
+    /// on `[::]` also accepts IPv4.
     pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<Self, BindError> {
         let (socket, addr) = bind_first(listen, addrs, |addr| Ok((bind_to(addr)?, addr)))?;
         let (socket, is_v6, requesters) =

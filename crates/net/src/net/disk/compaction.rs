@@ -14,7 +14,7 @@ use super::segment::{HEADER_BYTES, has_extension, remove, sync_dir};
 
 const EXTENSION: &str = "first";
 
-/// Returns the start of the log according to the latest marker in `dir`, or `None` if there is no marker.
+/// Returns the position at which the compacted log in `dir` starts, or `None` if no marker file records a compaction.
 pub(super) fn find(dir: &Path) -> Result<Option<LogOffset>, Error> {
     Ok(list(dir)?.pop().map(|(at, _)| at))
 }
@@ -30,7 +30,7 @@ pub(super) fn set(dir: &Path, at: LogOffset) -> Result<(), Error> {
     Ok(())
 }
 
-/// Returns the marker files in `dir`, oldest first.
+/// Returns the compaction marker files in `dir`, oldest first.
 fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     let mut found = Vec::new();
     for entry in fs::read_dir(dir).map_err(Error::io("list", dir))? {

@@ -68,7 +68,7 @@ pub enum Error {
         file.display()
     )]
     NewerFile { file: PathBuf },
-    /// A `.log` or `.first` file has an invalid name. Ignoring the file would be unsafe, because it may be a renamed part of the log.
+    /// A `.log` or `.first` file has an invalid name. The file cannot be ignored, because it may be a log file that was renamed.
     #[error(
         "{} is not named like a file of the log: give it its name back, or, if it never belonged here, move it elsewhere",
         file.display()
@@ -92,8 +92,8 @@ pub enum Error {
 }
 
 impl Error {
-    /// Returns the error for a log file with an unexpected name. If the name is a valid one with an addition, such as
-    /// `00000000000000000007-0000004096-2.first` or `00000000000000000007.log2`, the error reports a newer netbelt version.
+    /// Returns the error for a log file with an unexpected name. A valid name with an extra suffix, such as `00000000000000000007.log2` or
+    /// `00000000000000000007-0000004096-2.first`, is reported as a file from a newer netbelt version.
     pub(super) fn unknown(file: PathBuf) -> Error {
         let name = file.file_name().unwrap_or_default().to_string_lossy();
         let (stem, _) = name.rsplit_once('.').unwrap_or((&name, ""));

@@ -43,8 +43,8 @@ pub(super) fn padded(len: usize) -> usize {
     len.next_multiple_of(ALIGN)
 }
 
-/// The initial value of all checksums in one segment file. Because this value differs between segments and is unpredictable, a frame from
-/// another segment or inside a client's value fails its checksum.
+/// The seed of all checksums in one segment file. The seed is unpredictable and differs between segments. A frame therefore fails its
+/// checksum if it was copied from another segment or forged by a client.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Seal(u32);
 
@@ -79,7 +79,7 @@ pub(super) struct Scan {
     pub(super) bodies: Vec<Range<usize>>,
     /// Offset just after the last intact frame.
     pub(super) end: usize,
-    /// Checksum (`crc`) of the last intact frame. If no frame is intact, this is the `chain` value that was passed to `scan`.
+    /// Checksum of the last intact frame, or the `chain` argument of `scan` if no frame is intact.
     pub(super) chain: u32,
     pub(super) rest: Rest,
 }
@@ -89,7 +89,7 @@ pub(super) struct Scan {
 pub(super) enum Rest {
     /// All zeros, as in unused space.
     Zeros,
-    /// Invalid data that no frame follows. An interrupted last write can leave such data.
+    /// Invalid data with no valid frame after it, which an interrupted write can leave behind.
     Torn,
     /// Damage that a torn write cannot cause.
     Damaged(&'static str),

@@ -95,7 +95,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Starts to reserve disk space for a snapshot of the size set in `reserve`.
+    /// Starts to reserve enough disk space to write a snapshot on a full disk. `reserve` gives the snapshot's size.
     pub fn keep(&mut self, reserve: Reserve) {
         let mut keeper = ReserveFile::new(&self.dir, self.options.segment_bytes, reserve);
         keeper.resize_if_needed();
@@ -146,7 +146,7 @@ impl Log {
             self.first = at;
             if let Some(keeper) = &mut self.reserve_file {
                 if keeper.is_released() {
-                    // Wait until the old segments are removed, so that the freed space goes to the reserve file and not to new segments.
+                    // Wait until the old segments are removed, so that their space is reserved for snapshots before new segments use it.
                     self.removing.finish();
                 }
                 keeper.on_compaction();
@@ -171,12 +171,12 @@ impl Log {
         self.appender.append(&self.segment, frame, self.offset)?;
         self.chain = crc;
         self.offset += size;
-        // Start to fill the next segment's file with zeros early, because that is slow. In segment 1, wait until the segment is half full.
-        // If the thread cannot be spawned, `rotate` fills the file itself.
+        // Preallocation is slow, so start on the next segment early. A new log waits until its first segment is half full. If the thread
+        // cannot be spawned, `rotate` preallocates the segment itself.
         if self.filling.is_none() && (self.segment.number > 1 || self.offset > self.segment.size / 2) {
             self.filling = Filling::start(&self.dir, self.options.segment_bytes).ok();
         }
-        // Resize the reserve file only after old segments have been removed, because the file may need their disk space.
+        // Reserve space for a snapshot only after old segments have been removed, because the disk may be full until then.
         if self.removing.is_finished() {
             self.reserve_file.iter_mut().for_each(ReserveFile::resize_if_needed);
         }
@@ -193,12 +193,12 @@ impl Log {
         Ok(())
     }
 
-    /// Returns a zero-filled file for the next segment. If the disk is full, waits until old segments are removed and retries. If that
-    /// fails too, deletes the reserve file to free space.
+    /// Returns a zero-filled file for the next segment. If the disk is full, waits until old segments are removed and retries. As a last
+    /// resort, frees the space that is reserved for a snapshot.
     fn next_segment_file(&mut self) -> Result<File, Error> {
         let fill = || segment::fill(&self.dir, self.options.segment_bytes, || ());
         let filled = match self.filling.take() {
-            // If the background thread failed to fill the file, try again, because the error may have been temporary.
+            // If preallocation failed in the background, try again, because the error may have been temporary.
             Some(filling) => filling.finish().or_else(|_| fill()),
             None => fill(),
         };

@@ -11,7 +11,7 @@ pub struct Options {
 }
 
 impl Options {
-    /// Even a slow disk fills 16 MiB in a fraction of a second, and a large log still needs few files.
+    /// Small enough that even a slow disk preallocates a segment in a fraction of a second. Large enough that a log needs few files.
     pub const DEFAULT_SEGMENT_BYTES: u64 = 16 << 20;
     /// Enough for the segment header and one frame with a few small records.
     pub const MIN_SEGMENT_BYTES: u64 = 256;

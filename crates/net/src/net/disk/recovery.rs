@@ -61,7 +61,7 @@ pub struct Recovery {
     numbers: vec::IntoIter<u64>,
     /// The `crc` of the last frame that has been read.
     chain: u32,
-    /// Content of the current segment. Each batch is copied out, so that a record kept by the caller does not keep a whole segment alive.
+    /// Content of the current segment. Batches are copied out of this buffer, so that returned records do not keep it in memory.
     buffer: Vec<u8>,
     bodies: vec::IntoIter<std::ops::Range<usize>>,
     /// The unread part of the current batch.
@@ -131,12 +131,12 @@ impl Recovery {
         })
     }
 
-    /// Returns the log, ready for appending, and the torn tail if one was truncated. Any unread records are checked first.
+    /// Checks any unread records and returns the log, ready for appending. Also returns the incomplete last write, if one was discarded.
     ///
     /// All recovered records are durable when this returns, so the caller may act on them.
     ///
     /// # Errors
-    /// If the iteration fails or has already failed, or if the last segment cannot be repaired or the first one cannot be created.
+    /// If reading the records fails or has already failed. Also if repairing or creating a segment fails.
     pub fn finish(mut self) -> Result<(Log, Option<Cut>), Error> {
         if self.failed {
             return Err(Error::Failed { dir: self.dir });
@@ -193,7 +193,7 @@ impl Recovery {
         let (is_first, is_last) = (number == self.first.segment, self.numbers.as_slice().is_empty());
         let segment = Segment::open(&self.dir, number, self.access)?;
         let corrupt = |offset, why| Error::Corrupt { file: segment.path.clone(), offset, why };
-        // Each segment stores the checksum of the frame before it. Skip this check if compaction has removed that frame.
+        // Check that this segment continues the previous one. Skip the check if compaction has removed the previous segment.
         if segment.chain != self.chain && !(is_first && number > 1) {
             return Err(corrupt(
                 segment::CHAIN_AT as u64,

@@ -34,7 +34,7 @@ struct Shared {
 }
 
 impl Reserve {
-    /// Sets the current size of a snapshot, which determines the size of the reserve.
+    /// Sets the expected size of a snapshot, which determines how much disk space is reserved.
     pub fn set_snapshot_bytes(&self, snapshot_bytes: u64) {
         self.0.snapshot_bytes.store(snapshot_bytes, Ordering::Relaxed);
     }
@@ -50,7 +50,7 @@ impl Reserve {
     }
 }
 
-/// Creates, resizes and releases the reserve file.
+/// Manages the file that reserves disk space for a snapshot.
 #[derive(Debug)]
 pub(super) struct ReserveFile {
     path: PathBuf,
@@ -69,12 +69,12 @@ impl ReserveFile {
         Self { path, segment_bytes, reserve, needs_size_check: true, is_released: false, resizing: None }
     }
 
-    /// Schedules a check of the reserve file's size. Called for each new segment, because the snapshot may have grown too.
+    /// Schedules a check of how much space to reserve. Called for each new segment, because a growing log may need a larger snapshot.
     pub(super) const fn on_new_segment(&mut self) {
         self.needs_size_check = !self.is_released;
     }
 
-    /// Returns true if the reserve was released and the log has not been compacted since.
+    /// Returns true if the reserved space was freed for a snapshot, and the log has not been compacted since.
     pub(super) const fn is_released(&self) -> bool {
         self.is_released
     }
@@ -119,7 +119,7 @@ impl ReserveFile {
         self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished())
     }
 
-    /// Deletes the reserve file. Returns false if no space was freed.
+    /// Frees the reserved disk space. Returns false if no space was freed.
     pub(super) fn release(&mut self) -> bool {
         self.resizing.take().into_iter().for_each(Background::finish);
         let held = self.reserve.0.reserved_bytes.swap(0, Ordering::Relaxed);

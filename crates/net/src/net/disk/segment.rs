@@ -18,8 +18,8 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 
-/// Delay after each 256 KiB of zeros when a segment is preallocated, so that a client's write never queues behind more than 256 KiB. A
-/// whole segment takes 150 ms to preallocate, which is much less than a snapshot takes to fill it.
+/// Delay after each 256 KiB of zeros when a segment is preallocated, so that client writes do not wait long for the disk. Preallocating a
+/// segment then takes 150 ms, which is still much faster than writing a snapshot to it.
 pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
 /// An obsolete log segment is truncated in steps of this size.
 const LOG_REMOVE_PIECE: u64 = 1 << 20;
@@ -66,7 +66,7 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Turns the zero-filled `next.tmp` (`filled`) into segment `number`. `chain` is the `crc` of the previous frame.
+    /// Creates segment `number` from the preallocated file `filled`. `chain` is the checksum of the previous segment's last frame.
     pub(super) fn create(
         dir: &Path,
         filled: File,
@@ -147,13 +147,13 @@ impl Segment {
 pub(super) struct Filling(Background<Result<File, Error>>);
 
 impl Filling {
-    /// Starts to fill the file. Fails only if the thread cannot be spawned.
+    /// Starts to preallocate the next segment in the background. Fails only if the thread cannot be spawned.
     pub(super) fn start(dir: &Path, size: u64) -> io::Result<Filling> {
         let dir = dir.to_path_buf();
         Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE))).map(Filling)
     }
 
-    /// Waits until the file is filled, and returns it for [`Segment::create`]. Also returns any error of the background thread.
+    /// Waits until the next segment's file is preallocated, and returns the file or the error of the background thread.
     pub(super) fn finish(self) -> Result<File, Error> {
         self.0.finish()
     }
@@ -212,8 +212,8 @@ fn shrink(path: &Path, throttle: &Throttle) -> Result<(), Error> {
     Ok(())
 }
 
-/// Creates `next.tmp` with `size` durable zeros, and calls `pause` after each chunk. Uses direct I/O if possible, because the zeros are
-/// never read.
+/// Preallocates the next segment by writing `size` zeros durably to `next.tmp`. Calls `pause` after each chunk. Uses direct I/O if
+/// possible, because the zeros need not be cached.
 pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<File, Error> {
     let path = dir.join(NEXT);
     let filled = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&path).and_then(|file| {
@@ -246,7 +246,7 @@ pub(super) fn open_direct(path: &Path, size: u64) -> io::Result<Option<File>> {
     }
 }
 
-/// Creates `dir` if it is missing, and removes any `next.tmp` left by an interrupted rotation.
+/// Creates `dir` if it is missing, and removes any half-created segment (`next.tmp`).
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), Error> {
     match fs::create_dir(dir) {
         Ok(()) => {

@@ -22,8 +22,8 @@ use thiserror::Error;
 use super::files::{DataDirError, STARTS, read_json, write_durably};
 use super::random_id::RandomId;
 
-/// Number of boot ids that a node sends in its request headers (4 KiB of the 16 KiB allowed). A peer that has missed more boots must
-/// request an older id. Older netbelt versions cannot make that request.
+/// Maximum number of boot ids (one per start of a node) that are sent to a peer. They take 4 KiB of the 16 KiB allowed for request headers.
+/// A peer can request an older id separately, unless it runs an older netbelt version.
 const MAX_BOOTS: usize = 256;
 /// The newest format of the file.
 const FORMAT: u32 = 1;
@@ -53,8 +53,8 @@ impl FromStr for Boot {
     }
 }
 
-/// The random ids that a node generated, one for each of its starts. The text form, such as `3 9f..,3c..,70..`, has the number of the
-/// latest start and at most `MAX_BOOTS` ids.
+/// The random ids that a node generated, one for each of its starts. The text form, such as `3 9f..,3c..,70..`, is the start count followed
+/// by the latest ids (at most `MAX_BOOTS`).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct BootHistory {
     number: u64,
@@ -75,8 +75,8 @@ struct HistoryFile {
 }
 
 impl BootHistory {
-    /// Durably records a new start of the node, with the id `fresh`, in `dir`. If the disk is full, returns any existing history unchanged,
-    /// so that the node can still serve reads.
+    /// Records in `dir` that the node has started again. `fresh` is the random id of this start. If the disk is full, returns any existing
+    /// history unchanged, so that the node can still serve reads.
     pub fn begin(dir: &Path, fresh: RandomId) -> Result<Self, DataDirError> {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
@@ -112,20 +112,20 @@ impl BootHistory {
         Boot { number: self.number, id: self.ids[0] }
     }
 
-    /// Returns the latest `MAX_BOOTS` boots, which a node sends whenever it connects to a peer.
+    /// Returns the most recent part of the history (at most `MAX_BOOTS` ids), which a node sends when it connects to a peer.
     #[must_use]
     pub fn recent(&self) -> Self {
         Self { number: self.number, ids: self.ids.iter().take(MAX_BOOTS).copied().collect() }
     }
     netbelt_machines::renamed!(latest_told(self: &Self) -> Self => Self::recent);
 
-    /// Returns the boot with this number, or `None` if its id is not in the history.
+    /// Looks up a start of the node by its sequence number. Returns `None` if the history lacks that start.
     pub fn of(&self, number: u64) -> Option<Boot> {
         let back = usize::try_from(self.number.checked_sub(number)?).ok()?;
         self.ids.get(back).map(|id| Boot { number, id: *id })
     }
 
-    /// Returns true if boot `number` is older than all boots in this history.
+    /// Returns true if `number` is lower than the sequence number of every start in this history.
     pub fn is_before_oldest(&self, number: u64) -> bool {
         number + self.ids.len() as u64 <= self.number
     }
@@ -136,8 +136,8 @@ impl BootHistory {
         self.of(start.number) == Some(start)
     }
 
-    /// Deletes the ids of the boots before `number`, if that at least halves the history. The caller must ensure that every member
-    /// remembers boot `number` or a later one. The latest `MAX_BOOTS` ids are always kept for peers that run an older netbelt version.
+    /// Deletes the ids of all starts older than `number`, but only if this at least halves the history. The caller must ensure that no
+    /// member still needs these ids. The latest `MAX_BOOTS` ids are always kept for peers that run an older netbelt version.
     ///
     /// # Errors
     /// If the write fails. The history is then unchanged.
@@ -200,7 +200,7 @@ mod tests {
         }
     }
 
-    /// Creates a history of `times` boots in `dir`. Each boot's id equals its number.
+    /// Creates a history in `dir` for a node that has started `times` times. The ids are 1, 2, 3 and so on.
     fn history_with_boots(dir: &Path, times: usize) -> BootHistory {
         let marks = (1..times as u64).rev().map(RandomId).collect();
         BootHistory { number: times as u64 - 1, ids: marks }.write(dir).unwrap();
@@ -224,7 +224,7 @@ mod tests {
     }
 
     #[test]
-    fn history_deletes_only_unneeded_boot_ids() {
+    fn pruning_boot_history_keeps_recent_ids() {
         let dir = tempfile::tempdir().unwrap();
         let times = 4 * MAX_BOOTS;
         let mut starts = history_with_boots(dir.path(), times);

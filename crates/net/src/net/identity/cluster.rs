@@ -21,7 +21,7 @@ use super::random_id::{InvalidRandomId, RandomId};
 
 const FORMAT: u32 = 1;
 
-/// Suffix after the cluster id that marks a node without data.
+/// Suffix that a node appends to its cluster id to report that it has no data.
 const EMPTY: &str = "; empty";
 
 /// The cluster id of a data directory, and whether the directory has data.
@@ -79,8 +79,8 @@ impl Cluster {
     }
     netbelt_machines::renamed!(gets_data(self: &Self) => Self::set_has_data);
 
-    /// Fails if this node (`me`) and `peer` have data of different clusters. `theirs` is the peer's cluster information. The error message
-    /// is shown on both nodes.
+    /// Fails if this node and `peer` both have data but belong to different clusters. `me` is this node's name, and `theirs` is the peer's
+    /// cluster information. The error message is shown on both nodes.
     pub fn check(&self, me: &str, peer: &str, theirs: Option<ClusterInfo>) -> Result<(), String> {
         match (self.info(), theirs) {
             (Some(ours), Some(theirs)) if ours.id != theirs.id && ours.has_data && theirs.has_data => Err(format!(

@@ -1,5 +1,4 @@
-//! Stores the name of each peer that the command line gives only by address. A node then knows the name even if that peer is down at
-//! start-up.
+//! Caches the names of peers that are given only by address, so that a restarted node knows the names even if the peers are down.
 
 use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};

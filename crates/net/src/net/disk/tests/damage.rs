@@ -3,7 +3,7 @@
 use super::*;
 
 #[test]
-fn log_keeps_earlier_batches_if_truncated_at_any_byte() {
+fn intact_batches_are_recovered_from_truncated_log() {
     let small = SmallLog::new();
     for len in 0..384 {
         let files = small.damage(3, |file| file.truncate(len));
@@ -21,7 +21,7 @@ fn log_keeps_earlier_batches_if_its_tail_is_zeroed() {
 }
 
 #[test]
-fn log_is_rejected_if_older_segment_lost_its_tail() {
+fn log_is_rejected_if_older_segment_is_truncated() {
     let small = SmallLog::new();
     for segment in [1, 2] {
         let written = small.positions[segment as usize * 3 - 1].end;
@@ -82,7 +82,7 @@ fn log_is_rejected_if_last_two_batches_are_damaged() {
 }
 
 #[test]
-fn recovery_drops_only_last_batch_if_it_lost_sectors() {
+fn recovery_discards_partly_written_last_batch() {
     let root = tempfile::tempdir().unwrap();
     let batches = [sample(2, 2, 100), sample(1, 6, 400)].concat();
     let places = write_log(root.path(), options(4096), &batches);
@@ -132,7 +132,7 @@ fn recovery_reports_offset_and_length_of_torn_write() {
 }
 
 #[test]
-fn recovery_ignores_copy_of_frame_inside_record() {
+fn recovery_does_not_mistake_record_content_for_frame() {
     let root = tempfile::tempdir().unwrap();
     for shift in 0..8 {
         let dir = root.path().join(shift.to_string());
@@ -154,7 +154,7 @@ fn forged_frame_is_ignored_if_its_salt_is_wrong() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
         let (dir, model) = (root.path().join("log"), root.path().join("model"));
-        // Forge a frame by writing a second log. The frame's offset in that log equals the offset at which the real log will embed it.
+        // Take a valid frame from a second log. Checksums cover the frame's offset, so the real log must embed it at the same offset.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
         let image = fs::read(segment::path(&model, 1)).unwrap()[places[1].start..places[1].end].to_vec();
         let first = sample(1, 1, 24);

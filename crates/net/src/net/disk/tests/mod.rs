@@ -166,7 +166,7 @@ impl SmallLog {
         self.expect_prefix(whole, torn, context);
     }
 
-    /// Checks that the damaged log recovers its first `whole` batches, and that a batch appended afterwards survives a reopen.
+    /// Checks that the damaged log recovers and accepts new writes. `whole` is the number of batches that must survive.
     fn expect_prefix(&self, whole: usize, cut: bool, context: &str) {
         let (mut log, recovered) = open(&self.dir, self.options).expect(context);
         assert_eq!(recovered.records, flat(&self.batches[..whole]), "{context}");
@@ -372,7 +372,7 @@ fn read_only_access_does_not_repair_torn_write() {
 }
 
 #[test]
-fn reserved_disk_space_follows_snapshot_size() {
+fn log_reserves_enough_disk_space_for_snapshot() {
     let root = tempfile::tempdir().unwrap();
     let (mut log, _) = open(root.path(), options(4096)).unwrap();
     let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
@@ -433,7 +433,7 @@ fn log_rejects_appends_after_failed_write() {
 }
 
 #[test]
-fn preallocation_error_is_reported_when_segment_is_needed() {
+fn append_fails_if_next_segment_cannot_be_created() {
     let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     fs::create_dir(small.dir.join("next.tmp")).unwrap(); // Cannot be opened for writing.
@@ -536,7 +536,7 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(60))]
 
     #[test]
-    fn log_keeps_all_records_when_reopened_at_random(batches in any_batches(150), size in 120u64..300) {
+    fn reopening_log_never_loses_records(batches in any_batches(150), size in 120u64..300) {
         let root = tempfile::tempdir().unwrap();
         let options = options(size * 8);
         let (mut log, _) = open(root.path(), options).unwrap();

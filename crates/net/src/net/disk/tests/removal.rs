@@ -176,7 +176,7 @@ fn compacted_log_is_rejected_if_damaged() {
 fn log_keeps_working_if_segment_removal_fails() {
     let mut five = FiveSegments::new();
     fs::remove_file(five.file(1)).unwrap();
-    fs::create_dir(five.file(1)).unwrap(); // removing a directory as a file fails
+    fs::create_dir(five.file(1)).unwrap(); // a directory in place of the segment file makes its removal fail
     five.compact_to(5, 1);
     append(&mut five.log, &records(&["more"]));
     assert!(five.file(1).exists() && !five.file(2).exists());
@@ -186,9 +186,9 @@ fn log_keeps_working_if_segment_removal_fails() {
 #[derive(Clone, Debug)]
 enum Action {
     Append(Records),
-    /// Appends a batch and marks it as the next compaction point.
+    /// Appends a batch. The next compaction discards all batches before this one.
     Mark(Records),
-    /// Compacts the log to the last marked batch.
+    /// Discards all batches before the one that the latest `Mark` appended.
     Compact,
     /// Waits for pending segment removals.
     Wait,
@@ -247,7 +247,7 @@ proptest! {
     }
 }
 
-/// Otherwise, new segments could use up the disk space that the compaction freed.
+/// The space for a snapshot must be reserved before new segments use up the space that the compaction freed.
 #[test]
 fn disk_space_is_reserved_again_right_after_compaction() {
     let root = tempfile::tempdir().unwrap();

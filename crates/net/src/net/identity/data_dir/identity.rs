@@ -29,8 +29,8 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
-    /// True if the node must wait for its peers when the cluster first starts. The wait ends when `peers.json` has `"begun":true`. False in
-    /// a directory from an older netbelt version, which did not wait.
+    /// True if this node is an initial member of its cluster, and so must contact its peers before it first takes part. `peers.json`
+    /// records whether it has done so. False in a directory from an older netbelt version.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }
@@ -80,7 +80,7 @@ impl Identity {
         (self.format, self.protocol, self.netbelt) = (FORMAT, protocol, VERSION.to_owned());
     }
 
-    /// Checks that the directory belongs to node `id` of `tool`.
+    /// Checks that the directory belongs to the program `tool` and to the node named `id`.
     pub(super) fn check(&self, path: &Path, tool: &str, id: &str) -> Result<(), DataDirError> {
         if (self.tool.as_str(), self.id.as_str()) == (tool, id) {
             return Ok(());

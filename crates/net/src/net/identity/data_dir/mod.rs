@@ -74,7 +74,7 @@ impl DataDir {
             replacement::finish_or_discard(path, &lock(path, false)?)?;
         }
         if !identity_file.try_exists().map_err(io_error("examine", &identity_file))? {
-            // An interrupted first start can leave only these files behind.
+            // Without an identity file, the directory must be empty except for the leftovers of an interrupted first start.
             for entry in fs::read_dir(path).map_err(io_error("list", path))? {
                 let name = entry.map_err(io_error("list", path))?.file_name();
                 if ![LOCK, "netbelt.json.tmp", IDENTITY, "lost+found"].iter().any(|ours| name == *ours) {
@@ -123,7 +123,7 @@ impl DataDir {
         &self.path
     }
 
-    /// Returns the random id that distinguishes this directory from all others, including earlier ones of the same node.
+    /// Returns the random id of this data directory. A node gets a new id if its directory is wiped.
     pub const fn incarnation(&self) -> RandomId {
         self.identity.incarnation
     }
@@ -155,7 +155,7 @@ impl DataDir {
     }
 }
 
-/// Returns the name of the node that owns this data directory of `tool`. Works even while that node is running.
+/// Returns the name of the node that owns the data directory `path`. Works even while that node is running.
 ///
 /// # Errors
 /// If `path` is not a data directory, belongs to another tool or has a newer format.
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_is_locked_against_second_process() {
+    fn data_directory_cannot_be_opened_twice() {
         let dir = tempfile::tempdir().unwrap();
         let first = open(dir.path()).unwrap();
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));
@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn copied_directory_is_rejected_unless_declared_as_moved() {
+    fn copy_of_data_directory_is_rejected_by_default() {
         let dir = tempfile::tempdir().unwrap();
         let (original, copy) = (dir.path().join("original"), dir.path().join("copy"));
         drop(open(&original).unwrap());

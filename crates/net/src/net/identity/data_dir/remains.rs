@@ -20,7 +20,7 @@ pub struct Remains {
 }
 
 impl Remains {
-    /// Opens a data directory of `tool` read-only. Copies are accepted.
+    /// Opens a data directory read-only, even if it is a copy. The directory must belong to the program `tool`.
     ///
     /// # Errors
     /// If `path` is not a data directory of `tool`, is in use or has a newer format.
@@ -37,7 +37,7 @@ impl Remains {
         Ok(Self { path: path.to_owned(), identity, lock })
     }
 
-    /// Locks the directory of node `id` of `tool` in order to replace its content. Copies are accepted.
+    /// Locks a data directory, even a copy, so that its content can be replaced. `tool` and `id` name the expected owner.
     ///
     /// # Errors
     /// If `path` is not that node's data directory, is in use or has a newer format.
@@ -67,20 +67,20 @@ impl Remains {
         self.path.join(LOG)
     }
 
-    /// Creates the staging directory and returns the path for the new log. The current log stays in use until [`Remains::replace`].
+    /// Returns the path at which to write a replacement log, and creates its parent. [`Remains::replace`] later installs this log.
     pub fn new_log(&self) -> Result<PathBuf, DataDirError> {
         let ready = self.path.join(STAGING);
         fs::create_dir(&ready).map_err(io_error("create", &ready))?;
         Ok(ready.join(LOG))
     }
 
-    /// Abandons the replacement and deletes the staged files.
+    /// Deletes the prepared replacement files and leaves the directory's content unchanged.
     pub fn give_up(self) {
         let _ = fs::remove_dir_all(self.path.join(STAGING)); // on failure, the next `take` removes the files
     }
 
-    /// Installs the staged log, the new directory id `incarnation` and the `protocol` version. The node will then read the cluster's
-    /// members from that log. The old content moves to the subdirectory `before`, whose path is returned.
+    /// Replaces the directory's content with the prepared log, which then defines the cluster's members. `incarnation` becomes the
+    /// directory's id. Moves the old content to the subdirectory `before`, and returns its path.
     ///
     /// # Errors
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.
@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn old_data_is_kept_when_directory_content_is_replaced() {
+    fn replacing_data_directory_keeps_backup_of_old_data() {
         let dir = directory();
         let remains = take(dir.path());
         assert!(matches!(open(dir.path()), Err(DataDirError::InUse(_))));

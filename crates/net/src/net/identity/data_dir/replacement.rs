@@ -13,19 +13,20 @@ use std::path::{Path, PathBuf};
 
 use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error};
 
-/// The staging directory, in which the new content is prepared.
+/// Subdirectory in which the replacement content of a data directory is prepared.
 pub(super) const STAGING: &str = "new-cluster.tmp";
-/// File in the staging directory that names the subdirectory for the old content.
+/// File that stores where the old content of a data directory goes when it is replaced.
 pub(super) const BEFORE: &str = "before";
 pub(super) const LOG: &str = "log";
 
-/// Returns true if a replacement stopped after the old identity file was moved out and before the new one was moved in.
+/// Returns true if the directory's content is half replaced: the old identity file is gone, and the new one is not in place yet.
 pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
     let is_there = |file: PathBuf| file.try_exists().map_err(io_error("examine", &file));
     Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(STAGING).join(IDENTITY))?)
 }
 
-/// Completes a replacement if the old netbelt.json has been moved out, and otherwise discards it. The caller must hold the lock.
+/// Finishes replacing the directory's content if the old netbelt.json is already gone. Otherwise deletes the prepared new content. The
+/// caller must hold the directory's lock.
 pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDirError> {
     let ready = path.join(STAGING);
     if is_interrupted(path)? {

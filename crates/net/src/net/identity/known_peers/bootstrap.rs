@@ -16,13 +16,13 @@ pub(super) const MAX_KNOWN_PEERS: usize = 1000;
 /// The state of a new node that waits for its peers.
 #[derive(Debug)]
 pub(super) struct Bootstrap {
-    /// Peers that must vouch for this node, which means confirming that they have stored the id of its data directory.
+    /// Peers that must confirm the id of this node's data directory before this node may take part in the cluster.
     peers: BTreeSet<String>,
     /// Addresses of further peers that this node waits for, but whose names are not known yet.
     unnamed: BTreeSet<String>,
     /// True if the operator confirms that none of the peers has data.
     peers_have_no_data: bool,
-    /// The latest status of each peer, and of any other node that has data.
+    /// The result of the latest contact with each peer. Also includes any other node that reported having data.
     statuses: BTreeMap<String, PeerStatus>,
     /// The disk write error that prevented this node from starting in the new cluster.
     error: Option<String>,
@@ -58,7 +58,7 @@ impl Bootstrap {
         Self { peers, unnamed: BTreeSet::new(), peers_have_no_data, statuses: BTreeMap::new(), error: None }
     }
 
-    /// Sets the addresses of further peers whose names are not known yet.
+    /// Sets the addresses of the peers whose names are not known yet.
     pub(super) fn set_unnamed(&mut self, unnamed: BTreeSet<String>) {
         self.unnamed = unnamed;
     }
@@ -69,7 +69,7 @@ impl Bootstrap {
         self.peers = peers;
     }
 
-    /// Records the latest status of `peer`. A node that is not in `peers` is recorded only if it has data.
+    /// Records the result of the latest contact with `peer`. Ignores a node outside the peer list, unless that node has data.
     pub(super) fn record_status(&mut self, peer: &str, status: PeerStatus) {
         let is_peer = self.peers.contains(peer);
         if is_peer || (matches!(status, PeerStatus::HasData(_)) && self.statuses.len() < MAX_KNOWN_PEERS) {
@@ -77,7 +77,7 @@ impl Bootstrap {
         }
     }
 
-    /// Returns true if `peer` has confirmed this node's identity or reported that it has data. Both remain valid if the peer goes down.
+    /// Returns true if `peer` has confirmed this node's identity or reported that it has data. A later outage does not undo either.
     pub(super) fn has_definite_status(&self, peer: &str) -> bool {
         matches!(self.statuses.get(peer), Some(PeerStatus::Vouched(_) | PeerStatus::HasData(_)))
     }
@@ -92,7 +92,7 @@ impl Bootstrap {
         self.error = Some(why);
     }
 
-    /// Returns true if `peer` is unreachable or runs an old version, and the operator confirms that it has no data.
+    /// Returns true if `peer` is unreachable or runs an old version, and the operator has confirmed that the peer has no data.
     fn is_exempt(&self, peer: &str) -> bool {
         self.peers_have_no_data
             && matches!(self.statuses.get(peer), Some(PeerStatus::Unreachable | PeerStatus::OldVersion))
@@ -145,7 +145,7 @@ impl Bootstrap {
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
         let message = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
-        // If a peer rejects this node, the configuration needs fixing, so omit the advice on starting without that peer.
+        // A rejection means that the configuration is wrong, so do not advise the user to start without the peer.
         if is_rejected {
             message
         } else {

@@ -1,4 +1,4 @@
-//! The hello, in which nodes exchange their identities at the start of a connection.
+//! The hello message, in which nodes exchange their identities at the start of a connection.
 
 use std::fmt;
 use std::str::FromStr;
@@ -15,15 +15,15 @@ pub struct Hello {
     pub incarnation: RandomId,
     /// The random ids of the sender's most recent starts.
     pub starts: BootHistory,
-    /// The id of an older start of the sender. Included if the receiver remembers that start and `starts` does not reach back to it.
+    /// The id of an earlier start of the sender that is too old to be in `starts`. Sent if the receiver has seen no later start.
     pub proof: Option<Boot>,
-    /// True if the sender has finished waiting for its peers at its first start. `None` from older versions, which do not wait.
+    /// False while the sender is a new node that still waits for its peers. `None` if the sender runs an older version.
     pub has_begun: Option<bool>,
     /// The receiver's identity as stored by the sender.
     pub knows: Option<Known>,
 }
 
-/// The identity that a node has stored for a peer. The text form is `3c.. 17`, or `3c..` without a boot number.
+/// The identity that a node has stored for a peer. The text form is the directory id and an optional start count: `3c.. 17`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
     pub incarnation: RandomId,
@@ -51,13 +51,13 @@ impl FromStr for Known {
 }
 
 impl Hello {
-    /// Returns true if this hello shows that `start` is in the sender's boot history.
+    /// Returns true if this message contains `start`, which proves that the sender's data directory has a record of that start.
     pub fn proves(&self, start: Boot) -> bool {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Returns true if the sender should be asked for the id of its boot number `start`. This is the case if that boot is older than all
-    /// boots in `starts`, and `proof` is empty.
+    /// Returns true if the id of the sender's start with this number must be requested separately. That is so if the start is too old to be
+    /// in `starts`, and `proof` is `None`.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }

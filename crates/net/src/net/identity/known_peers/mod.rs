@@ -47,7 +47,7 @@ pub struct KnownPeers {
     /// Present while this node waits for its peers at the first start of a cluster. Lock `file` before this mutex.
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
-    /// For each member, the number of this node's latest start that the member remembers. `None` until the member has reported one.
+    /// For each member, the sequence number of the last start of this node that it has seen. `None` until the member reports it.
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
@@ -107,12 +107,13 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
-    /// Records the highest election term seen. If the members are fixed, this term is reported to a peer that is rejected for lost data.
+    /// Records the highest election term seen. In a cluster with fixed members, the rejection message for a peer that lost its data
+    /// includes this term.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
 
-    /// Sets the disk metrics that are used to detect a stall. No file is written during a stall, because the write would block the node.
+    /// Sets the metrics that show whether the disk has stalled. No file is written during a stall, because the write would block the node.
     pub fn watch(&self, disk: DiskMetrics) {
         drop(self.disk.set(disk));
     }
@@ -148,7 +149,7 @@ impl KnownPeers {
         }
     }
 
-    /// Builds the identity message for `peer`. It includes the id of this node's earlier start number `boot_to_prove`, if given.
+    /// Builds the message that identifies this node to `peer`. `boot_to_prove` selects an old start of this node whose id is added.
     pub fn hello(&self, peer: &str, boot_to_prove: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
@@ -164,8 +165,8 @@ impl KnownPeers {
         }
     }
 
-    /// Returns the number of the start of this node that the peer remembers, according to its `hello`. Returns `None` unless that start is
-    /// too old for a normal hello and its id is still stored.
+    /// Checks whether the peer last saw this node so many restarts ago that a normal hello omits that start. If so, and the start's id is
+    /// still stored, returns its sequence number.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
@@ -173,7 +174,7 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(asked(self: &Self, hello: &Hello) -> Option<u64> => Self::boot_to_prove);
 
-    /// Accepts or rejects `peer` based on its `hello`. `member` is the peer's entry in the configuration, if any.
+    /// Accepts or rejects `peer` based on the identity in `hello`. `member` is the peer's entry in the cluster configuration, if any.
     ///
     /// A member's identity is stored durably before this returns, and thus before any of its messages is accepted. This costs one fsync per
     /// restart of the peer. If the disk is full, the restart of a known peer is recorded only in memory.
@@ -239,7 +240,7 @@ impl KnownPeers {
         }
     }
 
-    /// Records which start of this node `peer` remembers. Then deletes the ids of old starts that no member needs any more.
+    /// Records the last start of this node that `peer` has seen. Then deletes the ids of older starts that no member needs.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
         let Some(known_boot) = remembered.get_mut(peer) else { return };
@@ -271,20 +272,20 @@ impl KnownPeers {
         }
     }
 
-    /// Returns true if a node whose data directory has the id `incarnation` may use the name `peer`. The name must be unused, or belong to
-    /// a removed member or to the same directory.
+    /// Returns true if the name `peer` is available to the node with the data directory id `incarnation`. A name is available if it is
+    /// unused, belongs to a removed member, or already belongs to that directory.
     pub fn may_take_name(&self, peer: &str, incarnation: RandomId) -> bool {
         self.file().peers.get(peer).is_none_or(|known| known.removed || known.incarnation == incarnation)
     }
 
-    /// Returns the error for a node that uses the name `peer` with another data directory than the known one.
+    /// Returns the error for a peer whose data directory id differs from the stored id.
     pub fn other_incarnation(&self, peer: &str) -> PeerRejected {
         PeerRejected::OtherIncarnation { me: self.me.clone(), peer: peer.to_owned() }
     }
 
-    /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner.
-    /// If a removed name returns as a learner, it was added again, so a new data directory may use it. If it returns as a voter, the
-    /// removal was rolled back, so the name stays tied to its old directory.
+    /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner. A
+    /// removed member that reappears as a learner was added again, and may have a new data directory. A removed member that reappears as a
+    /// voter must keep its directory, because its removal was rolled back.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -308,8 +309,7 @@ impl KnownPeers {
         })
     }
 
-    /// Forgets the last known start of `peer`, so that even a copy of its data directory is accepted next time. Returns false if the peer
-    /// is unknown or removed.
+    /// Allows `peer` to reconnect from a copy of its data directory. Returns false if the peer is unknown or removed.
     pub fn vouch(&self, peer: &str) -> Result<bool, PeerRejected> {
         let mut file = self.file();
         if file.peers.get(peer).is_none_or(|known| known.removed) {
@@ -378,7 +378,7 @@ impl KnownPeers {
         let _ = self.has_begun.subscribe().wait_for(|has_begun| *has_begun).await; // cannot fail, because `self` owns the sender
     }
 
-    /// Records the status that `peer` reports in `hello`, if this new node still waits for its peers. Call this after `meet`.
+    /// If this node is new and still waits for its peers, records the status that `peer` reports in `hello`. Call this after `meet`.
     pub fn record_hello(&self, peer: &str, hello: &Hello) {
         self.record_status(peer, PeerStatus::from(hello, self.incarnation));
     }
@@ -445,8 +445,8 @@ impl KnownPeers {
         lock(&self.rejections).set_rejected_by(peer, why);
     }
 
-    /// Returns a reason why this node cannot serve clients, if one is known. The node may be waiting for its peers at its first start, be
-    /// rejected by a peer, or have rejected a member that lost its data.
+    /// Returns the reason why this node cannot serve clients, if known. There are three reasons: the node is new and waits for its peers, a
+    /// peer rejects it, or it rejects a member that lost its data.
     pub fn refusal(&self) -> Option<String> {
         self.waits_for().or_else(|| lock(&self.rejections).first())
     }

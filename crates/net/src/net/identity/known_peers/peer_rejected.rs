@@ -30,7 +30,7 @@ pub enum PeerRejected {
         /// This node's cluster id, if known.
         cluster: Option<RandomId>,
     },
-    /// The peer has no record of one of its own starts that this node remembers. Its data directory was therefore copied or restored.
+    /// The peer's data directory is a copy or a restored backup: it has no record of the peer's last known start.
     #[error(
         "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
          copy and start the other one; if that is lost, see docs/nodes.md, 'A copy of a data directory'"
@@ -64,7 +64,7 @@ pub enum Membership {
     Changing,
     /// The command line of every node names all members.
     Fixed,
-    /// As with `Fixed`, the command line names all members, but the nodes can also run without elections.
+    /// The command line names all members, and the nodes can run with or without elections.
     Replicated,
 }
 

@@ -38,7 +38,7 @@ pub(super) struct PeersFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Peer {
     pub(super) incarnation: RandomId,
-    /// The peer's latest known start. `None` if an older version wrote the entry, or the operator allowed a copy of the peer's directory.
+    /// The peer's latest known start. `None` if the entry is from an older version, or if the peer may return with a copied directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) start: Option<Boot>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]

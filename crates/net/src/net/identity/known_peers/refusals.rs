@@ -1,4 +1,4 @@
-//! Tracks rejections between this node and its peers. Each rejection is logged once, and shown in the node's health while it lasts.
+//! Tracks rejections between this node and its peers. Each rejection is logged once, and appears in health checks while it lasts.
 
 use std::collections::BTreeMap;
 
@@ -43,8 +43,7 @@ impl Rejections {
         &self.sent
     }
 
-    /// Returns the message of one peer that rejects this node. If there is none, returns a message that this node sent to reject a member
-    /// with an empty data directory.
+    /// Returns one rejection message to report. Prefers a peer's rejection of this node to this node's rejection of a wiped member.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.received.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))

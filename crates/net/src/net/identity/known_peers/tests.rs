@@ -101,9 +101,9 @@ fn new_node_can_reuse_name_of_removed_node() {
     assert!(matches!(known.meet("n2", &hello(Some(99), 7), ANY), Err(PeerRejected::OtherIncarnation { .. })));
 }
 
-/// Otherwise the peer could lose its data and still be accepted as a member later, which could lose an acknowledged write.
+/// A node must remember a peer even before the peer appears in its configuration. Otherwise it would not notice if the peer lost its data.
 #[test]
-fn node_remembers_peer_before_knowing_it_as_member() {
+fn peer_identity_is_stored_at_first_contact() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.set_cluster(RandomId(99)).unwrap();
@@ -119,7 +119,7 @@ fn node_remembers_peer_before_knowing_it_as_member() {
 }
 
 #[test]
-fn member_keeps_its_name_if_removal_is_rolled_back() {
+fn member_is_accepted_again_if_its_removal_is_rolled_back() {
     let dir = tempfile::tempdir().unwrap();
     let known = open(dir.path());
     known.meet("n2", &hello(None, 7), ANY).unwrap();
@@ -193,7 +193,7 @@ fn node_reports_rejection_until_peer_accepts_it() {
     assert_eq!(known.refusal(), None);
 }
 
-/// Returns the hello of a peer without data. `knows` is the data directory id that this peer has stored for n1.
+/// Returns the identity message of a peer without data. `knows` is the data directory id that this peer has stored for n1.
 fn new_node_hello(incarnation: u64, knows: Option<u64>) -> Hello {
     let knows = knows.map(|incarnation| Known { incarnation: RandomId(incarnation), start: Some(1) });
     Hello { has_begun: Some(false), knows, ..hello(None, incarnation) }
@@ -264,7 +264,7 @@ fn new_cluster_does_not_start_if_any_node_has_data() {
 }
 
 #[test]
-fn late_peer_may_join_with_empty_directory_only_once() {
+fn peer_that_missed_cluster_start_can_join_later() {
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
@@ -292,9 +292,9 @@ fn new_node_keeps_waiting_if_peer_runs_old_version() {
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
-/// A node must not be mistaken for a copy only because it restarted more than 256 times since it last met the peer.
+/// A peer must not be mistaken for a copy just because it restarted more than 256 times between two connections.
 #[test]
-fn peer_is_accepted_after_hundreds_of_unseen_restarts() {
+fn peer_is_accepted_after_hundreds_of_restarts() {
     let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
     let known = open(dir.path());
     let first = starts(1, &[1]);
