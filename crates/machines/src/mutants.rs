@@ -132,7 +132,7 @@ pub const fn is_known(name: &str) -> bool {
     false
 }
 
-/// Replaces `==` on slices, which is not yet allowed in a `const fn`.
+/// Compares two slices. `==` on slices is not yet allowed in a `const fn`.
 const fn are_equal(left: &[u8], right: &[u8]) -> bool {
     let mut at = 0;
     while at < left.len() && at < right.len() && left[at] == right[at] {

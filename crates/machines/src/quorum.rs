@@ -23,7 +23,7 @@ mod tests {
     }
 
     #[test]
-    fn majority_value_is_the_lower_median() {
+    fn value_reached_by_majority_is_lower_median() {
         assert_eq!(reached_by_majority(Vec::<u64>::new()), None);
         assert_eq!(reached_by_majority([7]), Some(7));
         assert_eq!(reached_by_majority([9, 1]), Some(1));

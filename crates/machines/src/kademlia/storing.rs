@@ -1,6 +1,6 @@
 //! The state of a request to store an item or an announcement on several nodes.
 //!
-//! Some nodes confirm a `put` and do not store the item. Therefore a copy of an item counts only after the node has returned it.
+//! Some nodes confirm a `put` without storing the item. A copy therefore counts only after it has been read back.
 
 use super::api::{Place, Store, Stored, count_nodes};
 use super::message::{Contact, Method, Refusal, Reply};
@@ -12,9 +12,9 @@ pub(super) struct StoreState {
     data: Store,
     pub(super) places: Vec<Place>,
     pub(super) deadline: Time,
-    /// The current step for each node in `places`.
+    /// The progress of the request on each node in `places`.
     steps: Vec<Step>,
-    /// The nodes that have a copy.
+    /// The nodes that have stored the data.
     holders: Vec<Contact>,
     stored: Stored,
 }
@@ -55,8 +55,8 @@ impl StoreState {
         match (&self.data, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
-                // Omit `cas` if the node returned no item, as BEP 44 requires. Also omit `cas` if the node has an older version. Otherwise
-                // the comparison would always fail on that node.
+                // Omit the compare-and-swap value `cas` if the node has no item (BEP 44). Also omit `cas` if the node has an older version,
+                // because the comparison would always fail.
                 let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
                 Method::Put { token: token.clone(), item: item.clone(), cas }
             }

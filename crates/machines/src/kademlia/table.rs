@@ -1,6 +1,6 @@
 //! The routing table, which holds all nodes near this node's id and a sample of the far nodes.
 //!
-//! A node is added only after it has responded to a query, because addresses in responses and source addresses of queries can be forged.
+//! A node is added only after it has responded to a query. Any other address, from a node list or from an incoming query, may be forged.
 //!
 //! The table is Kademlia's tree of k-buckets, and its root branches on five bits (§4.2 of the paper), as in libtorrent. Each 5-bit prefix
 //! has a bucket. Further buckets hold the ids that share longer prefixes with this node's id. The first query of a lookup therefore reaches
@@ -25,7 +25,7 @@ pub(super) const K: usize = 8;
 const PREFIX_BITS: u32 = 5;
 /// Number of closest nodes that the table keeps even if their buckets exceed `K`.
 const NEAR_NODES: usize = 64;
-/// Typical number of entries in a large network: one bucket per id prefix, about three deeper buckets, and the nearest nodes.
+/// Typical table size in a large network: one bucket per id prefix, about three buckets for longer prefixes, and the nearest nodes.
 const TYPICAL_SIZE: usize = ((1 << PREFIX_BITS) - 1 + 3) * K + NEAR_NODES;
 /// A node is pinged after this time without contact. A bucket with free space is refreshed at the same interval (BEP 5).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
@@ -36,7 +36,7 @@ const MAX_TIMEOUTS: u8 = 2;
 /// has `NEAR_NODES` nodes, the limit is one, so that a single attacker cannot fill the table.
 const MAX_PER_ADDRESS: usize = 2 * K;
 
-/// Unit of the stored round-trip times. Two seconds then fit into one byte, which keeps a table entry at 44 bytes.
+/// Unit of the stored round-trip times. With this unit, times up to 2 s fit into one byte, which keeps a table entry at 44 bytes.
 const ROUND_TRIP_UNIT: Duration = Duration::from_millis(8);
 
 /// A change to the set of live nodes in the table.
@@ -60,7 +60,7 @@ pub(super) struct Table {
     buckets: Vec<Bucket>,
     /// The replacement cache: for each full bucket, the most recent node that did not fit.
     replacements: Vec<Contact>,
-    /// No entry has a `last_contact` before this time. This avoids needless scans for stale entries.
+    /// A lower bound for `last_contact` of all entries. Avoids scanning the table when no entry can be stale.
     oldest_contact: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
     changes: Vec<Change>,
@@ -144,7 +144,7 @@ impl Table {
         }
         self.nodes.insert(self.buckets[index].end, node);
         self.buckets[index..].iter_mut().for_each(|bucket| bucket.end += 1);
-        // Nearby buckets share one size limit, so the new node may have pushed a farther bucket over its capacity.
+        // The buckets near this node's id share one size limit. Adding a node to one of them can therefore overfill another.
         let is_over = |index: &usize| self.bucket(*index).len() > self.capacity(*index);
         if let Some(over) = (1 << PREFIX_BITS..index).find(is_over) {
             self.remove(self.buckets[over].end - 1);
@@ -207,7 +207,7 @@ impl Table {
             return self.insert(index, node);
         }
         let has_timed_out = |node: &RoutingEntry| node.timeouts > 0 || mutant!("dht_evicts_without_ping");
-        // Prefer nodes whose id matches their IP address (BEP 42). An attacker could have chosen any other id to get near an item.
+        // Prefer nodes whose id is derived from their IP address (BEP 42). An attacker could choose an arbitrary id to get near an item.
         let has_valid_id = |contact: Contact| contact.id.fits(contact.at.ip());
         let shares_address = |contact: Contact| self.nodes_sharing_address(contact.at).next().is_some();
         let is_replaceable = |node: &RoutingEntry| {
@@ -293,8 +293,8 @@ impl Table {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
-            // Put into one group the buckets that share a longer prefix with this node's id than the target does. Their nodes are all about
-            // equally far from the target.
+            // Some buckets share a longer prefix with this node's id than the target does. These buckets form one group, because their
+            // nodes are all about equally far from the target.
             let (first, nearer, farther) = match root == own {
                 false => (root, 0..0, 0..0),
                 true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),
@@ -352,7 +352,7 @@ impl Table {
         Some(id)
     }
 
-    /// Schedules another refresh of the bucket for the id `around`. Called when a refresh found new nodes, because there may be more.
+    /// Marks the bucket that covers `around` as due for a refresh. Called if a refresh found new nodes, because there may be more.
     pub(super) fn schedule_refresh(&mut self, around: Id) {
         let index = self.bucket_index(around);
         if let Some(bucket) = self.buckets.get_mut(index) {
@@ -416,7 +416,7 @@ mod tests {
         for count in [3, 50, 2000] {
             let (table, _, mut rng) = filled_table(count);
             for bits in 0..200 {
-                // Every second target shares a prefix with the table's own id.
+                // Make half of the targets share a prefix with the table's own id.
                 let mut target = random_contact(&mut rng, 0).id;
                 let shared = if bits % 2 == 0 { 0 } else { bits / 20 };
                 target.0[..shared].copy_from_slice(&table.own.0[..shared]);
@@ -441,7 +441,7 @@ mod tests {
     }
 
     #[test]
-    fn full_bucket_prefers_ids_that_match_their_ip_address() {
+    fn full_bucket_prefers_ids_derived_from_ip_address() {
         let mut table = Table::new(Id([0; Id::LEN]));
         let at = |host: u32| Endpoint::new(std::net::Ipv4Addr::from_bits(80 << 24 | host << 8 | 1).into(), 1);
         let bound = |host: u32| {

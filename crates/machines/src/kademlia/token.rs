@@ -14,7 +14,7 @@ use super::id::Id;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Interval at which the secret is replaced. Tokens made with the previous secret stay valid (BEP 5).
+/// Interval at which the secret for write tokens is replaced. Tokens made with the previous secret stay valid (BEP 5).
 const ROTATION_INTERVAL: Duration = Duration::from_secs(5 * 60);
 
 /// Issues and checks write tokens. Holds the current secret and the previous secret.
@@ -40,7 +40,7 @@ impl Tokens {
         }
     }
 
-    /// Returns the token that `to` needs to store data under `target`. The token stays valid if the port or id of that node changes.
+    /// Returns the token that allows the node at `to` to store data under `target`. The token does not depend on that node's port or id.
     pub(super) fn token(&self, to: Endpoint, target: Id) -> Bytes {
         Bytes::copy_from_slice(&token(&self.secrets[0], to, target))
     }

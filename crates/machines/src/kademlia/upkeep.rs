@@ -12,11 +12,11 @@ use super::pending::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Time limit for joining the network. After it, the node continues with the neighbours found so far.
+/// Time limit for joining the network. When it expires, the node continues with the neighbours found so far.
 const JOIN_TIMEOUT: Duration = Duration::from_secs(20);
 /// Interval between maintenance rounds while the routing table needs work.
 const BUSY_INTERVAL: RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_millis(1000);
-/// Interval between maintenance rounds at other times. Stale nodes and expired items can wait this long.
+/// Interval between maintenance rounds while the routing table needs no work. Stale nodes and expired items can wait this long.
 const IDLE_INTERVAL: RangeInclusive<Duration> = Duration::from_secs(30)..=Duration::from_secs(60);
 /// Maximum number of buckets refreshed in one maintenance round.
 const REFRESHES_PER_ROUND: usize = 4;
@@ -48,7 +48,7 @@ impl Kademlia {
             if self.bootstrap_addrs.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // An attempt to join the network also queries the new addresses. Other searches do so only if the routing table is empty.
+            // Pass the new addresses to any search that is joining the network. If the routing table is empty, pass them to all searches.
             let is_alone = self.networks[&family].table.len() == 0;
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {
@@ -61,8 +61,7 @@ impl Kademlia {
         }
     }
 
-    /// Starts a search for this node's own id, unless one is running. The search also introduces this node to its neighbours (Kademlia
-    /// §2.3).
+    /// Joins the network by searching for this node's own id (Kademlia §2.3), unless that search is already running.
     fn join(&mut self, now: Time, family: Family, out: &mut Effects<Self>) {
         if self.searches.keys().all(|id| !matches!(id, SearchId::Join(of, _) if *of == family)) {
             self.joins += 1;

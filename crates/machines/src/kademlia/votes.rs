@@ -1,4 +1,4 @@
-//! Determines the public address of this node (BEP 42). Responses report the address, and a majority vote filters out false reports.
+//! Determines this node's public address (BEP 42). Other nodes report the address that they see, and the majority wins.
 
 use std::collections::VecDeque;
 use std::net::IpAddr;
@@ -12,13 +12,13 @@ const MIN_VOTES: usize = 5;
 
 #[derive(Debug, Default)]
 pub(super) struct Votes {
-    /// The latest report from each subnet, as a pair of the subnet and the reported public address of this node.
+    /// The latest vote from each subnet: the voter's subnet, and the public address that the voter reported for this node.
     latest: VecDeque<(IpAddr, IpAddr)>,
     elected: Option<IpAddr>,
 }
 
 impl Votes {
-    /// Records that `voter` sees this node at the address `seen`. Returns the majority address if that address has changed.
+    /// Records that `voter` reported `seen` as this node's public address. Returns the address if it has just won the majority.
     pub(super) fn vote(&mut self, voter: Endpoint, seen: Endpoint) -> Option<IpAddr> {
         if voter.is_local() || seen.is_local() {
             return None; // local addresses reveal nothing about the public address

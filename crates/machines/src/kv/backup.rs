@@ -111,7 +111,7 @@ impl Writer {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Part {
-    /// Always the first part.
+    /// The header, which is always the first part of a backup.
     Header(Header),
     Chunk(Bytes),
     /// The trailer, which is always the last part.
@@ -152,7 +152,7 @@ impl Reader {
         }
     }
 
-    /// Checks at the end of the input that the trailer has been read.
+    /// Fails if the trailer has not been read. Call this at the end of the input.
     pub fn finish(&self) -> Result<(), BackupError> {
         match self.section {
             Section::Header | Section::Chunks => Err(BackupError::Truncated(self.offset + self.buffer.len() as u64)),
@@ -258,7 +258,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn backup_round_trips_with_any_read_size(header in header(), chunks in chunks(), split in 1usize..100) {
+        fn backup_is_decoded_correctly_with_any_read_size(header in header(), chunks in chunks(), split in 1usize..100) {
             let mut expected = vec![Part::Header(header)];
             expected.extend(chunks.iter().map(|chunk| Part::Chunk(Bytes::from(chunk.clone()))));
             expected.push(Part::End);

@@ -4,8 +4,8 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
-/// Maximum number of changes that a node keeps for watchers. At 50,000 writes of 256 bytes per second, a watcher may lag by more than a
-/// second, which is enough time to reconnect.
+/// Maximum number of changes kept for clients that watch keys. At 50,000 writes of 256 bytes per second, this covers more than a second,
+/// which is enough for a client to reconnect.
 const MAX_CHANGES: usize = 100_000;
 /// Maximum total size of the keys and values in the changes kept for watchers. The oldest changes are dropped first.
 const MAX_CHANGES_BYTES: usize = 32 << 20;
@@ -36,7 +36,7 @@ pub struct Changes {
     base_version: u64,
 }
 
-/// Error for a request for changes that have already been discarded.
+/// Error returned if the requested changes have already been discarded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("changes before version {oldest} are not stored. Read the keys again, and watch from there")]
 pub struct Gone {
@@ -50,7 +50,7 @@ impl Changes {
         Self { ring: VecDeque::new(), bytes: 0, base_version: version }
     }
 
-    /// Appends the change of the next version, and discards the oldest changes that exceed the limits.
+    /// Appends a change, which must have the next version. Discards the oldest changes if the list exceeds its limits.
     pub fn push(&mut self, change: Change) {
         assert_eq!(change.version, self.latest() + 1, "every version has one change");
         self.bytes += change.size();
@@ -119,7 +119,7 @@ mod tests {
     }
 
     #[test]
-    fn reading_from_future_version_returns_no_changes() {
+    fn no_changes_are_returned_for_future_version() {
         assert_eq!(versions(&Changes::default(), 7), Ok(vec![]));
     }
 }

@@ -69,8 +69,8 @@ pub enum Operation {
     InitCluster {
         /// Random id chosen by the first leader.
         cluster: u64,
-        /// If true, nodes start to record the names of [clients whose sessions were evicted](super::forgotten). An older netbelt cannot
-        /// decode such a log entry, and stops.
+        /// If true, nodes start to record the names of [clients whose sessions were evicted](super::forgotten). Older netbelt versions
+        /// cannot decode a log entry with this flag, so they stop.
         keep_forgotten: bool,
     },
 }
@@ -107,14 +107,14 @@ pub enum Outcome {
     },
     /// The request is a retry, and its condition failed on the first attempt. Neither attempt changed anything.
     FailedEarlier,
-    /// The request is too old for its result to be remembered. It is rejected because it may already have been applied.
+    /// The request is so old that the store cannot tell whether it was already applied, so the request is rejected.
     Forgotten,
     /// The client's session may have been evicted. The request is rejected because it may already have been applied.
     NameForgotten,
     /// The request is rejected because its id was already used for a different operation.
     NameTaken,
     ClusterInitialized {
-        /// The cluster id. If [`Operation::InitCluster`] was applied more than once, the first id counts.
+        /// The cluster id, as set by the first [`Operation::InitCluster`] in the log.
         cluster: u64,
     },
 }
@@ -377,7 +377,7 @@ mod tests {
         }
 
         #[test]
-        fn truncated_or_extended_request_is_rejected(request in request(), cut in 0usize..400) {
+        fn request_with_wrong_length_is_rejected(request in request(), cut in 0usize..400) {
             let bytes = request.encode().into_bytes();
             if cut < bytes.len() {
                 prop_assert!(SessionRequest::decode(bytes.slice(..cut)).is_err());
@@ -396,7 +396,7 @@ mod tests {
     }
 
     #[test]
-    fn error_names_both_versions_if_request_format_is_unknown() {
+    fn format_error_shows_actual_and_expected_version() {
         let error = SessionRequest::decode(Bytes::from_static(&[1, 1, 0])).unwrap_err();
         assert_eq!(error, DecodeError::Format(1));
         assert!(error.to_string().contains("format 1") && error.to_string().contains("format 2"));

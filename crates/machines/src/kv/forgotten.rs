@@ -1,15 +1,14 @@
 //! Forgotten names: the names of clients whose sessions were evicted. A write from such a client must be rejected, because it may be a
 //! retry of a write that was already applied.
 //!
-//! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it started to use the name. Such
-//! names need no memory, because only the highest `since` version of any evicted client is stored. A client without a session is rejected
-//! if its `since` is at most that version. This can hit a client that was never evicted, which then chooses a new name with the current
-//! version. If `since` is not below the current version, no later version is available, so the name is handled like a plain name.
+//! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it chose the name. For such
+//! names, the store keeps only the highest `VERSION` of any evicted client. It rejects every client that has no session and no higher
+//! `VERSION`. A client that is rejected by mistake chooses a new name with the current version. If `VERSION` is not below the current
+//! version, the client could not choose a higher one, so its name is treated like any other name.
 //!
-//! A plain name is stored as a fingerprint: 64 bits of its SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The
-//! latest `FORGOTTEN_GENERATION` times `FORGOTTEN_GENERATIONS` names are stored, plus up to one more generation. Older names are
-//! discarded. A name takes 8 bytes, or about three times as much in the youngest generation. The total is at most 16 MiB in memory and 10
-//! MiB in a snapshot.
+//! Other names are stored as 64 bits of their SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The hashes are kept in
+//! batches: the latest `FORGOTTEN_GENERATIONS` full batches, and one that is being filled. A name takes 8 bytes in a full batch, and about
+//! three times as much before. The total is at most 16 MiB in memory and 10 MiB in a snapshot.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -58,7 +57,8 @@ impl Forgotten {
         }
     }
 
-    /// Returns true if `name`, which has no session, may belong to an evicted client. `version` is the current version of the store.
+    /// Returns true if the client `name` may have been evicted. Call this only for clients without a session. `version` is the current
+    /// version of the store.
     pub(super) fn may_contain(&self, name: &[u8], version: u64) -> bool {
         if parse_since(name).is_some_and(|since| since < version && Some(since) <= self.since) {
             return true;
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn evicted_client_needs_no_memory_if_its_name_has_version() {
+    fn evicted_name_is_not_stored_if_it_contains_version() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 9);
         assert_eq!((forgotten.len(), forgotten.since()), (0, Some(7)));
@@ -140,7 +140,7 @@ mod tests {
     }
 
     #[test]
-    fn eviction_does_not_block_other_clients_of_current_version() {
+    fn new_client_is_accepted_if_its_name_has_current_version() {
         let mut forgotten = Forgotten::default();
         forgotten.add(b"a;since=7", 7);
         assert!(forgotten.may_contain(b"a;since=7", 7));

@@ -5,10 +5,10 @@
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
-//! Older versions of netbelt do not record these names, and apply a retry from an evicted client again. Old and new nodes must not diverge.
-//! A cluster that an older version initialised therefore records names only after an
-//! [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set. An older node stops when it applies this
-//! entry. No client is evicted before a cluster is initialised, because fewer than `MAX_CLIENTS` writes are accepted until then.
+//! Older versions of netbelt do not record these names, so they apply a retry from an evicted client again. To keep old and new nodes
+//! consistent, a cluster starts to record names only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with
+//! `keep_forgotten` set. An older node stops at this log entry. No client is evicted before a cluster is initialised, because fewer than
+//! `MAX_CLIENTS` writes are accepted until then.
 
 use std::collections::BTreeMap;
 
@@ -27,10 +27,10 @@ pub(super) const MAX_CLIENTS: usize = 10_000;
 /// The sessions of the most recently active clients.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Sessions {
-    /// Always `MAX_CLIENTS`, except in simulations.
+    /// Maximum number of sessions. Only simulations change it from `MAX_CLIENTS`.
     max_clients: usize,
     clients: BTreeMap<Bytes, Client>,
-    /// Client names by `last_used`, so the least recently used client comes first.
+    /// Client names, least recently used first. The key is the client's `last_used`.
     by_age: BTreeMap<u64, Bytes>,
     /// Logical clock for the least-recently-used order. It increases with each recorded request.
     clock: u64,
@@ -40,7 +40,7 @@ pub struct Sessions {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Client {
-    /// Value of the logical clock at the client's last recorded request.
+    /// Value of `Sessions::clock` at the client's latest request.
     pub(super) last_used: u64,
     /// Highest sequence number among this client's requests whose results are no longer stored.
     pub(super) highest_discarded: Option<u64>,
@@ -56,8 +56,8 @@ pub(super) struct AppliedRequest {
     pub(super) outcome: StoredOutcome,
 }
 
-/// The result of a request, kept to answer retries. It omits the key's value, which may be large. Failed conditions are kept too, so that a
-/// delayed duplicate cannot succeed after the client has received the failure.
+/// The result of a request, stored to answer retries. The key's value is omitted, because it may be large. Failures are stored too, so that
+/// a delayed duplicate of a failed request cannot succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoredOutcome {
     Set { version: u64 },
@@ -178,7 +178,7 @@ impl Sessions {
         self.forgotten.is_some()
     }
 
-    /// Returns the number of evicted clients for which a hash of the name is stored.
+    /// Returns the number of evicted client names that are stored as hashes.
     pub fn forgotten_names(&self) -> usize {
         self.forgotten.as_ref().map_or(0, Forgotten::len)
     }
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn old_request_is_recognised_after_its_result_is_discarded() {
+    fn retry_is_detected_even_after_result_is_discarded() {
         let mut sessions = Sessions::default();
         let last = SESSION_WINDOW as u64 + 1;
         for sequence in 1..=last {

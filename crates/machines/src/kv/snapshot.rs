@@ -56,10 +56,10 @@ const WITHOUT_FORGOTTEN: u8 = 1;
 /// Maximum number of evicted client names in a snapshot: all full batches, plus one batch that is still being filled.
 const MAX_FORGOTTEN: usize = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) - 1;
 
-/// Size of the header, without the fields of format 2.
+/// Size of the snapshot header in format 1. Format 2 adds more fields.
 pub(super) const HEADER_BYTES: usize = 1 + 8 + 9 + 8 + 4 + 8;
 
-/// Maximum encoded size of one client.
+/// Maximum encoded size of one client session.
 pub(super) const CLIENT_BYTES: usize = 1 + MAX_CLIENT_BYTES + 8 + 9 + 1 + 21 * SESSION_WINDOW;
 
 /// Encoded size of one key-value pair, excluding the bytes of the key and the value.

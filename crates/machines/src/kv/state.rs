@@ -13,7 +13,7 @@ use super::store::Store;
 use super::view::{View, ViewId};
 use crate::mutant;
 
-/// The replicated state, plus the point-in-time views of it that this node is reading for snapshots or backups.
+/// The replicated state, and this node's open views of it. A view freezes the state while a snapshot or backup is written.
 #[derive(Clone, Debug, Default)]
 pub struct State {
     store: Store,
@@ -41,7 +41,7 @@ impl State {
                 (outcome, change)
             }
             Known::Answered(outcome) if operation.can_have(&outcome) => (outcome, None),
-            Known::Answered(_) => (Outcome::NameTaken, None), // a different operation with the same checksum
+            Known::Answered(_) => (Outcome::NameTaken, None), // the id was reused for a different operation, and the checksums collide
             Known::Failed => (self.fail_again(&operation), None),
             Known::Forgotten => (Outcome::Forgotten, None),
             Known::NameForgotten => (Outcome::NameForgotten, None),
@@ -68,8 +68,8 @@ impl State {
         }
     }
 
-    /// Returns the outcome for a retry of an operation whose condition failed on the first attempt. The retry always fails. It reports the
-    /// key's current value only if the condition is still false.
+    /// Returns the outcome for a retry of an operation whose condition failed. The retry fails too, even if the condition has become true.
+    /// The outcome includes the key's current value only if the condition is still false.
     fn fail_again(&self, operation: &Operation) -> Outcome {
         let (Operation::Set { key, condition, .. } | Operation::Delete { key, condition }) = operation else {
             return Outcome::FailedEarlier;
@@ -103,7 +103,8 @@ impl State {
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
     }
 
-    /// Returns this state with a new cluster id. The version jumps ahead, so that new writes cannot reuse versions of the old cluster.
+    /// Returns this state with a new cluster id. Increases the store version by a large step, so that new writes cannot reuse version
+    /// numbers of the old cluster.
     #[must_use]
     pub fn moved_to(mut self, cluster: u64) -> Self {
         self.store.skip_versions();

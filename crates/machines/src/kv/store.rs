@@ -25,7 +25,7 @@ pub struct Store {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Page {
-    /// Keys in order.
+    /// The keys and their values, sorted by key.
     pub items: Vec<(Bytes, Versioned)>,
     /// True if more keys follow this page.
     pub more: bool,
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn listing_ends_page_at_byte_limit() {
+    fn key_listing_is_split_at_byte_limit() {
         let mut store = Store::default();
         let value = Bytes::from(vec![b'x'; 1 << 20]);
         for number in 0..8 {

@@ -125,7 +125,7 @@ proptest! {
     fn retried_request_changes_nothing(
         requests in proptest::collection::vec((0u8..30, 0u64..8, any::<bool>()), 1..30),
     ) {
-        // The test uses only eight sequence numbers, so that all outcomes fit into the session window.
+        // Use only eight sequence numbers, because the store remembers only eight outcomes per client.
         let mut state = State::default();
         let (mut first, mut applied) = (std::collections::BTreeMap::new(), Vec::new());
         for (key, sequence, conditional) in requests {
@@ -148,7 +148,7 @@ proptest! {
     }
 
     #[test]
-    fn truncated_or_extended_snapshot_is_rejected(before in requests(30), cut in any::<prop::sample::Index>()) {
+    fn snapshot_with_wrong_length_is_rejected(before in requests(30), cut in any::<prop::sample::Index>()) {
         let chunks = snapshot(&mut state_after(before));
         let whole: Vec<u8> = chunks.concat();
         let cut = cut.index(whole.len());
@@ -222,8 +222,9 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     }
 }
 
+/// All writes fail their condition, so the store version does not change, and a new client cannot choose a higher `since`.
 #[test]
-fn new_client_is_accepted_after_evictions_in_unchanged_store() {
+fn new_client_is_accepted_after_others_are_evicted() {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
     state.apply(SessionRequest::once(set("lock", "somebody")));
@@ -267,7 +268,7 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
 }
 
 #[test]
-fn request_is_rejected_if_it_reuses_id_of_another() {
+fn request_id_cannot_be_reused_for_different_write() {
     let mut state = State::default();
     state.apply(with_session("c", 1, set("k", "1")));
     assert_eq!(state.apply(with_session("c", 1, set("k", "2"))), (Outcome::NameTaken, None));
@@ -301,7 +302,7 @@ fn deletion_with(target: u32) -> Operation {
     deletion(end)
 }
 
-/// A `Delete` must not return the stored outcome of an earlier `Set`, because the caller could panic on this impossible outcome.
+/// If a `Delete` reuses the id of a `Set`, it must not get the stored outcome of that `Set`. The caller could panic on such an outcome.
 #[test]
 fn reused_request_id_is_detected_despite_checksum_collision() {
     let mut state = State::default();
@@ -313,7 +314,7 @@ fn reused_request_id_is_detected_despite_checksum_collision() {
 }
 
 #[test]
-fn error_names_both_versions_if_snapshot_format_is_newer() {
+fn snapshot_in_newer_format_is_rejected() {
     let mut bytes = snapshot(&mut State::default()).concat();
     bytes[0] = FORMAT + 1;
     let error = restore([Bytes::from(bytes)]).unwrap_err();
@@ -322,7 +323,7 @@ fn error_names_both_versions_if_snapshot_format_is_newer() {
 }
 
 #[test]
-fn decoder_does_not_trust_key_count_in_snapshot_header() {
+fn snapshot_with_false_key_count_is_rejected() {
     let mut bytes = snapshot(&mut State::default()).concat();
     let keys = bytes.len() - 13; // offset of the 8-byte key count, which is followed by 5 more header bytes
     bytes[keys..keys + 8].fill(0xff);

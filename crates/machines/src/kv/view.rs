@@ -1,4 +1,4 @@
-//! Views: the state as of one moment, read one chunk at a time while writes continue.
+//! A view is a frozen image of the replicated state. It is read one chunk at a time while writes continue.
 //!
 //! Opening a view copies only the sessions and the newest batch of evicted client names. Keys are copied on write: before a key changes,
 //! its old value is saved in every view that has not yet read this key. A view therefore never holds more than the original state.
@@ -28,7 +28,7 @@ pub(super) struct View {
     old_values: BTreeMap<Bytes, Option<Versioned>>,
 }
 
-/// How far the keys have been read.
+/// The read position of a view among the keys.
 #[derive(Clone, Debug)]
 enum Cursor {
     Start,

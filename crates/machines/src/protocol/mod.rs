@@ -117,7 +117,7 @@ impl Debug for Time {
 
 pub trait Protocol: Sized {
     type Peer: Copy + Ord + Debug;
-    /// A message between nodes, as a typed value and not as bytes.
+    /// A decoded message between nodes.
     type Message: Clone + Debug;
     /// A request from the local application.
     type Command: Debug;
@@ -131,7 +131,7 @@ pub trait Protocol: Sized {
     /// Handles one input at time `now`, and appends the resulting effects to `out` in order.
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>);
 
-    /// Returns the approximate size of a record on disk. The size is used to keep each disk write short.
+    /// Returns the approximate size of a record on disk. The caller uses it to limit the size of each disk write.
     fn record_bytes(_record: &Self::Record) -> usize {
         0
     }
@@ -146,7 +146,7 @@ pub enum Input<P: Protocol> {
     /// The first input after construction or recovery.
     Started,
     Received {
-        /// The sender, as identified by the transport and not by the content of the message.
+        /// The sender. The transport determines this value, so it does not depend on the content of the message.
         from: P::Peer,
         message: P::Message,
     },
@@ -176,8 +176,8 @@ pub enum Effect<P: Protocol> {
     CancelTimer(P::Timer),
     /// Report an event to the local application.
     Emit(P::Event),
-    /// Send this message at once, but only if a disk write is holding back the normal messages. Otherwise drop it, because the next normal
-    /// message makes it redundant.
+    /// Send this message immediately if other messages are waiting for a disk write. If no write is pending, drop the message, because the
+    /// next regular message makes it redundant.
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),

@@ -8,7 +8,7 @@ use super::state::Raft;
 use super::types::{Entry, Index};
 use crate::protocol::Effects;
 
-/// Delay between two batches of applied entries, so that the node can handle messages from peers and clients.
+/// Delay after applying a batch of log entries. It lets the node handle messages from peers and clients before the next batch.
 pub(super) const APPLY_PAUSE: Duration = Duration::from_micros(1);
 
 impl Raft {

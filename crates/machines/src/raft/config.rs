@@ -15,12 +15,12 @@ use crate::node_id::NodeId;
 /// Maximum number of unacknowledged AppendEntries messages per follower. This is enough to keep a high-latency link busy. Even at full
 /// size, these messages fill only half of the send queue (`LINK_QUEUE_BYTES`).
 const APPEND_WINDOW: usize = 16;
-/// Maximum unacknowledged bytes per follower. This is one second at 64 Mbit/s, so data lost with a connection is resent quickly.
+/// Maximum unacknowledged bytes per follower. Resending this much after a broken connection takes one second at 64 Mbit/s.
 const APPEND_WINDOW_BYTES: usize = 8 << 20;
 /// Bytes of log entries that stay in memory after a snapshot has replaced them, so that a slightly lagging follower needs no snapshot.
 const RETAINED_BYTES: usize = 4 << 20;
-/// Maximum bytes of log entries kept in memory, counting 16 bytes plus the command for each entry. Entries that a follower is about to
-/// receive are exempt. Without this limit, the log could grow as large as the application's data between two snapshots.
+/// Maximum size of the log in memory, counting each entry as its command plus 16 bytes. The log may exceed the limit to keep entries that a
+/// follower still needs. Without a limit, the log could grow as large as the application's data between two snapshots.
 const LOG_MEMORY_BYTES: usize = 64 << 20;
 /// Maximum number of entries applied in one step. This takes a few milliseconds, much less than a heartbeat interval.
 const APPLY_BATCH: u64 = 4096;
@@ -41,7 +41,7 @@ pub struct Config {
     /// Run a pre-vote before each election (thesis §9.6).
     pub pre_vote: bool,
     /// Enables two rules: a leader steps down if no majority responds (thesis §6.2), and a follower does not vote while it is in contact
-    /// with a leader (thesis §4.2.3). Without the first rule, the second could leave the cluster unavailable.
+    /// with a leader (thesis §4.2.3). The second rule alone could leave the cluster unavailable.
     pub check_quorum: bool,
     /// Size at which an AppendEntries message or a disk record counts as full. A single entry may exceed this size.
     pub max_append_bytes: usize,
@@ -53,7 +53,8 @@ pub struct Config {
     pub memory_bytes: usize,
     /// Maximum number of entries that are applied in one step.
     pub apply_batch: u64,
-    /// Maximum time that proposals wait to form a batch while earlier entries are uncommitted. Zero disables the wait.
+    /// Maximum time for which the leader collects new proposals into one batch while earlier entries are uncommitted. Zero disables the
+    /// delay.
     pub batch_delay: Duration,
     /// Maximum delay before a new commit index is written to disk. After a restart, the node can apply entries up to that index without
     /// contacting a majority. With zero, the commit index is never written.
@@ -77,10 +78,10 @@ pub enum ConfigError {
     )]
     HeartbeatTooSlow {
         heartbeat: Duration,
-        /// The lower end of the election timeout.
+        /// The minimum election timeout.
         election: Duration,
     },
-    /// The election timeout is not a range, so split votes could repeat for ever.
+    /// The election timeout is a fixed value instead of a range, so split votes could repeat for ever.
     #[error(
         "the election timeout must be a range such as 150ms..300ms, so that candidates do not collide, and not {:?}..{:?}",
         .0.start(),
@@ -89,7 +90,7 @@ pub enum ConfigError {
     NoSpread(RangeInclusive<Duration>),
 }
 
-/// Hashes only the node id. The settings never change, so the id is enough for the model checker.
+/// Hashes only the node id. The settings never change, so the model checker does not need them to tell states apart.
 impl Hash for Config {
     fn hash<H: Hasher>(&self, hasher: &mut H) {
         self.id.hash(hasher);

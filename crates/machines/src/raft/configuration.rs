@@ -42,7 +42,7 @@ pub enum Change {
 pub enum Refusal {
     #[error("this node is not the leader")]
     NotLeader,
-    /// The new leader has not yet committed an entry of its term (thesis §4.1, with the fix for the bug that was found in 2015).
+    /// The leader has not yet committed an entry in its current term (thesis §4.1, as corrected in 2015).
     #[error("the leader has just been elected and is not ready yet: try again in a moment")]
     NotReady,
     /// Another membership change or a leadership transfer is in progress.
@@ -56,10 +56,10 @@ pub enum Refusal {
     /// The change would remove the last voter.
     #[error("it is the only voter")]
     LastVoter,
-    /// The chosen successor is unreachable, or is not a voting follower.
+    /// The target of a leadership transfer is unreachable, or is not a voting follower.
     #[error("it is not a voter that is connected to the leader")]
     CannotLead,
-    /// The chosen node did not take over within an election timeout.
+    /// The target of a leadership transfer did not become the leader within an election timeout.
     #[error("it did not take over the leadership in time")]
     NotTakenOver,
 }

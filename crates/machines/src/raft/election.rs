@@ -89,7 +89,7 @@ impl Raft {
             self.set_hard_state(HardState { voted_for: Some(from), ..self.hard_state }, out);
             out.set_timer(Timer::Election, self.election_timeout());
         }
-        // A grant carries the requested term, even for a pre-vote. A rejection carries this node's term.
+        // A granted vote or pre-vote is sent with the candidate's requested term. A rejection is sent with this node's term.
         let term = if granted { term } else { self.term() };
         out.send(from, Message { term, body: Body::Vote { ballot, granted } });
     }
@@ -178,8 +178,8 @@ impl Raft {
         }
     }
 
-    /// Returns true if a message from the leader arrived within the minimum election timeout (thesis §4.2.3). Also returns true on the
-    /// leader itself, which would have stepped down if it had lost its majority.
+    /// Returns true if a message from the leader arrived within the minimum election timeout (thesis §4.2.3). Also returns true if this
+    /// node is the leader, because a leader steps down when it loses its majority.
     pub(super) fn has_active_leader(&self, now: Time) -> bool {
         self.config.check_quorum
             && !mutant!("no_stickiness")

@@ -77,7 +77,7 @@ pub fn committed_agree(a: &Raft, b: &Raft) -> Result<(), String> {
     }
 }
 
-/// Returns the indices up to `last` that neither log has compacted.
+/// Returns the log indices up to `last` that are still in memory on both nodes.
 fn kept_by_both(a: &Raft, b: &Raft, last: Index) -> RangeInclusive<u64> {
     a.log.first_index().max(b.log.first_index()).0..=last.0
 }

@@ -62,7 +62,7 @@ impl Log {
         if index == self.base.index { Some(self.base) } else { self.get(index).map(|entry| entry.position) }
     }
 
-    /// Returns true if the log contains the entry at `position`. All earlier entries then match too (Raft §5.3).
+    /// Returns true if the log has an entry with this index and term. Logs that share an entry are equal up to that entry (Raft §5.3).
     pub fn contains(&self, position: Position) -> bool {
         self.position(position.index) == Some(position)
     }
@@ -123,7 +123,7 @@ impl Log {
         Index(self.base.index.0 + place + 1)
     }
 
-    /// Returns the index of the last entry of `term`. This may be the last compacted entry.
+    /// Returns the index of the last entry with this `term`. Also considers the last compacted entry.
     pub fn last_index_of(&self, term: Term) -> Option<Index> {
         let index = self.first_index_not_before(term.next()).prev();
         (self.position(index)?.term == term && index > Index(0)).then_some(index)

@@ -42,8 +42,8 @@ impl Raft {
         }
     }
 
-    /// Checks that a membership change is allowed: the leader must have committed an entry of its term, and no other change may be pending.
-    /// Otherwise two disjoint majorities could exist (thesis §4.1).
+    /// Checks that a membership change is allowed. The leader must have committed an entry in its current term, and no other change may be
+    /// pending. Without these rules, two disjoint majorities could exist (thesis §4.1).
     fn may_change(&self) -> Result<(), Refusal> {
         match &self.role {
             Role::Leader(leader)
@@ -109,7 +109,8 @@ impl Raft {
         }
     }
 
-    /// If this leader's own removal is committed, sends `TimeoutNow` to the best successor and steps down (thesis §4.2.2).
+    /// Steps down if this node is the leader and its removal is committed. First asks the best successor to start an election (thesis
+    /// §4.2.2).
     pub(super) fn leave_if_removed(&mut self, out: &mut Effects<Self>) {
         let is_committed = self.log.configuration_position().index <= self.commit_index;
         if matches!(self.role, Role::Leader(_)) && is_committed && !self.configuration().is_voter(self.config.id) {

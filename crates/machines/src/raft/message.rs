@@ -25,7 +25,7 @@ pub enum Body {
     },
     /// The response to [`Body::RequestVote`].
     Vote {
-        /// Copied from the request.
+        /// Whether the request was for a vote or a pre-vote.
         ballot: Ballot,
         granted: bool,
     },
@@ -33,13 +33,13 @@ pub enum Body {
     Append(Append),
     /// The response to [`Body::Append`].
     Appended {
-        /// Copied from the append.
+        /// The `round` of the `Append` message that this response answers.
         round: Round,
         outcome: AppendOutcome,
     },
     /// A heartbeat that the leader sends while a disk write delays its `Append` messages. It carries no information about the log.
     Heartbeat {
-        /// Number of the leader's latest leadership check for reads.
+        /// Sequence number that lets the leader match responses to waiting reads (thesis §6.4).
         round: Round,
     },
     /// Acknowledges a heartbeat without waiting for the follower's disk. It carries no information about the log.
@@ -101,11 +101,12 @@ pub struct Append {
     pub entries: Vec<Entry>,
     /// The leader's commit index.
     pub commit: Index,
-    /// Number of the leader's latest leadership check for reads. The follower repeats the number in its response.
+    /// Sequence number that lets the leader match responses to waiting reads (thesis §6.4). The follower copies it into its response.
     pub round: Round,
 }
 
-/// Sequence number of a leadership check within a term. The leader starts one such check for each batch of reads (thesis §6.4).
+/// Number of a round of heartbeats within a term. Before it serves a batch of reads, the leader sends one round to confirm that it is still
+/// the leader (thesis §6.4).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
 pub struct Round(pub u64);
 
@@ -118,8 +119,8 @@ pub enum AppendOutcome {
     Conflict {
         /// The `prev` of the rejected append.
         prev: Position,
-        /// Index at which the leader may retry (Raft §5.3, the optimisation at the end). This is the follower's first entry of `term`. If
-        /// the follower's log is too short, it is the index after the last entry.
+        /// Index from which the leader should resend (Raft §5.3). This is the index of the follower's first entry with `term`. If the
+        /// follower's log is too short, it is the index after the follower's last entry.
         first: Index,
         /// Term of the follower's entry at the index of `prev`. `None` if the follower's log is too short.
         term: Option<Term>,
@@ -141,7 +142,7 @@ pub enum Command {
     /// Transfer the leadership to another node (thesis §3.10). The result is [`Event::Refused`] or [`Event::SteppedDown`].
     Transfer {
         ticket: Ticket,
-        /// The successor. With `None`, the leader chooses the successor.
+        /// The node that should become the leader. With `None`, the current leader chooses one.
         to: Option<NodeId>,
     },
     /// Begin a snapshot of the applied state. The application must then send each `SnapshotChunk`, and finally `EndSnapshot`.
@@ -166,8 +167,8 @@ pub enum Command {
 pub enum Event {
     /// These entries are committed, and the application must apply them in order. Entries may be reported again after a restart.
     Committed(Vec<Entry>),
-    /// This node, as the leader, appended the command at `position`. The command is committed if an entry with exactly this position is
-    /// committed. The command is lost if an entry of another term is committed at the same index.
+    /// The leader has appended the command at `position`, but has not committed it yet. The command is lost if an entry of another term is
+    /// committed at that index.
     Proposed { ticket: Ticket, position: Position },
     /// The application may serve these reads from its applied state; the result is linearizable.
     ReadReady { tickets: Vec<Ticket> },

@@ -78,12 +78,12 @@ impl Raft {
         let is_prevote_grant = matches!(body, Body::Vote { ballot: Ballot::PreVote, granted: true });
 
         if matches!(body, Body::RequestVote { transfer: false, .. }) && self.has_active_leader(now) {
-            // Ignore the request and its term, so that a node that rejoins after a partition cannot depose the leader (thesis §4.2.3).
+            // Ignore the vote request and its term. A node that rejoins after a partition must not depose a working leader (thesis §4.2.3).
             tracing::debug!("no vote for {from} in term {term}: this node has a leader in term {}", self.term());
             return;
         }
         if term > self.term() && !is_prevote && !is_prevote_grant {
-            // A newer term turns every role into a follower (Raft, Figure 2, all servers).
+            // A node that sees a newer term becomes a follower (Raft, Figure 2, all servers).
             self.become_follower(term, None, out);
         }
         if term < self.term() && !(mutant!("old_leader_followed") && matches!(body, Body::Append(_))) {

@@ -15,22 +15,22 @@ pub struct Progress {
     /// The follower's log is known to match the leader's log up to this index: `0 <= match_index < next_index`.
     pub match_index: Index,
     pub flow: Flow,
-    /// Number of the latest leadership check for reads that the follower has acknowledged.
+    /// The latest round of heartbeats that the follower has acknowledged. Used to confirm reads.
     pub round: Round,
     /// Time of the last response of any kind from the follower.
     pub heard: Time,
     /// Time of the last response to an append or a snapshot chunk. Unlike heartbeat replies, these responses wait for the follower's disk.
     pub answered: Time,
-    /// True if the follower has recently responded, also to a message that needed its disk. Only such a follower is sent a snapshot.
+    /// True if the follower has recently responded and its disk has not stalled. The leader sends snapshots only to such followers.
     pub reachable: bool,
     /// Progress towards promotion to a voter, if the follower is a learner.
     pub catching_up: CatchingUp,
 }
 
-/// One catch-up round of a learner. The round ends when the learner has replicated the log up to `target` (thesis §4.2.1).
+/// One round of bringing a non-voting member up to date. The round ends when that member has the log up to `target` (thesis §4.2.1).
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CatchingUp {
-    /// The leader's last entry when the round began.
+    /// Index of the leader's last entry at the start of this catch-up round.
     pub target: Index,
     pub since: Time,
 }
@@ -40,7 +40,7 @@ pub struct CatchingUp {
 pub enum Flow {
     /// The leader does not know where the logs match, so it sends one append at a time until the follower accepts one.
     Probe {
-        /// True while an append is in flight. A lost append needs no retry, because the next heartbeat also probes the follower's log.
+        /// True while an `Append` message is in flight. If it is lost, the next heartbeat checks the follower's log instead.
         awaiting: bool,
     },
     /// The logs match, so the leader sends several appends without waiting for responses.
@@ -56,7 +56,7 @@ pub enum Flow {
 /// A snapshot that the leader is sending to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Install {
-    /// Number of the chunk that is in flight, or that the leader has requested from the application.
+    /// Number of the current chunk. The chunk is either in flight, or the application has yet to provide it.
     pub number: u64,
     /// The last entry that the snapshot replaces. `None` until the application has provided chunk 0.
     pub last: Option<Position>,
@@ -142,8 +142,8 @@ impl Progress {
         self.next_index = self.next_index.max(index.next());
         let can_pipeline = match &mut self.flow {
             Flow::Probe { .. } => true,
-            // The follower also acknowledges heartbeats while it receives a snapshot. The transfer ends only when the acknowledged index
-            // reaches the snapshot's last entry.
+            // The follower also acknowledges heartbeats during a snapshot transfer. An acknowledgement therefore ends the transfer only if
+            // it covers the snapshot's last entry.
             Flow::Snapshot(install) => install.last.is_some_and(|last| index >= last.index),
             Flow::Replicate { in_flight, bytes } => {
                 while let Some((_, size)) = in_flight.pop_front_if(|(last, _)| *last <= index) {

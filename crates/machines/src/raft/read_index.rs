@@ -14,7 +14,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
 impl Raft {
-    /// Queues a read until the next leadership check. Drops the read if no leader is known.
+    /// Queues a read until the leader has confirmed its leadership. Drops the read if no leader is known.
     pub(super) fn read(&mut self, ticket: Ticket, out: &mut Effects<Self>) {
         match &mut self.role {
             Role::Leader(leader) => leader.reads.pending.push(Reader::Local(ticket)),
@@ -26,7 +26,7 @@ impl Raft {
         Self::flush_soon(out);
     }
 
-    /// Queues a follower's `ReadIndex` request until the next leadership check.
+    /// Queues a follower's `ReadIndex` request until a majority has confirmed that this node is still the leader.
     pub(super) fn on_read_index(&mut self, from: NodeId, request_id: u64, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.reads.pending.push(Reader::Follower { node: from, request_id });
@@ -34,8 +34,9 @@ impl Raft {
         }
     }
 
-    /// Starts one leadership check for all pending reads. Returns false if no reads are pending. Also returns false until an entry of this
-    /// term is committed, because a new leader's commit index may be out of date (Raft §8).
+    /// Assigns all pending reads to a new round of heartbeats, which confirms that this node is still the leader. Returns false if no reads
+    /// are pending. Also returns false if no entry of this term is committed yet, because the commit index may then be out of date (Raft
+    /// §8).
     pub(super) fn open_read_round(&mut self) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let reads = &mut leader.reads;

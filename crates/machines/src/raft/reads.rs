@@ -9,12 +9,11 @@ use crate::protocol::Time;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub(super) struct LeaderReads {
-    /// Number of the latest leadership check.
+    /// Number of the latest round of heartbeats that was sent to confirm reads.
     pub(super) round: Round,
-    /// Reads that wait for the next leadership check to start.
+    /// Reads that wait for the next round of heartbeats.
     pub(super) pending: Vec<Reader>,
-    /// Leadership checks that a majority has not confirmed yet, oldest first. Each has the commit index at its start, and the waiting
-    /// reads.
+    /// Rounds of heartbeats that no majority has acknowledged yet, oldest first. Each holds the commit index at its start and its reads.
     pub(super) rounds: VecDeque<(Round, Index, Vec<Reader>)>,
 }
 
@@ -26,8 +25,7 @@ pub(super) enum Reader {
 }
 
 impl LeaderReads {
-    /// Removes all reads, and returns the ids of those that this node's application requested. Followers cancel their own reads when they
-    /// notice the change of leader.
+    /// Removes all waiting reads, and returns the ids of the local ones. Followers cancel their own reads when they see the leader change.
     pub(super) fn take_local(&mut self) -> Vec<Ticket> {
         let waiting = self.rounds.drain(..).flat_map(|(_, _, readers)| readers).chain(self.pending.drain(..));
         waiting

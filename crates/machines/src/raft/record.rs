@@ -21,8 +21,8 @@ pub enum Record {
     /// Appends consecutive entries. They replace all existing entries at the same or higher indices.
     Append(Vec<Entry>),
     SnapshotBegin(Checkpoint),
-    /// The log entries that are newer than the snapshot, written again directly after `SnapshotBegin`. Unlike `Append`, this record does
-    /// not truncate the current log, so a crash while they are written loses no entries.
+    /// A copy of the log entries that are newer than the snapshot. It is written directly after `SnapshotBegin`. Unlike `Append`, this
+    /// record does not truncate the current log, so a crash during the write loses no entries.
     SnapshotTail(Vec<Entry>),
     /// A chunk of the snapshot in progress.
     SnapshotChunk(Bytes),

@@ -78,13 +78,13 @@ impl Raft {
         for (ticket, position) in tickets {
             out.emit(Event::Proposed { ticket, position });
         }
-        self.advance_commit(out); // With a single voter, this commits at once, so it must follow the `Proposed` events.
+        self.advance_commit(out); // Must come after the `Proposed` events, because a single voter commits immediately.
         self.confirm_reads(out); // With a single voter, no response will arrive to confirm the reads.
     }
 
-    /// Returns true if the queued proposals should wait until the earlier entries are committed. Proposals that arrive during the wait then
-    /// share one append, one disk write and one response per follower (like Nagle's algorithm, RFC 896). The wait lasts at most
-    /// [`Config::batch_delay`](super::Config::batch_delay), even if the followers are far away.
+    /// Returns true if queued proposals should be delayed until the earlier entries are committed. Delayed proposals share one message and
+    /// one disk write per follower (like Nagle's algorithm, RFC 896). The delay is at most
+    /// [`Config::batch_delay`](super::Config::batch_delay).
     fn should_delay_batch(&mut self, now: Time, out: &mut Effects<Self>) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         if leader.proposals.is_empty() || self.commit_index == self.log.last().index {
@@ -126,8 +126,8 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         while progress.next_index <= self.log.last().index && !matches!(progress.flow, Flow::Snapshot(_)) {
-            // Check whether the follower needs a snapshot before checking the in-flight limits. Lost appends cannot be resent after
-            // compaction, so they would count as in flight for ever.
+            // The check for a needed snapshot must come before the check of the in-flight limits. After compaction, lost `Append` messages
+            // cannot be resent, so they would count as in flight for ever.
             if mutant!("full_window_stays_full") && progress.room(self.config.window).is_none() {
                 return;
             }
@@ -151,8 +151,8 @@ impl Raft {
         // If the previous entry is compacted, use `Position::ORIGIN`. It matches every log, so the follower simply acknowledges.
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
-        // The append waits for the disk, because its commit index may cover entries that are not durable yet. Send a plain heartbeat in the
-        // meantime. Skip this if the leader is the only voter, because its term may then not be durable yet.
+        // The `Append` is sent only after pending disk writes, because its commit index may cover entries that are not durable yet. Until
+        // then, send a plain heartbeat. A single voter must not do so, because its term may not be durable yet.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -171,8 +171,8 @@ impl Raft {
             progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
             responsive.extend(is_responsive.then_some(*peer));
         }
-        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks may have stalled too, but a leader
-        // with a stalled disk cannot send entries to test them.
+        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks may have stalled too, but this
+        // node cannot find that out, because it cannot send entries.
         let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -332,8 +332,8 @@ impl Raft {
             );
             self.conflict_at(prev)
         };
-        // `Appended` must wait for the disk, so answer a heartbeat at once with `HeartbeatReply`. This node need not persist the leader's
-        // term first, because the nodes that elected the leader have persisted it.
+        // The `Appended` response waits for pending disk writes, so also send an immediate `HeartbeatReply`. This is safe even if the
+        // leader's term is not on this node's disk yet, because the nodes that elected the leader have persisted it.
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }

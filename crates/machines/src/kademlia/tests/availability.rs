@@ -1,4 +1,4 @@
-//! Tests that items stay available while the network changes, and that the reported copies exist.
+//! Tests that DHT items stay available while nodes join and leave, and that a put reports the true number of copies.
 
 use std::time::Duration;
 
@@ -93,7 +93,7 @@ fn item_keeps_its_expiry_time_when_copied_to_new_node() {
 }
 
 #[test]
-fn search_finds_item_stored_beyond_closest_nodes() {
+fn search_finds_item_on_distant_node() {
     let mut net = Net::with_nodes(40);
     let holder = by_distance(&net, &item(0))[20];
     let asker = client(&mut net, at(1));
@@ -104,7 +104,7 @@ fn search_finds_item_stored_beyond_closest_nodes() {
 }
 
 #[test]
-fn search_waits_for_a_slow_node_but_not_for_ever() {
+fn search_waits_limited_time_for_slow_node() {
     let mut net = Net::with_nodes(8);
     let asker = client(&mut net, at(1));
     net.put(asker, &version(1, b"old"));
@@ -122,7 +122,7 @@ fn search_waits_for_a_slow_node_but_not_for_ever() {
 }
 
 #[test]
-fn put_counts_only_copies_that_it_can_read_back() {
+fn copy_is_not_counted_if_it_cannot_be_read_back() {
     let mut net = Net::with_nodes(3);
     let asker = client(&mut net, at(1));
     net.tamper = |from, reply| reply.item = reply.item.take().filter(|_| from != at(2));
@@ -131,7 +131,7 @@ fn put_counts_only_copies_that_it_can_read_back() {
 }
 
 #[test]
-fn put_reaches_all_nodes_even_if_they_share_ip_address() {
+fn item_is_stored_on_nodes_that_share_ip_address() {
     let mut net = Net::with_nodes(0);
     let public = |port: u8| Endpoint::new([203, 0, 113, 1].into(), port.into());
     (1..=6).for_each(|port| net.start(public(port), Config { contacts: vec![public(1)], ..config(port) }));
@@ -141,7 +141,7 @@ fn put_reaches_all_nodes_even_if_they_share_ip_address() {
 }
 
 #[test]
-fn update_reaches_all_copies_even_if_value_fills_datagram() {
+fn large_item_is_updated_on_all_nodes() {
     let mut net = Net::with_nodes(8);
     for seq in 1..=2 {
         let asker = client(&mut net, at(1));
@@ -163,7 +163,7 @@ fn node_rejects_new_items_when_its_storage_is_full() {
 }
 
 #[test]
-fn put_succeeds_even_if_few_nodes_accept_writes() {
+fn item_is_stored_even_if_most_nodes_reject_writes() {
     let mut net = Net::with_nodes(100);
     net.tamper = |from, reply| reply.token = reply.token.take().filter(|_| [at(17), at(51), at(88)].contains(&from));
     for number in 0..10 {
@@ -174,7 +174,7 @@ fn put_succeeds_even_if_few_nodes_accept_writes() {
 }
 
 #[test]
-fn put_omits_compare_and_swap_if_node_lacks_item() {
+fn write_is_unconditional_if_node_has_no_earlier_version() {
     let mut net = Net::with_nodes(3);
     let asker = client(&mut net, at(1));
     let mut places = net.get(asker, &version(1, b"")).places;
@@ -189,7 +189,7 @@ fn put_omits_compare_and_swap_if_node_lacks_item() {
 }
 
 #[test]
-fn only_first_query_requests_both_ipv4_and_ipv6_nodes() {
+fn only_first_query_asks_for_both_address_families() {
     let mut net = Net::with_nodes(20);
     net.start(at(99), Config { read_only: true, networks: vec![(Family::V4, None), (Family::V6, None)], ..config(99) });
     net.command(at(99), Command::Bootstrap(vec![at(1)]));

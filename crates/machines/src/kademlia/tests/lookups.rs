@@ -37,7 +37,7 @@ fn queried_contact(next: LookupQuery) -> Option<Contact> {
 }
 
 #[test]
-fn attacker_with_one_ip_address_displaces_only_one_node() {
+fn lookup_returns_only_one_node_per_ip_address() {
     let honest: Vec<_> = (1..=8).map(|host| node(100 + host, host, 1)).collect();
     let liars: Vec<_> = (1..=16).map(|port| node(port as u8, 99, port)).collect();
     let mut lookup = Lookup::new(TARGET, honest.clone(), &[], false);
@@ -46,7 +46,7 @@ fn attacker_with_one_ip_address_displaces_only_one_node() {
 }
 
 #[test]
-fn lookup_finds_node_even_if_first_given_wrong_address() {
+fn lookup_finds_node_after_trying_wrong_address() {
     let (honest, wrong_listing) = (node(5, 1, 1), node(5, 2, 2));
     let mut lookup = Lookup::new(TARGET, vec![wrong_listing, node(50, 3, 3)], &[], false);
     let responder = |next: LookupQuery| queried_contact(next).filter(|contact| contact.at != wrong_listing.at);

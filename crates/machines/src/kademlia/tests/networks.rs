@@ -105,7 +105,7 @@ fn item_expires_unless_renewed() {
 }
 
 #[test]
-fn routing_table_drops_node_only_while_it_is_offline() {
+fn offline_node_leaves_routing_table_until_it_returns() {
     let mut net = Net::with_nodes(10);
     net.offline.extend([at(2), at(3)]);
     net.run(Duration::from_secs(40 * 60));
@@ -117,7 +117,7 @@ fn routing_table_drops_node_only_while_it_is_offline() {
 }
 
 #[test]
-fn dead_bootstrap_address_does_not_block_join() {
+fn node_joins_despite_unreachable_bootstrap_address() {
     let mut net = Net::with_nodes(3);
     net.start(at(9), config(9));
     net.command(at(9), Command::Bootstrap(vec![at(200)])); // no node has this address

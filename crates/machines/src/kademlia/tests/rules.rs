@@ -43,7 +43,7 @@ fn token(node: &mut Bench<Kademlia>, from: Endpoint, target: Id) -> Bytes {
 }
 
 #[test]
-fn write_token_is_bound_to_address_item_and_time() {
+fn write_token_is_rejected_if_misused_or_expired() {
     let mut node = node();
     let item = Item::immutable("1:a".into());
     let token = token(&mut node, at(2), item.target());
@@ -124,7 +124,7 @@ fn responses_are_rate_limited_per_public_address() {
 }
 
 #[test]
-fn compare_and_swap_is_checked_even_if_item_is_unchanged() {
+fn identical_item_is_rejected_if_expected_version_is_wrong() {
     let mut node = node();
     let item = Item::mutable(&ed25519_dalek::SigningKey::from_bytes(&[7; 32]), "".into(), 5, "1:a".into());
     let token = token(&mut node, at(2), item.target());
@@ -153,7 +153,7 @@ fn error_response_is_never_longer_than_query() {
 }
 
 #[test]
-fn datagram_exceeds_1024_bytes_only_if_it_carries_item() {
+fn datagrams_without_item_fit_in_1024_bytes() {
     let mut net = Net::with_nodes(30);
     let key = ed25519_dalek::SigningKey::from_bytes(&[7; 32]);
     for length in (0..=995).step_by(71) {
