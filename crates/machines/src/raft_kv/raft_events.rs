@@ -96,7 +96,7 @@ impl RaftKv {
             should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
-                    // Only after applying its no-op has a new leader applied all earlier entries, and knows if the cluster is initialised.
+                    // A new leader learns whether the cluster is initialised when it applies its no-op, as all older entries come first.
                     let is_current_term = entry.position.term == self.raft.hard_state().current_term;
                     init |= is_current_term && self.raft.role() == RoleName::Leader && self.should_init_cluster();
                     None
