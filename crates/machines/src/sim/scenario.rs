@@ -23,21 +23,20 @@ use super::trace::{Keep, Moment};
 use super::world::{Occurrence, Spawn, World};
 use crate::protocol::{Protocol, Time};
 
-/// Maximum number of steps per node and virtual second. More steps count as a livelock. A busy node needs less than a fifth of this.
+/// A node may take this many steps per second of virtual time before a livelock is reported. Busy nodes need less than a fifth of this.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
 
 /// The type that identifies a node in scenario `S`.
 pub type PeerOf<S> = <<S as Scenario>::Machine as Protocol>::Peer;
 
-/// The simulated test of a protocol. `Display` prints the parameters that the seed has chosen. Each `String` error describes a violated
-/// property.
+/// The simulated test of a protocol. `Display` prints the test's random parameters. Each `String` error describes a violated property.
 pub trait Scenario: fmt::Display + Sized + 'static {
     /// The state machine that each node runs.
     type Machine: Observable;
     /// Statistics of one simulation. They are summed over all seeds.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// Kinds of faults that the scenario injects itself, in addition to those that the simulator injects.
+    /// Kinds of faults that are injected by the scenario rather than by the simulator.
     const OWN_FAULTS: &'static [Kind] = &[];
     /// Default number of nodes.
     const NODES: usize = 5;
@@ -45,7 +44,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     const MOST_NODES: usize = 99;
     /// Time limit for all nodes to recover after the faults end.
     const RECOVERY: Duration;
-    /// The words that a report uses for a successful recovery, such as "served a write".
+    /// Phrase that the report prints when the nodes have recovered, such as "served a write".
     const RECOVERED: &'static str = "recovered";
 
     /// Creates the scenario with random parameters. An implementation must call [`Draws::new`].
@@ -57,7 +56,7 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     /// Returns the initial nodes.
     fn peers(&self) -> Vec<PeerOf<Self>>;
 
-    /// Returns the function that creates the machine of a node.
+    /// Returns the function that creates a node's state machine.
     fn spawn(&self) -> Spawn<Self::Machine>;
 
     /// Returns the time at which [`act`](Self::act) must be called next.
@@ -88,8 +87,8 @@ pub trait Scenario: fmt::Display + Sized + 'static {
 
     fn figures(&self) -> Self::Figures;
 
-    /// Runs the simulation for one seed. Override this method with a call to [`perform`] to compile the simulation only once, in the
-    /// scenario's own crate, instead of in every calling crate.
+    /// Runs the simulation for one seed. To save compile time, override this method with a plain call to [`perform`]. The simulation is
+    /// then compiled once in the scenario's crate, not in every calling crate.
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
@@ -99,13 +98,13 @@ pub trait Scenario: fmt::Display + Sized + 'static {
 #[derive(Clone, Debug)]
 pub struct Plan {
     pub nodes: usize,
-    /// How long faults last, in virtual time.
+    /// Length of the phase in which faults are injected, in virtual time.
     pub faults_for: Duration,
     /// Enabled kinds of faults. `None` enables all kinds.
     pub faults: Option<Vec<Kind>>,
     /// Sync latencies of the disks, assigned to the nodes round-robin. If the list is empty, all disks are fast.
     pub disks: Vec<RangeInclusive<Duration>>,
-    /// Fixed values, by name, for parameters that are otherwise random. Each scenario defines which names it accepts.
+    /// Parameters that are set to a fixed value instead of a random one. Each scenario defines the valid parameter names.
     pub choices: BTreeMap<&'static str, String>,
     /// Level of detail of the trace.
     pub keep: Keep,
@@ -176,24 +175,24 @@ pub struct Violation {
     pub trace: Vec<Moment>,
 }
 
-/// A simulation that runs from a seed: any [`Scenario`], or a simulation of code that does not implement `Protocol`.
+/// A seeded simulation. Every [`Scenario`] implements this trait, and so can code that is not a `Protocol` state machine.
 pub trait Experiment: 'static {
     /// Statistics of one simulation. They are summed over all seeds.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;
 
-    /// The word that reports use for the participants, in the plural.
+    /// Plural noun for the simulated participants in reports.
     const PARTICIPANTS: &'static str = "nodes";
     /// Default number of participants.
     const COUNT: usize;
     /// Largest number of participants that is worth simulating.
     const MOST: usize;
-    /// The words that a report uses for a simulation that ended successfully.
+    /// Phrase that the report prints if the simulation succeeds.
     const DONE: &'static str;
 
     /// Returns all kinds of faults that this simulation can inject.
     fn faults() -> Vec<Kind>;
 
-    /// Describes the parameters that `seed` chooses.
+    /// Describes the random parameters that are derived from `seed`.
     fn draws(seed: u64, plan: &Plan) -> String;
 
     /// Runs the simulation for one seed, and stops at the first violated property.
@@ -242,7 +241,7 @@ pub fn perform<S: Scenario>(seed: u64, plan: &Plan) -> Result<Report<S::Figures>
     catch_panic(|| run.run_to_end(plan)).map_err(|what| Violation { what, trace: run.world.take_moments() })
 }
 
-/// Calls `run` and converts a panic into an error, so that a failed assertion in a machine is reported as a violation.
+/// Calls `run` and converts a panic into an error, so that a failed assertion is reported like any other violated property.
 pub fn catch_panic<T>(run: impl FnOnce() -> Result<T, String>) -> Result<T, String> {
     let panic_message = |panic: &(dyn Any + Send)| {
         let text = panic.downcast_ref::<&str>().map(|text| (*text).to_owned());

@@ -14,8 +14,8 @@ use super::trace::Keep;
 /// Seeds that are multiples of this number are simulated twice, to check that the simulation is deterministic.
 pub const DETERMINISM_EVERY: u64 = 10;
 
-/// Runs the seeds and passes each result to `each` in seed order, until `each` returns false. Uses fewer threads if the system cannot start
-/// all of them.
+/// Simulates each seed and passes the results to the callback `each` in seed order. Stops early if the callback returns false. Uses fewer
+/// threads than requested if the system cannot start them all.
 ///
 /// # Errors
 /// Fails if no thread can be started.
@@ -47,7 +47,7 @@ pub fn sweep<S: Experiment>(
             });
             match worker {
                 Err(error) if number == 0 => return Err(error),
-                Err(_) => break, // the threads that have started do all the work
+                Err(_) => break, // continue with fewer threads
                 Ok(_) => {}
             }
         }

@@ -123,14 +123,14 @@ impl Trace {
         self.step += 1;
     }
 
-    /// Adds the time and the text of an event to the hash.
+    /// Updates the trace's hash with an event's time and text.
     pub fn hash_in(&mut self, at: Time, text: fmt::Arguments<'_>) {
         if self.keep != Keep::Nothing {
             writeln!(self.hash, "{:?} {text}", at.since_epoch().as_micros()).expect("hashing cannot fail");
         }
     }
 
-    /// Records the event that `what` returns. Does nothing unless the mode is `Keep::Moments`.
+    /// Calls `what` to build an event, and records the event. Does nothing unless the mode is `Keep::Moments`.
     pub fn moment(&mut self, at: Time, what: impl FnOnce() -> What) {
         if self.keeps_moments() {
             self.moments.push(Moment { at: at.since_epoch(), step: self.step, what: what() });

@@ -14,14 +14,14 @@ use super::trace::{Flight, Keep, Loss, Moment, Trace, What};
 use crate::host::{self, Host};
 use crate::protocol::{Input, Protocol, Time};
 
-/// Random delay before a timer fires. The delay lets inputs accumulate, as in the queue of a real driver.
+/// Range of the random delay that is added to each timer. Inputs pile up during this delay, as they do outside the simulator.
 const TIMER_DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_micros(200);
 const DISK_LATENCY: RangeInclusive<Duration> = Duration::from_micros(50)..=Duration::from_micros(500);
 /// A message that takes longer than this counts as a delay fault.
 const USUAL_DELAY: Duration = Duration::from_millis(2);
 const SLOW_DISK_LATENCY: RangeInclusive<Duration> = Duration::from_millis(5)..=Duration::from_millis(200);
 
-/// Creates the machine of a node from its id, a random number and the records on its disk.
+/// Creates a node's state machine from the node's id, a random number and the records on the node's disk.
 pub type Spawn<P> = Box<dyn Fn(<P as Protocol>::Peer, u64, Vec<<P as Protocol>::Record>) -> P>;
 
 /// A deterministic simulation of nodes, their disks and the network.
@@ -34,7 +34,7 @@ pub struct World<P: Observable> {
     last_message_id: u64,
     spawn: Spawn<P>,
     peers: Vec<P::Peer>,
-    /// All peer ids seen so far, including ids that belong to no node. An id's position in this list gives its node number in the trace.
+    /// All peer ids seen so far, even those without a node. The trace numbers the peers by their position in this list.
     numbers: RefCell<Vec<P::Peer>>,
     nodes: BTreeMap<P::Peer, SimNode<P>>,
     cuts: BTreeSet<(P::Peer, P::Peer)>,
@@ -51,7 +51,7 @@ pub struct World<P: Observable> {
 /// An event that the simulator reports to the `Scenario`.
 #[derive(Debug)]
 pub enum Occurrence<P: Protocol> {
-    /// A machine emitted an event to its application.
+    /// A node's state machine emitted an event.
     Emitted { node: P::Peer, event: P::Event },
     /// Records have become durable on a node's disk.
     Durable { node: P::Peer, records: Vec<P::Record> },
@@ -67,7 +67,7 @@ struct SimNode<P: Protocol> {
     disk: Vec<P::Record>,
     /// The batch of records that is being written to the disk.
     writing: Option<Vec<P::Record>>,
-    /// Counter that increases at each start and crash of the node. Scheduled events carry this value, and are ignored if it has changed.
+    /// Incremented whenever the node starts or crashes, so that events scheduled before then can be recognised and ignored.
     boot: u64,
     paused_until: Time,
     /// True if the node is stopped permanently.
@@ -153,17 +153,17 @@ impl<P: Observable> World<P> {
         &self.peers
     }
 
-    /// Returns the machine of `node`, or `None` if the node is down.
+    /// Returns the state machine of `node`, or `None` if the node is down.
     pub fn machine(&self, node: P::Peer) -> Option<&P> {
         self.nodes[&node].host.as_ref().map(Host::machine)
     }
 
-    /// Returns the machine of `node` if the node is up and all its records are durable.
+    /// Returns the state machine of `node` if the node is running and has no pending disk writes.
     pub fn settled_machine(&self, node: P::Peer) -> Option<&P> {
         self.nodes[&node].host.as_ref().filter(|host| host.is_settled()).map(Host::machine)
     }
 
-    /// Returns the machines of all running nodes.
+    /// Returns the state machines of all running nodes.
     pub fn machines(&self) -> impl Iterator<Item = &P> {
         self.nodes.values().filter_map(|node| node.host.as_ref()).map(Host::machine)
     }
@@ -173,7 +173,7 @@ impl<P: Observable> World<P> {
         std::mem::take(&mut self.occurrences)
     }
 
-    /// Sets how long later syncs take on the node's disk.
+    /// Sets the sync latency of the node's disk.
     pub fn set_disk(&mut self, node: P::Peer, sync: RangeInclusive<Duration>) {
         self.disks.insert(node, sync);
     }
@@ -327,14 +327,14 @@ impl<P: Observable> World<P> {
         self.queue.insert((self.now + after, self.scheduled), Box::new(event));
     }
 
-    /// Returns the remaining pause of `node`, or `None` if the node is not paused.
+    /// Returns how much longer `node` stays paused, or `None` if it is not paused.
     fn remaining_pause(&self, node: P::Peer) -> Option<Duration> {
         let left = self.nodes[&node].paused_until.since(self.now);
         (!left.is_zero()).then_some(left)
     }
 
     fn arrive(&mut self, id: u64, from: P::Peer, to: P::Peer, message: P::Message) {
-        // A protocol that learns addresses from its peers may send to an address without a node.
+        // The address may belong to no node, because some protocols learn addresses from their peers.
         if self.nodes.get(&to).is_none_or(|node| node.host.is_none()) {
             let flight = |world: &Self| What::Lost(world.flight(id, from, to, &message), Loss::Down);
             return self.record(flight);
@@ -468,7 +468,7 @@ impl<P: Observable> World<P> {
         Flight { id, from: self.number(from), to: self.number(to), label: P::label(message) }
     }
 
-    /// Records changes of the node's state in the trace. Does nothing until all records of the node are durable.
+    /// Records changes of the node's state in the trace. Does nothing while the node has pending disk writes.
     fn record_changes(&mut self, node: P::Peer) {
         if !self.trace.keeps_moments() {
             return;

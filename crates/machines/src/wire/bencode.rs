@@ -72,13 +72,13 @@ impl<'a> Decoder<'a> {
         self.enter(b'l')
     }
 
-    /// Reads the next key of the current dictionary. The caller must then read the value. At the end, leaves the dictionary and returns
-    /// `None`.
+    /// Reads the next key of the current dictionary. The caller must then read the value. After the last key, consumes the dictionary's end
+    /// marker and returns `None`.
     pub fn key(&mut self) -> Result<Option<&'a [u8]>, WireError> {
         if self.another()? { self.take_string(false).map(Some) } else { Ok(None) }
     }
 
-    /// Returns true if the current list has another value, which the caller must then read. At the end, leaves the list and returns false.
+    /// Returns true if the current list has another value, which the caller must then read. Otherwise consumes the list's end marker.
     pub fn another(&mut self) -> Result<bool, WireError> {
         if self.peek()? != b'e' {
             return Ok(true);
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn only_strict_check_rejects_non_canonical_values() {
+    fn non_canonical_value_decodes_but_fails_strict_check() {
         for good in ["0:", "12:Hello World!", "i0e", "i-1e", "i99999999999999999999e", "le", "d1:ai1e2:aale1:b0:e"] {
             assert_eq!(check_canonical(good.as_bytes()), Ok(()), "{good}");
         }
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn decoder_rejects_too_deep_or_too_long_lists() {
+    fn decoder_limits_nesting_depth_and_list_length() {
         let nested = |depth| ["l".repeat(depth), "e".repeat(depth)].concat();
         assert!(Decoder::new(nested(MAX_DEPTH).as_bytes()).raw().is_ok());
         assert!(Decoder::new(nested(MAX_DEPTH + 1).as_bytes()).raw().is_err());

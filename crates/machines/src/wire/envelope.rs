@@ -85,7 +85,7 @@ mod tests {
         }
 
         #[test]
-        fn buffer_stays_small_if_input_is_random(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
+        fn random_input_causes_no_large_allocation(bytes in proptest::collection::vec(any::<u8>(), 0..64)) {
             let mut buffer = BytesMut::from(&bytes[..]);
             while let Ok(Some(_)) = take(&mut buffer, 1000) {}
             prop_assert!(buffer.capacity() <= 4096);

@@ -110,10 +110,10 @@ impl Scanner {
         }
     }
 
-    /// Returns `(total bytes, count)` of the complete frames in `arrived`. The next call must start with the remaining bytes.
+    /// Returns the total size and the number of the complete frames in `arrived`. The caller must remove these frames before the next call.
     ///
     /// # Errors
-    /// If the first frame is too large. An oversized frame further back is reported by a later call.
+    /// If the first frame is too large. If a later frame is too large, the next call reports it.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
         let (mut end, mut frames) = (0, 0);
         loop {
@@ -179,7 +179,7 @@ mod tests {
         }
 
         #[test]
-        fn all_ways_of_scanning_find_same_frames(
+        fn scanner_finds_same_frames_however_input_is_split(
             framing in framing(),
             bytes in proptest::collection::vec(prop_oneof![Just(0u8), Just(b'\n'), Just(1), any::<u8>()], 0..200),
             cuts in proptest::collection::vec(any::<usize>(), 0..10),

@@ -37,12 +37,12 @@ pub enum WireError {
     /// The input ends in the middle of a value.
     #[error("ends too early")]
     Truncated,
-    /// Extra bytes follow the value. Holds their number.
+    /// This many extra bytes follow the value.
     #[error("{0} bytes too many")]
     TooLong(usize),
     #[error("unknown {what} {value}")]
     Unknown {
-        /// The name of the tag, for the error message.
+        /// Name of the field that has the unknown value.
         what: &'static str,
         value: u8,
     },
@@ -77,7 +77,7 @@ pub fn at_end(rest: &Bytes) -> Result<(), WireError> {
 /// Appends a 4-byte length, followed by `bytes`.
 ///
 /// # Panics
-/// If `bytes` has 4 GiB or more.
+/// If `bytes` is 4 GiB or longer.
 pub fn put_sized(out: &mut BytesMut, bytes: &[u8]) {
     out.put_u32(u32::try_from(bytes.len()).expect("values are far below 4 GiB"));
     out.put_slice(bytes);
@@ -92,7 +92,8 @@ pub fn take_bool(from: &mut Bytes) -> Result<bool, WireError> {
     }
 }
 
-/// Appends a time as 64-bit nanoseconds, which is enough for 584 years. The time must come from the clock of the node that will decode it.
+/// Appends a time as 64-bit nanoseconds, enough for 584 years. Clocks differ between nodes, so the time must come from the decoding node's
+/// clock.
 pub fn put_time(out: &mut BytesMut, time: Time) {
     out.put_u64(u64::try_from(time.since_epoch().as_nanos()).unwrap_or(u64::MAX));
 }

@@ -10,8 +10,8 @@ use thiserror::Error;
 /// The header in which a reconnecting client sends the last event id that it received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 
-/// The event id that a server sends after it has reported that missed events are no longer available (`event: gone`). A browser reconnects
-/// automatically with this id. The server recognises the id and stops the browser from reconnecting again.
+/// Event id that marks a stream as impossible to resume, because events that the client missed are no longer available. A browser
+/// reconnects automatically and sends this id back. The server then responds with 204, which stops further reconnects.
 pub const GONE: &str = "gone";
 
 /// Appends an event with `data` encoded as single-line JSON.
@@ -31,7 +31,7 @@ pub fn put_id(out: &mut BytesMut, id: impl Display) {
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Message {
-    /// The id after which a reconnecting client resumes.
+    /// The event id. A client that reconnects resumes after this id.
     pub id: Option<u64>,
     pub event: String,
     /// Empty if the message has only an id.

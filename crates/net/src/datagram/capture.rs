@@ -54,8 +54,8 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     Ok(valid_len)
 }
 
-/// Appends `datagram`, received on `port`, as a pcap record with at most `kept` bytes of payload. `datagram` must contain its whole
-/// payload, because the UDP checksum covers all of it.
+/// Appends a datagram to `out` as a pcap record. `port` is the local port, and `kept` is the maximum number of payload bytes to store. The
+/// datagram must not be truncated, because the UDP checksum covers the whole payload.
 pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>) {
     let from = datagram.from;
     let to = datagram.to.map_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED), |to| to.ip);
@@ -119,7 +119,7 @@ fn as_v6(ip: IpAddr) -> Ipv6Addr {
     }
 }
 
-/// Adds up big-endian 16-bit words, and pads an odd last byte with a zero (RFC 1071). The sums of several parts can be added.
+/// Adds up big-endian 16-bit words (RFC 1071), padding an odd last byte with zero. Sums of separate buffers can be added together.
 fn sum(bytes: &[u8]) -> u64 {
     bytes.chunks(2).map(|word| u64::from(word[0]) << 8 | u64::from(*word.get(1).unwrap_or(&0))).sum()
 }
@@ -194,7 +194,7 @@ mod tests {
     }
 
     #[test]
-    fn truncated_packet_records_original_length() {
+    fn truncated_packet_keeps_its_original_length_field() {
         let cut = packet("192.0.2.1:40000", "192.0.2.2", b"hello", 2);
         let whole = packet("192.0.2.1:40000", "192.0.2.2", b"hello", 5);
         assert_eq!((cut[8], cut[12], cut.len()), (30, 33, whole.len() - 3));

@@ -32,8 +32,8 @@ pub enum Withheld {
     UnknownDestination,
 }
 
-/// Checks whether a datagram may get a reply, given its source and destination. Returns the address from which to send the reply. `own`
-/// lists the addresses of this host, and `port` is the local port.
+/// Checks whether it is safe to reply to a datagram, and returns the local address to reply from. `own` lists the addresses of this host,
+/// and `port` is the local port.
 pub fn may_answer(
     from: SocketAddr,
     to: Option<Destination>,
@@ -48,14 +48,15 @@ pub fn may_answer(
     } else if from.port() == port && (source == to.ip || source.is_loopback() || own.contains(&source)) {
         Err(Withheld::OwnAddress)
     } else if to.ip.is_multicast() || broadcast || to.ip != to.local {
-        // `to.ip` equals `to.local` only for unicast, so this check also detects directed broadcasts.
+        // The header's destination (`to.ip`) differs from the local address (`to.local`) unless it is unicast. This catches subnet
+        // broadcasts too.
         Err(Withheld::ManyDestinations)
     } else {
         Ok(to)
     }
 }
 
-/// Returns the payload of the reply: `text`, or else the datagram's own payload. The reply is never longer than the datagram.
+/// Returns the reply's payload: `text` if given, otherwise an echo of the datagram. The reply is truncated to the datagram's length.
 pub fn answer<'a>(text: Option<&'a [u8]>, datagram: &Datagram<'a>) -> &'a [u8] {
     let text = text.unwrap_or(datagram.bytes);
     &text[..text.len().min(datagram.len)]
@@ -106,7 +107,7 @@ impl RateLimit {
     }
 }
 
-/// Returns the key under which a source is rate-limited: its IPv4 address or its IPv6 /64 prefix. One host can own a whole /64.
+/// Returns the rate-limit key of a source address: the whole IPv4 address, or the IPv6 /64 prefix, because one host can own a whole /64.
 fn network(source: IpAddr) -> u128 {
     match source.to_canonical() {
         IpAddr::V4(v4) => u128::from(v4.to_bits()),
@@ -158,7 +159,7 @@ mod tests {
     }
 
     #[test]
-    fn datagram_gets_no_reply_if_address_is_unsafe() {
+    fn unsafe_source_or_destination_gets_no_reply() {
         assert_eq!(check("198.51.100.7:19", unicast("192.0.2.1")), Err(Withheld::LowPort));
         assert_eq!(check("198.51.100.7:1023", unicast("192.0.2.1")), Err(Withheld::LowPort));
         for own in ["127.0.0.1:9000", "127.9.9.9:9000", "192.0.2.1:9000", "[::1]:9000", "[::ffff:192.0.2.1]:9000"] {
@@ -220,7 +221,7 @@ mod tests {
         }
 
         #[test]
-        fn replies_are_limited_even_if_flood_has_many_sources(
+        fn rate_limit_holds_against_flood_from_many_sources(
             sources in proptest::collection::vec(any::<[u8; 4]>(), 1..500), seed in any::<u64>(),
         ) {
             let mut limit = RateLimit::new(3, 8, seed);

@@ -11,19 +11,19 @@ use hdrhistogram::Histogram;
 
 use super::stamp::{Machine, Stamp};
 
-/// Maximum number of runs (series of numbered datagrams) that `udp-listen` tracks separately.
+/// Maximum number of datagram series that `udp-listen` tracks at once.
 const UDP_RUNS: usize = 256;
 /// Number of recent sequence numbers that are remembered, to distinguish a late datagram from a duplicate. This covers two seconds at
 /// 500,000 datagrams per second, and needs 128 KiB per sender. Must be a multiple of 64.
 const UDP_LATE: u64 = 1 << 20;
 
-/// Statistics of the most recently active runs. A run is one sender's series of numbered datagrams.
+/// Statistics for each recently active sender. A sender's series of numbered datagrams is called a run.
 #[derive(Debug)]
 pub struct Runs {
     /// Unix time at which tracking started. If a sender started later, its datagrams are counted from sequence number 1.
     tracked_since: Duration,
     machine: Machine,
-    /// One element per series of datagrams, ordered by the arrival of its first datagram.
+    /// Statistics for each series of datagrams, in the order in which the series were first seen.
     runs: Vec<Run>,
 }
 
@@ -40,7 +40,7 @@ impl Runs {
             let tracked_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
             let is_whole = stamp.since <= tracked_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
-                return; // only the end marker arrived, and the sender started before tracking did
+                return; // the sender started before tracking began, and none of its data has arrived
             }
             self.evict_if_full();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
@@ -57,12 +57,12 @@ impl Runs {
         }
     }
 
-    /// Returns the statistics of each series of datagrams, ordered by the arrival of its first datagram.
+    /// Returns the statistics for each series of datagrams, in the order in which the series were first seen.
     pub fn all(&self) -> &[Run] {
         &self.runs
     }
 
-    /// Returns the statistics of each series of datagrams that was active since the last call.
+    /// Returns the statistics that have changed since the last call.
     pub fn news(&mut self) -> impl Iterator<Item = &Run> {
         self.runs.iter_mut().filter_map(|run| std::mem::take(&mut run.is_updated).then_some(&*run))
     }
@@ -74,7 +74,7 @@ impl Runs {
         }
         let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(index, _)| index);
         if let Some(index) = oldest {
-            // If the evicted sender continues, its earlier datagrams must not count as lost.
+            // Move the start of tracking forward, so that the evicted sender's earlier datagrams do not count as lost if it sends again.
             self.tracked_since = self.tracked_since.max(self.runs.remove(index).last_arrival);
         }
     }
@@ -87,7 +87,7 @@ pub struct Run {
     pub from: SocketAddr,
     /// The first sequence number that is counted. Greater than 1 if the sender started before the listener.
     pub first: u64,
-    /// Number of datagrams sent. `None` until the sender has reported this number in its end marker.
+    /// Number of datagrams sent. `None` until the sender's final datagram, which reports this number, has arrived.
     pub sent: Option<u64>,
     /// Number of datagrams received, without duplicates.
     pub received: u64,
@@ -126,7 +126,7 @@ impl Run {
         self.expected() - self.received
     }
 
-    /// Returns the number of datagrams that are known to have been sent, counted from `first`.
+    /// Returns the number of datagrams that are known to have been sent, starting at sequence number `self.first`.
     pub fn expected(&self) -> u64 {
         self.seen.highest.max(self.sent.unwrap_or_default()) - (self.first - 1)
     }
@@ -165,7 +165,7 @@ enum Order {
     /// The datagram arrived after a datagram with a higher number.
     Reordered,
     Duplicate,
-    /// The number is older than the tracked window or below `first`. The datagram could be a duplicate, so it is not counted.
+    /// The sequence number is too old to check whether the datagram is a duplicate, or is below `Run::first`. The datagram is not counted.
     TooLate,
 }
 
@@ -235,7 +235,7 @@ mod tests {
     const START: Duration = Duration::from_secs(1_000_000);
     const FROM: ([u8; 4], u16) = ([192, 0, 2, 1], 5);
 
-    /// Returns the header of datagram `number`, which is sent `number` milliseconds after `START`.
+    /// Returns a datagram header with the given sequence number. The datagrams are sent at 1 ms intervals from `START`.
     fn stamp(run: u64, number: u64) -> Stamp {
         let since = Duration::from_millis(number);
         Stamp { is_end: false, run, number, at: START + since, since, machine: Machine::here().mark(run) }
@@ -245,7 +245,7 @@ mod tests {
         Stamp { is_end: true, ..stamp(run, sent) }
     }
 
-    /// Passes each datagram header to `runs`, with an arrival time of `delay` after its send time.
+    /// Records the given datagram headers in `runs`. Each datagram arrives `delay` after it was sent.
     fn deliver(runs: &mut Runs, stamps: &[Stamp], delay: Duration) {
         for stamp in stamps {
             runs.take(stamp, FROM.into(), Some(stamp.at + delay));
@@ -275,14 +275,14 @@ mod tests {
     }
 
     #[test]
-    fn all_datagrams_are_lost_if_only_end_marker_arrives() {
+    fn listener_reports_total_loss_if_only_end_marker_arrives() {
         let mut runs = Runs::new(START);
         deliver(&mut runs, &[end(1, 10)], Duration::ZERO);
         assert_eq!((counts(only(&runs)), only(&runs).jitter()), ((0, 10, 0, 0), None));
     }
 
     #[test]
-    fn listener_counts_no_losses_from_before_its_start() {
+    fn listener_ignores_losses_from_before_it_started() {
         let mut runs = Runs::new(START + Duration::from_millis(500));
         deliver(&mut runs, &[end(2, 3)], Duration::ZERO);
         assert!(runs.all().is_empty());
@@ -291,7 +291,7 @@ mod tests {
     }
 
     #[test]
-    fn longest_idle_sender_is_evicted_first() {
+    fn least_recently_active_sender_is_evicted() {
         let mut runs = Runs::new(START);
         for run in 0..=UDP_RUNS as u64 {
             deliver(&mut runs, &[stamp(run, 1 + run), stamp(0, 1 + run)], Duration::ZERO);
@@ -300,7 +300,7 @@ mod tests {
         assert_eq!((known.len(), known[0], known[1]), (UDP_RUNS, 0, 2));
         let count_updated = |runs: &mut Runs| runs.news().count();
         assert_eq!((count_updated(&mut runs), count_updated(&mut runs)), (UDP_RUNS, 0));
-        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted sender resumes without losses
+        deliver(&mut runs, &[stamp(1, 1000)], Duration::ZERO); // an evicted sender resumes, and nothing counts as lost
         assert_eq!(runs.all().last().unwrap().lost(), 0);
         assert_eq!(count_updated(&mut runs), 1);
     }
@@ -342,7 +342,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn window_distinguishes_late_datagrams_from_duplicates(
+        fn late_datagrams_are_distinguished_from_duplicates(
             steps in proptest::collection::vec((0..3 * UDP_LATE, 1..200_u64), 1..20),
         ) {
             let mut seen = SequenceWindow::new(1);

@@ -36,8 +36,8 @@ pub struct Options {
     pub dscp: Option<u8>,
     /// Whether to forbid fragmentation. A datagram that exceeds the path MTU is then an error.
     pub whole: bool,
-    /// Whether to disable segmentation offload. With offload, a batch passes the local queues as one packet, so one drop loses the whole
-    /// batch.
+    /// Whether to disable segmentation offload. With offload, local queues treat a batch as one packet, so they can drop a whole batch at
+    /// once.
     pub apart: bool,
 }
 
@@ -49,7 +49,7 @@ pub struct Sender {
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     use_gso: Cell<bool>,
-    /// Whether to send the next datagram alone. Set if only part of a batch was sent, because the kernel does not report the error then.
+    /// Whether to send the next datagram on its own. Set after a partly sent batch, to get the error that the kernel did not report.
     send_single: Cell<bool>,
 }
 
@@ -146,7 +146,7 @@ impl Sender {
     /// [`ready`](Self::ready) in that case.
     ///
     /// # Errors
-    /// Returns the kernel's error. "Connection refused" refers to an earlier datagram.
+    /// Returns the kernel's error. A "connection refused" error is caused by a datagram that was sent earlier.
     pub fn send(&self, datagrams: &[&[u8]]) -> io::Result<usize> {
         let send_single = self.send_single.get();
         let batch = if send_single { 1 } else { self.batch };
@@ -155,8 +155,8 @@ impl Sender {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
             sent => sent?,
         };
-        // The kernel discards an error that occurs after the first datagram of a batch. After a partly sent batch, the next datagram is
-        // therefore sent alone, and the socket is checked for an error.
+        // If a batch fails after its first datagram, the kernel does not report the error. To find the error, the next datagram is sent on
+        // its own and the socket is checked.
         if send_single && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
@@ -179,7 +179,7 @@ impl Sender {
                 let slices: Vec<_> = batch.iter().map(|bytes| IoSlice::new(bytes)).collect();
                 let control = [ControlMessage::UdpGsoSegments(&size)];
                 match sendmsg(socket, &slices, &control, flags, self.to.as_ref()) {
-                    // ENOBUFS means that a full local queue dropped the datagrams. They count as sent and lost, like a drop at a router.
+                    // ENOBUFS means that a full local queue dropped the datagrams. Count them as sent, as if a router had dropped them.
                     Ok(_) | Err(Errno::ENOBUFS) => return Ok((batch.len(), batch.len())),
                     // The datagrams are too large for the device, or it has no checksum offload. Fall back to `sendmmsg`.
                     Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.use_gso.set(false),
@@ -200,7 +200,8 @@ impl Sender {
     }
 }
 
-/// Returns the longest prefix that can use segmentation offload: datagrams of equal size whose total size fits into one datagram.
+/// Returns the leading datagrams that can be sent together with segmentation offload. They must be of equal size, and their total size must
+/// not exceed the maximum datagram size.
 fn gso_prefix<'a, 'b>(datagrams: &'a [&'b [u8]]) -> &'a [&'b [u8]] {
     let size = datagrams.first().map_or(0, |first| first.len());
     let most = longest(IpAddr::V4(Ipv4Addr::UNSPECIFIED)).checked_div(size).unwrap_or(1).clamp(1, UDP_SEND_BATCH);
@@ -269,7 +270,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn one_call_sends_whole_batch_in_order() {
+    async fn batch_is_sent_in_order_by_one_call() {
         let receiver = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         let sender = Sender::open(receiver.local_addr().unwrap(), &Options::default(), 64).unwrap();
         let datagrams: Vec<_> = (0..50_u8).map(|number| [number]).collect();
@@ -295,7 +296,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn sending_batches_fails_if_port_is_closed() {
+    async fn send_fails_if_destination_port_is_closed() {
         // This socket reserves the port. It is connected to another address, so the port appears closed to the sender.
         let reserved = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         reserved.connect("127.0.0.1:1").await.unwrap();

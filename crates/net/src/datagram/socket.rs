@@ -80,8 +80,8 @@ fn join(socket: &Socket, group: &Group) -> Result<(), Error> {
     joined.map_err(|reason| Error::Join { group: group.clone(), reason })
 }
 
-/// Returns the size of the kernel's receive buffer in bytes. The kernel reserves twice this size, because it also counts its own overhead
-/// of about 700 bytes per small datagram.
+/// Returns the usable size of the receive buffer in bytes. The kernel reserves twice as much, to allow for its overhead of about 700 bytes
+/// per small datagram.
 pub fn granted_buffer(socket: &UdpSocket) -> io::Result<usize> {
     Ok(SockRef::from(socket).recv_buffer_size()? / 2)
 }

@@ -3,7 +3,7 @@
 use crate::sim::observe::Facts;
 use crate::sim::trace::Flight;
 
-/// A violated property of the protocol, or a failed assertion in a machine. A violation ends the script.
+/// A violated protocol property or a failed assertion. Either ends the script.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Violation(pub String);
@@ -16,7 +16,7 @@ pub enum Answer {
     Told(Facts),
     /// Number of messages that the command delivered, dropped, duplicated or reordered.
     Moved(usize),
-    /// A request was submitted. Its response arrives later, through [`Script::take_late`](super::Script::take_late).
+    /// A request was submitted. [`Script::take_late`](super::Script::take_late) returns the response once it has arrived.
     Asked,
     Refused(Refusal),
     /// The node states to print.
@@ -63,7 +63,7 @@ pub struct Late {
 /// A write that was acknowledged to a client but is missing on every running node.
 #[derive(Clone, Debug, PartialEq)]
 pub struct LostWrite {
-    /// Details for the output: the write, and the nodes that acknowledged it, hold it while stopped, or saved it in a rollback.
+    /// Details to print: the write, the nodes that acknowledged it, the stopped nodes that have it, and the nodes that rolled it back.
     pub facts: Facts,
     /// A sentence that describes the lost write.
     pub text: String,

@@ -14,7 +14,7 @@ pub enum Command<S: Scripted> {
         /// Node options as `(node number, option)`. An option without a node number applies to all nodes.
         settings: Vec<(Option<usize>, S::Setting)>,
     },
-    /// Makes a node's timer fire immediately.
+    /// Fires a node's timer immediately.
     Fire(usize, Alarm<<S::Machine as Protocol>::Timer>),
     /// Advances the clock of one node, or of all nodes.
     Elapse(Duration, Option<usize>),
@@ -39,7 +39,7 @@ pub enum Command<S: Scripted> {
     Heal,
     /// Blocks all writes to a node's disk until the next `sync` command.
     HoldDisk(usize),
-    /// Ends `hold-disk` on a node and completes the node's pending disk writes.
+    /// Unblocks a node's disk after a `hold-disk` command, and completes the pending writes.
     Sync(usize),
     /// Crashes a node, which loses all state that is not durable.
     Crash(usize),
@@ -95,7 +95,7 @@ impl<S: Scripted> Command<S> {
     }
 }
 
-/// Usage texts of the commands that all protocols share, except [`Scripted::NODES`] and [`Scripted::FIRE`].
+/// Usage texts of the protocol-independent commands. The texts for `nodes` and `fire` are in [`Scripted::NODES`] and [`Scripted::FIRE`].
 const USAGES: &[&str] = &[
     "elapse MS [N]",
     "deliver A B [TYPE] [COUNT] | deliver all",

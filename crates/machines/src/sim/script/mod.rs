@@ -1,10 +1,10 @@
-//! Runs the machines of any protocol under the control of a script, one command at a time and without random faults.
+//! Runs a simulated cluster of any protocol from a script, one command at a time and without random faults.
 //!
 //! Messages stay in flight until the script delivers them. Disk writes complete immediately, unless `hold-disk` blocks them. Each node has
 //! its own clock, which only script commands advance. The invariants are checked after each command.
 //!
-//! From the outside, a node behaves like a slow computer with synchronous disk writes. While `hold-disk` blocks a write, the node also
-//! holds back every message and decision that depends on this write.
+//! A node behaves as if its disk writes were synchronous. While `hold-disk` blocks a write, every message and decision that depends on this
+//! write is delayed too.
 //!
 //! - `words` and `command` parse a line, `play` executes the command, and `answer` defines its result;
 //! - `nodes`: the trait [`Scripted`], which each protocol implements, and the simulated nodes;

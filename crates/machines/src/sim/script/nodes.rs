@@ -19,8 +19,8 @@ const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
-/// The protocol-specific part of the script interpreter. The implementing type holds the state that all nodes share, such as the pending
-/// requests. Except in `command`, a `String` error describes a violated property.
+/// The protocol-specific part of the script interpreter. Holds cluster-wide state, such as pending requests. A `String` error describes a
+/// violated property, but an error from `command` describes invalid arguments.
 pub trait Scripted: Default {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -28,7 +28,7 @@ pub trait Scripted: Default {
     type Setting;
     /// All options of a node.
     type Settings: Clone + Default;
-    /// In-memory state of the code that uses a node's state machine. A crash discards this state.
+    /// In-memory state of the application that runs on top of a node's state machine. A crash discards this state.
     type Application;
     /// A script command that is specific to this protocol.
     type Own;
@@ -70,12 +70,12 @@ pub trait Scripted: Default {
     /// Returns the numbers of the nodes that must exist for the command to be valid.
     fn names(own: &Self::Own) -> Vec<usize>;
 
-    /// Returns true if the command only displays state. Such a command does not start a new step in the trace.
+    /// Returns true if the command only displays state. Such commands do not advance the trace's step counter.
     fn only_looks(_own: &Self::Own) -> bool {
         false
     }
 
-    /// Returns the arguments of the command that are echoed in its result.
+    /// Returns the command's arguments that are printed again with its result.
     fn repeats(_own: &Self::Own) -> Facts {
         Facts::new()
     }
@@ -89,12 +89,12 @@ pub trait Scripted: Default {
     /// Returns the output of the `state` command for a node. If the node is down, returns the state on its disk.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts;
 
-    /// Returns the value of a field for the `expect` command, if the `state` command omits the field or formats it differently.
+    /// Overrides the value that `expect` checks for a field. With `None`, `expect` uses the value that the `state` command prints.
     fn field(_nodes: &Nodes<Self>, _node: usize, _name: &str) -> Option<String> {
         None
     }
 
-    /// Returns the commands that the application sends to its machine. Called after each step of the machine.
+    /// Returns the application's next requests to the node's state machine. Called after each step of the state machine.
     fn asks(
         _application: &mut Self::Application,
         _machine: &Self::Machine,
@@ -102,7 +102,7 @@ pub trait Scripted: Default {
         Vec::new()
     }
 
-    /// Handles an event that a machine emits to its application.
+    /// Handles an event that a node's state machine has emitted.
     fn on_event(
         &mut self,
         node: usize,
@@ -121,7 +121,7 @@ pub trait Scripted: Default {
         None
     }
 
-    /// Called when all records of a node are durable. Other nodes and clients can observe the node's state from then on.
+    /// Called when a node has no pending disk writes. Only then can other nodes and clients observe the node's state.
     fn on_settled(
         &mut self,
         _node: usize,
@@ -153,7 +153,7 @@ pub trait Scripted: Default {
 #[derive(Clone, Copy, Debug)]
 pub struct Alarm<T> {
     pub timer: T,
-    /// Error message if a script fires the timer while the timer is not set. It is printed after a prefix such as `node 1`.
+    /// Error message for firing this timer while it is not running. The message is printed after a prefix such as `node 1`.
     pub unset: &'static str,
 }
 
@@ -162,7 +162,7 @@ pub struct Alarm<T> {
 pub struct Field {
     /// Name of the field in `expect` and in the output of `state`.
     pub name: &'static str,
-    /// True if the value consists of node numbers, so that `n2` equals `2`.
+    /// True if the value consists of node numbers. `expect` then accepts both `n2` and `2`.
     pub of_nodes: bool,
     /// True if the value may contain spaces.
     pub is_text: bool,
@@ -201,7 +201,7 @@ pub struct Node<S: Scripted> {
 
 /// The volatile state of a running node.
 pub struct Up<S: Scripted> {
-    /// The node's machine and its timers.
+    /// The node's state machine and timers.
     pub host: Host<S::Machine>,
     pub application: S::Application,
     /// The node state that the trace shows. Updated only when all records of the node are durable.
@@ -259,17 +259,17 @@ impl<S: Scripted> Nodes<S> {
         self.node_mut(node).up.as_mut()
     }
 
-    /// Returns the machine of a node, or `None` if the node is down.
+    /// Returns a node's state machine, or `None` if the node is down.
     pub fn machine(&self, node: usize) -> Option<&S::Machine> {
         self.up(node).map(|up| up.host.machine())
     }
 
-    /// Returns the machines of all running nodes.
+    /// Returns the state machines of all running nodes.
     pub fn machines(&self) -> impl Iterator<Item = &S::Machine> {
         self.nodes.values().filter_map(|node| node.up.as_ref()).map(|up| up.host.machine())
     }
 
-    /// Returns the machines of the running nodes whose records are all durable.
+    /// Returns the state machines of the running nodes that have no pending disk writes.
     pub fn settled(&self) -> impl Iterator<Item = &S::Machine> {
         let hosts = self.nodes.values().filter_map(|node| node.up.as_ref()).map(|up| &up.host);
         hosts.filter(|host| host.is_settled()).map(Host::machine)
@@ -349,7 +349,7 @@ impl<S: Scripted> Nodes<S> {
         self.record_changes(node)
     }
 
-    /// Checks the node's state and records its changes in the trace. Does nothing until all records of the node are durable.
+    /// Checks a node's state and records any changes in the trace. Does nothing while the node has pending disk writes.
     fn record_changes(&mut self, node: usize) -> Result<(), String> {
         let Self { nodes, own, recorder, .. } = self;
         let up = nodes.get_mut(&node).and_then(|node| node.up.as_mut());

@@ -7,8 +7,8 @@ use super::nodes::{Nodes, Scripted};
 use crate::sim::scenario::catch_panic;
 use crate::sim::trace::{Keep, Moment, What};
 
-/// Maximum number of messages that one `deliver all` command delivers. More messages count as a livelock. No timer fires during the
-/// command, so correct nodes stop sending long before this limit.
+/// `deliver all` reports a livelock after this many messages. Timers do not fire during that command, so correct nodes stop sending long
+/// before this limit.
 const MAX_DELIVERIES: usize = 100_000;
 
 /// A simulated cluster that a script controls.
@@ -24,7 +24,7 @@ impl<S: Scripted> Script<S> {
 
     /// Executes one command and then checks the invariants.
     pub fn run(&mut self, line: usize, text: &str, command: &Command<S>) -> Result<Answer, Violation> {
-        // A command that only displays or checks state does not start a new step in the trace.
+        // Commands that only display or check state do not advance the trace's step counter.
         let only_looks = matches!(command, Command::State(_) | Command::Pending | Command::Expect(..))
             || matches!(command, Command::Own(own) if S::only_looks(own));
         if !only_looks {

@@ -47,12 +47,12 @@ impl<'a> Words<'a> {
         Ok(word)
     }
 
-    /// Parses an optional argument with `take`. Returns `None` if no word is left.
+    /// Parses an optional argument by calling `take`. Returns `None` at the end of the line.
     pub fn optional<T>(&mut self, take: impl FnOnce(&mut Self) -> Result<T, String>) -> Result<Option<T>, String> {
         if self.peek().is_none() { Ok(None) } else { take(self).map(Some) }
     }
 
-    /// Parses a node and then the rest of the line as text, including spaces. `what` names the text in error messages.
+    /// Parses a node number followed by free text up to the end of the line. Error messages call the text `what`.
     pub fn node_and_text(&mut self, what: &str) -> Result<(usize, String), String> {
         let (node, text) = self.rest.trim_start().split_once(char::is_whitespace).ok_or_else(|| self.expected(what))?;
         self.rest = "";

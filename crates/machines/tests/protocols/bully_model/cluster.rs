@@ -9,7 +9,7 @@ use stateright::{Model, Property};
 
 use crate::bully_model::node::{ModelNode, Output, is_greeting};
 
-/// The cluster to explore, and the bounds on its states. Node ids start at 1.
+/// The configuration of the modelled cluster and the limits of the search. Node ids start at 1.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) name: &'static str,
@@ -34,7 +34,7 @@ pub(crate) struct Scope {
 pub(crate) struct Budget {
     pub(crate) crashes: u8,
     pub(crate) heartbeats: u8,
-    /// Maximum number of timeouts while a node waits for a message (`Timer::Silence`).
+    /// Maximum number of times that a node times out waiting for a message (`Timer::Silence`).
     pub(crate) silences: u8,
     pub(crate) resigns: u8,
     /// Maximum number of clock jumps. Each jump advances one node's clock by an hour.
@@ -69,7 +69,7 @@ pub(crate) enum Action {
 }
 
 impl Scope {
-    /// Creates a cluster of `nodes` nodes that elect by majority. The search is limited to one term and three timeouts.
+    /// Creates a cluster in which a leader needs a majority of votes. The search is limited to one term and three timeouts.
     pub(crate) fn of(nodes: u64) -> Self {
         Self {
             name: "",
@@ -179,8 +179,8 @@ impl Model for Scope {
     }
 
     fn within_boundary(&self, state: &State) -> bool {
-        // A correct node votes once per term, so it has at most `terms` unsynced votes. This bound keeps the search finite if a bug causes
-        // more votes.
+        // Limiting the unsynced votes keeps the search finite even if a bug makes a node vote repeatedly. A correct node votes once per
+        // term, so it never exceeds this limit.
         state
             .nodes
             .iter()

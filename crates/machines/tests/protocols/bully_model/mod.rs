@@ -6,9 +6,9 @@
 //!
 //! The model makes these simplifications, none of which hides a safety violation:
 //!
-//! - *Time.* Any timer that is set may fire next. Each node has its own clock, which may jump by an hour and so pass all of the node's
-//!   deadlines. Real clocks allow fewer runs. The guarantee that two commands never run at once depends on clocks, so it is tested in
-//!   `crates/machines/src/bully/tests` instead.
+//! - *Time.* Any running timer may fire next. Each node has its own clock, which may jump ahead by an hour, past all of its deadlines.
+//!   Real clocks allow only a subset of these executions. The guarantee that two leaders never run their commands at the same time
+//!   depends on clocks, so `crates/machines/src/bully/tests` tests it instead.
 //! - *`Alive` messages* ([`Body::Alive`](netbelt_machines::bully::Body)) of non-leaders are lost, unless `Scope::greetings` is set.
 //! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
 //!
@@ -122,7 +122,7 @@ fn term_can_have_two_leaders_if_quorum_is_off() {
 }
 
 #[test]
-fn example_scripts_reach_split_brain_in_fewest_steps() {
+fn example_scripts_take_shortest_path_to_split_brain() {
     for (name, scope) in [("bully-shortest", classic()), ("bully-bridge", bridge())] {
         let steps = shortest_violation(&scope, ONE_LEADER_A_TERM).len();
         let walked = script::replay(name, &scope, ONE_LEADER_A_TERM);
@@ -138,7 +138,7 @@ fn classic_bully_is_safe_if_network_is_reliable() {
 
 #[test]
 #[ignore = "millions of states: some minutes, with --release"]
-fn bully_is_safe_in_large_state_space() {
+fn large_model_check_finds_no_safety_violation() {
     let custom_bounds = std::env::var("NETBELT_MODEL");
     check(parse_scope(custom_bounds.as_deref().unwrap_or("nodes=3 silences=2 crashes=1")));
 }

@@ -12,13 +12,13 @@ pub(crate) struct ModelNode {
     pub(crate) timers: BTreeSet<Timer>,
     /// Number of hours by which the node's clock has jumped.
     hours: u8,
-    /// Queue of unsynced records and of the outputs that must wait until they are synced. The first element is always a record.
+    /// Unsynced records, each followed by the outputs that must wait until that record is synced.
     waiting: Vec<Waiting>,
     /// The vote on the node's disk, which survives a crash.
     pub(crate) disk: Option<Promise>,
 }
 
-/// An effect that waits for the disk.
+/// A record or output that is queued until a disk sync.
 #[derive(Clone, Copy, Debug, PartialEq, Hash)]
 enum Waiting {
     Record(Promise),
@@ -84,7 +84,8 @@ impl ModelNode {
     }
 
     pub(crate) fn step(&mut self, input: Input<Bully>, outputs: &mut Vec<Output>) {
-        // Every input arrives one second after the node's start. By then the node's start-up delay is over, but no timeout has expired.
+        // The clock stays at one second after the node's start, plus any clock jumps. At one second, the start-up delay is over, but no
+        // timeout has expired.
         let second = Duration::from_secs(u64::from(!matches!(input, Input::Started)));
         let now = Time::after_epoch(Duration::from_secs(3600) * u32::from(self.hours) + second);
         let mut effects = Effects::new();
@@ -113,7 +114,7 @@ impl ModelNode {
             if self.waiting.is_empty() {
                 outputs.push(output);
             } else if !self.waiting.contains(&Waiting::Output(output)) {
-                self.waiting.push(Waiting::Output(output)); // one copy is enough, because the network duplicates messages
+                self.waiting.push(Waiting::Output(output)); // queue each output only once: the modelled network adds duplicates itself
             }
         }
     }

@@ -8,8 +8,8 @@ use stateright::Model;
 
 use crate::bully_model::cluster::{Action, Scope};
 
-/// Replays the script `name` from `docs/` until the named property is violated. Returns the number of `elapse`, `fire` and `deliver`
-/// commands up to then. A `drop` command does not count, because the model simply never delivers that message.
+/// Replays a script from `docs/` and returns the number of steps until the given property is violated. Only `elapse`, `fire` and `deliver`
+/// commands count as steps. `drop` does not count, because the model loses a message by never delivering it.
 pub(crate) fn replay(name: &str, scope: &Scope, property_name: &str) -> usize {
     let path = crate::in_repository("docs").join(name).with_extension("netsim");
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));

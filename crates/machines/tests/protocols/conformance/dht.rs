@@ -35,7 +35,7 @@ fn bep5_messages_round_trip_byte_for_byte() {
 }
 
 #[test]
-fn bep42_node_id_is_valid_for_only_one_address() {
+fn bep42_node_id_is_valid_only_for_its_own_ip() {
     let rows = examples("bep42");
     let rows = rows.as_array().expect("a list");
     for row in rows {

@@ -169,8 +169,8 @@ impl TestNode {
         format!("{number}: {role} ({voter}) Term:{} Lead:{lead}", self.raft.hard_state().current_term.0)
     }
 
-    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. Omits the leader's own index,
-    /// because netbelt advances this index immediately, whereas etcd waits for the disk sync.
+    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. The leader is omitted, because
+    /// etcd advances the leader's match index after the disk sync, and netbelt before it.
     fn matched(&self) -> Vec<String> {
         let followers = self.raft.progress().into_iter().flatten();
         followers.map(|(id, progress)| format!("{}: match={}", number_of(*id), progress.match_index.0)).collect()
@@ -225,8 +225,8 @@ impl Cluster {
             "stabilize" => self.stabilize(&numbers(&case.words)),
             "tick-heartbeat" => self.node(one()).fire(Timer::Heartbeat),
             "tick-election" => {
-                // Advance the clock by one election timeout. A leader sends heartbeats before and after. A follower does not time out,
-                // because only the `campaign` command starts an election.
+                // Advance the clock by one election timeout. A leader sends a heartbeat before and after the jump. A follower's election
+                // timer is not fired, because only the `campaign` command should start an election.
                 let node = self.node(one());
                 let is_leader = node.is_leader();
                 if is_leader {
@@ -238,13 +238,13 @@ impl Cluster {
                 }
             }
             "compact" => {
-                // A snapshot covers all applied entries, so it includes the entries that etcd compacts.
+                // Take a snapshot to compact the log. The snapshot covers all applied entries, and so at least those that etcd compacts.
                 let node = self.node(one());
                 assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.location);
                 node.step(Input::Requested(Command::BeginSnapshot));
                 node.step(Input::Requested(Command::EndSnapshot));
             }
-            // netbelt's Raft needs no report of a broken connection, because a missing response has the same effect.
+            // netbelt's Raft detects an unreachable peer from missing responses, so this command is ignored.
             "report-unreachable" => {}
             other => panic!("{}: unknown command {other}", case.location),
         }
@@ -276,7 +276,7 @@ impl Cluster {
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
             let mut node = TestNode { raft, now: Time::ZERO, ready: Vec::new(), sent_commit: base };
             if voters.len() > 1 {
-                node.step(Input::Started); // a single voter would elect itself here, before `campaign`
+                node.step(Input::Started); // skipped for a single voter, which would elect itself before the `campaign` command
                 node.ready.clear();
             }
             self.nodes.push(node);

@@ -30,7 +30,7 @@ fn majority_calculations_match_etcd_test_vectors() {
     assert!(checked > 100, "the files hold {checked} cases only");
 }
 
-/// Pairs each voter with its value in the list option `key`. The values are in the same order as the voters in `cfg` and `cfgj`.
+/// Maps each voter to its value in the list option `key`. etcd lists the values in the order of the voters (options `cfg` and `cfgj`).
 fn values_by_voter<'a>(case: &'a Case, key: &str) -> BTreeMap<&'a str, &'a str> {
     let voters = case.list("cfg").into_iter().chain(case.list("cfgj")).flatten().filter(|voter| *voter != "zero");
     let mut seen = BTreeSet::new();

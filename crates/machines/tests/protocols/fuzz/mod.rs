@@ -18,7 +18,7 @@ fn replay(name: &str, check: fn(&[u8])) {
 }
 
 #[test]
-fn strict_bencode_check_agrees_with_bendy_crate() {
+fn bencode_validation_agrees_with_bendy_crate() {
     replay("bencode", checks::bencode);
 }
 

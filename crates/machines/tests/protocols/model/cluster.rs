@@ -17,14 +17,14 @@ use crate::model::application::Applied;
 use crate::model::node::{ModelNode, NodeEvent, Output, fingerprint};
 use crate::model::properties;
 
-/// The time at which all messages arrive, except vote requests.
+/// Arrival time of every message except vote requests.
 const SOON: Time = Time::ZERO;
-/// A time so long after `SOON` that every earlier contact with a peer has timed out.
+/// A time far in the future, by which every peer has timed out.
 const LATE: Time = Time::after_epoch(Duration::from_secs(3600));
 
 const ELECTION: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
 
-/// The cluster to explore, and the bounds on its states. The checker visits every state within the bounds.
+/// The configuration of the modelled cluster and the limits of the search. The checker visits every state within these limits.
 #[derive(Clone, Debug)]
 pub(crate) struct Scope {
     pub(crate) name: String,
@@ -72,7 +72,7 @@ pub(crate) struct Budget {
     pub(crate) changes: u8,
     /// Maximum number of leadership transfers.
     pub(crate) transfers: u8,
-    /// Maximum number of election timeouts if pre-vote is enabled. Without pre-vote, the limit on the term already bounds them.
+    /// Maximum number of election timeouts with pre-vote enabled. Without pre-vote, each timeout raises the term, which is already limited.
     pub(crate) pre_votes: u8,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct State {
     network: Vec<Arc<Envelope>>,
     /// How many more actions of each kind are allowed.
     pub(crate) remaining: Budget,
-    /// The longest sequence of entries that any node has reported as committed. A report counts once its disk writes are done.
+    /// The longest sequence of entries that any node has reported as committed. Reports that still wait for a disk sync do not count.
     pub(crate) committed: Arc<Vec<Applied>>,
     /// True if a node has reported entries that conflict with `committed`.
     pub(crate) has_conflict: bool,
@@ -119,7 +119,7 @@ pub(crate) enum Action {
 }
 
 impl Scope {
-    /// Creates a cluster of `nodes` voters. The search is limited to one term, and all limits in `Budget` are zero.
+    /// Creates a cluster in which every node is a voter. The search is limited to one term, and all limits in `Budget` are zero.
     pub(crate) fn of(nodes: usize) -> Self {
         Self {
             name: String::new(),
@@ -137,7 +137,7 @@ impl Scope {
         }
     }
 
-    /// Returns true if the bounds allow two simultaneous leaders, each in a different term.
+    /// Returns true if the search has enough voters and terms to reach a state with two leaders in different terms.
     pub(crate) fn allows_two_leaders(&self) -> bool {
         self.voters > 2 && self.terms > self.nodes.iter().map(|node| node.term).max().unwrap_or(0) + 1
     }
@@ -195,8 +195,8 @@ impl State {
     }
 
     fn deliver(&mut self, envelope: &Envelope) {
-        // Deliver vote requests at `LATE`, because a node that recently had contact with a leader ignores them. An ignored request needs no
-        // step of its own, because it is equivalent to a lost request.
+        // Vote requests arrive late, because a node ignores them shortly after contact with a leader. Ignored requests need not be
+        // modelled, because they are equivalent to lost requests.
         let now = if matches!(envelope.message.body, Body::RequestVote { .. }) { LATE } else { SOON };
         let from = name(envelope.from);
         self.apply(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });

@@ -43,7 +43,7 @@ fn everything_that_can_happen_in_small_clusters_is_safe() {
 
 #[test]
 #[ignore = "millions of states: a minute or two, with --release"]
-fn raft_is_safe_in_large_state_space() {
+fn large_model_check_finds_no_safety_violation() {
     let custom_bounds = std::env::var("NETBELT_MODEL");
     let bounds = custom_bounds.as_deref().unwrap_or("terms=2 log=2 in_flight=2 crashes=1 proposals=1");
     let states = check(parse_scope(bounds), 2);
@@ -67,7 +67,7 @@ fn check(scope: Scope, threads: usize) -> usize {
     checker.unique_state_count()
 }
 
-/// Returns search bounds that each focus on one feature. Each search takes only a few seconds.
+/// Returns small search configurations, each for one Raft feature. Each search takes only a few seconds.
 fn small_scopes() -> Vec<Scope> {
     let three = || Scope::of(3);
     vec![
@@ -168,7 +168,7 @@ fn small_scopes() -> Vec<Scope> {
     ]
 }
 
-/// Returns the disk of a node that voted for `vote` in `term`. `log` holds the term of each entry.
+/// Returns the initial disk of a node that has voted for node `vote` in the given term. `log` holds the term of each entry.
 fn voted_in(term: u64, vote: usize, log: &[u64]) -> InitialDisk {
     InitialDisk { term, vote: Some(vote), log: log.to_vec() }
 }

@@ -26,12 +26,12 @@ pub(crate) struct ModelNode {
     /// Snapshot chunks received from a leader.
     received_chunks: Vec<Bytes>,
     pub(crate) timers: BTreeSet<Timer>,
-    /// Queue of unsynced records and of the outputs that must wait until they are synced. The first element is always a record.
+    /// Unsynced records, each followed by the outputs that must wait until that record is synced.
     waiting: Vec<Waiting>,
     disk: Disk,
     /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
     sends_meanwhile: bool,
-    /// Hash of all the node's settings. It is needed because the hash of `raft` covers no setting except the node's name.
+    /// Hash of the node's configuration. The hash of the `raft` field omits all configuration except the node's name.
     config_hash: u64,
     pub(crate) fingerprint: u64,
 }
@@ -40,7 +40,7 @@ pub(crate) struct ModelNode {
 #[derive(Clone, Debug)]
 struct Disk {
     recovery: Recovery,
-    /// Records written since the start of an unfinished snapshot.
+    /// Records written since the start of a snapshot that is still incomplete.
     unfinished_snapshot: Vec<Record>,
     chunks: Vec<Bytes>,
     /// The Raft state that the node would have after a restart.
@@ -48,7 +48,7 @@ struct Disk {
     applied: Vec<Applied>,
 }
 
-/// An effect that waits for the disk.
+/// A record or output that is queued until a disk sync.
 #[derive(Clone, Debug, Hash)]
 enum Waiting {
     Record(Record),
@@ -86,7 +86,7 @@ pub(crate) enum NodeEvent {
 pub(crate) type Step = (Arc<ModelNode>, Arc<[Output]>);
 
 thread_local! {
-    /// Caches the result of each step by the hashes of the node and the event. A step depends on nothing else.
+    /// Cache of step results, keyed by the node's hash and the event's hash. These two inputs fully determine the result.
     static STEP_CACHE: RefCell<HashMap<(u64, u64), Step>> = RefCell::default();
 }
 
@@ -205,7 +205,8 @@ impl ModelNode {
         node.finish_step(outputs)
     }
 
-    /// Hashes the node's state, and returns the node with its `outputs`. The disk is hashed by the state that a restart would recover.
+    /// Updates the node's hash, and returns the node with its `outputs`. The hash covers the state that a restart would recover from the
+    /// disk, not the raw records.
     fn finish_step(mut self, outputs: Vec<Output>) -> Step {
         let disk =
             (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);
@@ -220,7 +221,7 @@ impl ModelNode {
         while let Some(input) = inputs.pop() {
             self.raft.step(now, input, &mut effects);
             self.run_effects(&mut effects, outputs, &mut inputs);
-            // The flush timer has zero length, so it fires as soon as all queued inputs have been processed.
+            // The flush timer is set to zero, so it fires as soon as all queued inputs have been processed.
             if inputs.is_empty() && self.timers.remove(&Timer::Flush) {
                 inputs.push(Input::Elapsed(Timer::Flush));
             }
@@ -301,7 +302,7 @@ impl ModelNode {
         false
     }
 
-    /// Starts a snapshot, or finishes the snapshot in progress. Other events can occur between the two calls.
+    /// Starts a snapshot, or finishes it if one is in progress. A snapshot takes two calls, so that other events can happen in between.
     fn snapshot(&mut self, outputs: &mut Vec<Output>) {
         let id = self.id();
         let commands = match self.views.remove(&id) {

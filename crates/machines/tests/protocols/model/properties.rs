@@ -1,4 +1,4 @@
-//! The invariants of the Raft model. Also lists states that each search must reach, to prove that the invariants were exercised.
+//! The invariants of the Raft model, and the states that each search must reach to show that it really tests these invariants.
 
 use std::collections::BTreeSet;
 
@@ -74,7 +74,7 @@ fn pairs(state: &State, holds: fn(&Raft, &Raft) -> Result<(), String>) -> bool {
     rafts(state).all(|a| rafts(state).all(|b| std::ptr::eq(a, b) || holds(a, b).is_ok()))
 }
 
-/// Returns true if, for any two nodes, one's applied entries are a prefix of the other's. This includes entries from snapshots.
+/// Returns true if no two nodes have applied different entries at the same index. Entries restored from snapshots count as applied.
 fn applications_agree(state: &State) -> bool {
     let agree = |a: &[Applied], b: &[Applied]| a.iter().zip(b).all(|(a, b)| a == b);
     let applied = || state.nodes.iter().map(|node| node.applied.as_slice()).chain([state.committed.as_slice()]);
@@ -88,8 +88,8 @@ fn has_committed_entries(raft: &Raft, state: &State) -> bool {
     raft.log().contains(last) || raft.log().base().index > last.index
 }
 
-/// Returns true if a majority of the members has the committed entries on disk. The member list of any node may be used, because a commit
-/// during a membership change may already count the new members.
+/// Returns true if the committed entries are on the disks of a majority. A majority of any node's member list is enough, because the nodes'
+/// lists differ during a membership change.
 fn committed_entries_are_durable(state: &State) -> bool {
     let holders = state.nodes.iter().map(|node| node.durable()).filter(|raft| has_committed_entries(raft, state));
     let holders: BTreeSet<_> = holders.map(|raft| raft.config().id).collect();

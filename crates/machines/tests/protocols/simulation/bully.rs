@@ -10,7 +10,7 @@ use super::{cluster_size, seeds};
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_bully_is_safe_under_faults() {
+fn every_seed_of_bully_simulation_is_safe() {
     let seeds = seeds();
     let mut sum = Figures::default();
     for seed in 0..seeds {
@@ -27,7 +27,7 @@ fn every_seed_of_bully_is_safe_under_faults() {
 }
 
 #[test]
-fn classic_bully_has_two_leaders_only_under_faults() {
+fn classic_bully_elects_two_leaders_only_if_faults_occur() {
     let figures = |quorum: &str, faults: Option<Vec<_>>| {
         let choices = [("quorum", quorum.to_owned())].into();
         let plan = Plan { faults, choices, ..Plan::default() };

@@ -11,9 +11,9 @@ use netbelt_machines::sim::scenario::{Plan, Scenario};
 
 use super::seeds;
 
-/// Set `NETBELT_SEEDS` to run more seeds. This test runs only a quarter of them, because a DHT has more nodes than a cluster.
+/// Set `NETBELT_SEEDS` to run more seeds. This test runs a quarter of that number, because a simulated DHT has many nodes.
 #[test]
-fn every_seed_of_dht_returns_correct_values() {
+fn every_seed_of_dht_simulation_returns_correct_values() {
     let seeds = seeds().div_ceil(4);
     let mut sum = nodes::Figures::default();
     for seed in 0..seeds {
@@ -62,7 +62,7 @@ fn mean(sample: &Sample) -> f64 {
 }
 
 #[test]
-fn lookup_finds_eight_closest_nodes_with_few_messages() {
+fn lookup_finds_closest_nodes_with_few_messages() {
     let figures = measure(healthy());
     assert_eq!((figures.found, figures.gets, figures.missed), (200, 200, 0));
     assert!(mean(&figures.closest) > 7.8 && mean(&figures.overlap) > 7.6, "{figures:?}");
@@ -86,7 +86,7 @@ fn lookups_succeed_despite_malicious_nodes() {
 }
 
 #[test]
-fn reads_reach_most_written_nodes_despite_churn() {
+fn lookup_finds_most_copies_of_item_despite_churn() {
     let sessions = Sessions { mean: Duration::from_secs(1800), shape: 0.5 };
     let figures = measure(Setup { nodes: 200, churn: Some((sessions, Duration::from_secs(1800))), ..healthy() });
     assert!(mean(&figures.overlap) > 6.4, "{figures:?}");

@@ -21,7 +21,8 @@ fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Fi
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
 
-/// Timeouts must adapt to the disk. Otherwise, 120 ms syncs cause 23 terms in 13 s, and 250 ms syncs prevent any election.
+/// Election timeouts must adapt to the disk's speed. Without that, 120 ms syncs cause 23 terms in 13 s, and with 250 ms syncs no leader is
+/// elected.
 #[test]
 fn leader_is_stable_if_disks_are_slow() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {
@@ -37,7 +38,7 @@ fn leader_is_stable_if_disks_are_slow() {
     }
 }
 
-/// A candidate with a fast disk must not time out in every term while it waits for voters with slow disks.
+/// A candidate with a fast disk must wait long enough for the votes of nodes with slow disks.
 #[test]
 fn leader_is_stable_if_disk_speeds_differ() {
     let (fast, slow) = (ms(0, 1), ms(250, 250));

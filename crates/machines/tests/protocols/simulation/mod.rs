@@ -26,7 +26,7 @@ fn seeds() -> u64 {
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_raft_is_safe_under_faults() {
+fn every_seed_of_raft_simulation_is_safe() {
     let seeds = seeds();
     let plan = Plan::default();
     #[expect(clippy::disallowed_methods, reason = "reports how fast the simulator is; nothing depends on it")]

@@ -22,7 +22,7 @@ fn run_seeds(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_replicas_keeps_configured_guarantees() {
+fn every_seed_of_replica_simulation_is_safe() {
     let sum = run_seeds(seeds(), &[]);
     assert!(
         sum.acknowledged > 50 * seeds() && sum.rejected > seeds() && sum.whole_copies > seeds() / 2,
@@ -32,7 +32,7 @@ fn every_seed_of_replicas_keeps_configured_guarantees() {
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
-fn every_seed_of_quorum_replication_keeps_all_writes() {
+fn every_seed_of_quorum_simulation_loses_no_writes() {
     for mode in ["semi-sync", "sync"] {
         let seeds = seeds() / 2;
         let sum = run_seeds(seeds, &[("rule", "vote"), ("replication", mode)]);

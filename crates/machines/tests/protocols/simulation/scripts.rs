@@ -21,7 +21,7 @@ fn all_scripts_in_docs_pass() {
     assert!(play_all::<ReplicaScript>("docs", "replica-") >= 21, "and those of what replicas lose, with their cures");
 }
 
-/// Plays every script in `dir` whose name starts with `prefix`, and returns the number of scripts.
+/// Runs every script in `dir` whose name starts with `prefix`, and returns the number of scripts.
 fn play_all<S: Scripted>(dir: &str, prefix: &str) -> usize {
     let dir = crate::in_repository(dir);
     let names = std::fs::read_dir(&dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
@@ -35,7 +35,7 @@ fn play_all<S: Scripted>(dir: &str, prefix: &str) -> usize {
     names.len()
 }
 
-/// Runs a script and returns the number of checks in it. Each field of an `expect` and each command marked `# refused` is one check.
+/// Runs a script and returns the number of checks: one per field of an `expect` line, and one per command with a `# refused` comment.
 pub(crate) fn play<S: Scripted>(text: &str) -> Result<usize, String> {
     let mut script = Script::<S>::new(Keep::Moments);
     let mut facts = 0;

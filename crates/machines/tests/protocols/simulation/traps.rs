@@ -1,8 +1,8 @@
 //! Black-box tests for well-known mistakes in Raft implementations, one test per mistake.
 //!
-//! Four more mistakes need real processes or client sessions. Stale reads and retries that are applied twice are tested in
-//! `tests/cli/cluster/failover.rs`. Wiped and cloned data directories are tested in `tests/cli/cluster/identity.rs`. `scripts/mutants.sh`
-//! injects most of the mistakes to check that they are detected.
+//! Four other well-known mistakes are tested elsewhere, because they need real processes or client sessions: stale reads and retries that
+//! are applied twice in `tests/cli/cluster/failover.rs`, and wiped and cloned data directories in `tests/cli/cluster/identity.rs`.
+//! `scripts/mutants.sh` injects most of the mistakes to check that the tests detect them.
 
 use netbelt_machines::sim::raft::cluster::Cluster;
 use netbelt_machines::sim::raft::script::RaftScript;
@@ -11,7 +11,7 @@ use netbelt_machines::sim::scenario::Plan;
 
 use super::scripts::{SCENARIOS, play};
 
-/// Plays the script `name` from the [`SCENARIOS`] directory.
+/// Runs the script `name` from the [`SCENARIOS`] directory.
 fn scenario(name: &str) {
     let path = crate::in_repository(SCENARIOS).join(name);
     let text = std::fs::read_to_string(&path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
@@ -25,14 +25,14 @@ fn script(text: &str) {
 
 /// The commit index must not advance until an entry of the current term is on a majority (Raft §5.4.2, Figure 8).
 #[test]
-fn majority_alone_does_not_commit_entry_of_older_term() {
+fn old_term_entry_is_not_committed_by_counting_replicas() {
     scenario("figure-8.netsim");
     scenario("figure-8-e.netsim");
 }
 
 /// A second vote in the same term could elect a second leader. The random simulations also check that no term has two leaders.
 #[test]
-fn candidate_keeps_its_vote_after_losing_election() {
+fn candidate_remembers_its_vote_after_losing_election() {
     script(
         "nodes 5 prevote=off checkquorum=off
 fire 1 election
@@ -147,7 +147,7 @@ fn cluster_stays_available_if_one_link_fails() {
 }
 
 #[test]
-fn single_node_cluster_acknowledges_only_after_fsync() {
+fn single_node_acknowledges_write_only_after_fsync() {
     scenario("alone.netsim");
 }
 

@@ -4,7 +4,7 @@ use netbelt_machines::sim::raft::wipes::run;
 
 /// If two of three nodes lose their disks, they must not form a second cluster, because acknowledged writes would be lost.
 #[test]
-fn every_seed_of_disk_loss_keeps_acknowledged_writes() {
+fn every_seed_of_disk_loss_simulation_is_safe() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
     let (mut acknowledged, mut lost, mut served) = (0, 0, 0);
     for seed in 0..seeds {
