@@ -124,8 +124,7 @@ impl NodeInfo {
         }
     }
 
-    /// Returns true if this node is the leader and its lease, if any, is still valid. The lease may have expired while the process was
-    /// paused.
+    /// Returns true if this node is the leader and its lease, if any, is valid. A lease can expire while the process is paused.
     pub(super) fn is_leader(&self, machine: &Bully) -> bool {
         let now = Time::after_epoch(self.epoch.elapsed());
         machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)

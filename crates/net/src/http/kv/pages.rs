@@ -11,11 +11,9 @@ use netbelt_machines::wire::sse;
 
 /// Maximum number of changes that are checked against watchers' prefixes in one step. A step blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
-/// Maximum size of a page, which is a batch of events for a watcher. At most three pages per watcher are in memory, plus the kernel's
-/// buffer.
+/// Maximum size of a batch of events (a page). A watcher uses memory for at most three pages, plus its socket buffer.
 const WATCH_PAGE_BYTES: usize = 16 << 10;
-/// A batch of events always ends at a version that is a multiple of this number. Watchers that start at different versions can thus soon
-/// share the same cached batches.
+/// Batches of events end at versions that are multiples of this number, so that different watchers can share cached batches.
 const WATCH_BLOCK: u64 = 256;
 /// Size of the cache of encoded events. It lets watchers with the same prefix share events if they are at most a second or two apart.
 const WATCH_PAGES_BYTES: usize = 8 << 20;

@@ -82,8 +82,7 @@ impl RaftApi {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // A stale read does not need the latest writes. So first try the state that is already on disk, which needs no wait for
-                // fsync.
+                // A stale read may miss the latest writes. So first try the state that is already on disk, to avoid waiting for fsync.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
                     // A node can have data but no cluster id, because the first write can be applied before the id is assigned.

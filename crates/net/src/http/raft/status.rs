@@ -167,8 +167,7 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // Report a rejection only if the member is disconnected. If it is connected, the rejected process merely used the same
-                // name.
+                // If the member is connected, the rejected process merely used the same name, so no warning is needed.
                 (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,

@@ -316,8 +316,7 @@ impl<S: RosterProtocol> Roster<S> {
                 }
             }
             match duplicate {
-                // A peer reports that this node's name is in use. The cause may be a connection from before a restart, so give it time to
-                // close.
+                // A peer reports that this node's name is in use. Wait, because the cause may be a connection from before a restart.
                 Some(why) if start.elapsed() >= DUPLICATE_TIMEOUT => return Err(why),
                 Some(_) => deadline = deadline.max(start + DUPLICATE_TIMEOUT),
                 None if view.peers.keys().all(|peer| outcomes.contains_key(peer)) => break,
