@@ -27,8 +27,8 @@ pub fn with_runtime<T: Send + 'static>(
 ) -> io::Result<(Handle, JoinHandle<T>)> {
     let runtime = runtime()?;
     let handle = runtime.handle().clone();
-    // The runtime is sent to the thread after the thread has started. If the closure owned the runtime, a failed spawn would drop it, and
-    // dropping a runtime inside another runtime panics.
+    // Start the thread first, and then send it the runtime. If the closure owned the runtime, a failed spawn would drop the runtime here.
+    // That panics in async code.
     let (sender, receiver) = mpsc::channel::<Runtime>();
     match spawn(name, move || run(&receiver.recv().expect("the runtime follows"))) {
         Ok(thread) => {
@@ -92,7 +92,7 @@ pub fn none_left(error: &io::Error) -> bool {
     error.kind() == io::ErrorKind::WouldBlock
 }
 
-/// Adds a hint about the relevant `ulimit` to an error that a resource limit caused.
+/// If a resource limit caused `error`, adds a hint that names the `ulimit` to raise.
 pub fn explain(error: io::Error) -> io::Error {
     let limit = match error.raw_os_error().map(Errno::from_raw_os_error) {
         Some(Errno::AGAIN) => "the limit of processes and threads is reached: see ulimit -u",

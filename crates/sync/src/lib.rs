@@ -1,8 +1,8 @@
 //! Synchronises a directory between several computers. This crate is the engine of `sync-peer`, without the networking.
 //!
-//! 1. [`merge`] computes the file tree from the events of a directory, without I/O.
+//! 1. [`merge`] computes the current file tree from the log of file changes, without I/O.
 //! 2. [`folder`] accesses the disk, stores old versions, and watches for file changes.
-//! 3. [`sync`] is the engine that keeps the disk equal to the tree.
+//! 3. [`sync`] is the engine that keeps the files on disk equal to that tree.
 //! 4. [`sim`] runs the same engine with simulated disks and users.
 
 pub mod folder;

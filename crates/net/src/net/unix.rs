@@ -101,7 +101,7 @@ fn remove_stale(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
     match Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?.connect(addr) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(fs::remove_file(path)?),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error.into()), // the server may be running
-        Ok(()) | Err(_) => Err(ListenError::Taken), // a server is running; other errors may mean that its backlog is full or that it uses datagrams
+        Ok(()) | Err(_) => Err(ListenError::Taken), // a server is running, even on error: its backlog may be full, or it uses datagrams
     }
 }
 

@@ -1,4 +1,4 @@
-//! The disk thread, which stores each batch of records with one write and one `fdatasync` while the state machine keeps running.
+//! Writes log records on a separate thread, so that the state machine keeps running. Each batch takes one write and one `fdatasync`.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
@@ -90,7 +90,7 @@ impl<R> Default for RecordKind<R> {
     }
 }
 
-/// The driver's handle to the disk thread.
+/// A handle that sends batches of records to the thread that writes the log.
 #[derive(Debug)]
 pub struct Writer<R> {
     /// The queue to the disk thread. The standard library's channel is not used, because it wakes the receiver while holding a lock.
@@ -211,9 +211,9 @@ struct Thread<R> {
     begins_snapshot: bool,
     /// True if the batch contains the record that completes a snapshot.
     completes_snapshot: bool,
-    /// Start of the latest snapshot in the log. `None` once that snapshot is complete.
+    /// Log offset of the snapshot that is being written, if any.
     candidate: Option<LogOffset>,
-    /// Offset of a complete snapshot to which the log can be compacted.
+    /// Offset of the latest complete snapshot. The records before this offset can be discarded.
     complete: Option<LogOffset>,
 }
 
@@ -237,7 +237,7 @@ impl<R: Wire> Thread<R> {
         }
     }
 
-    /// Writes the records durably, normally as one batch. Starts a new batch at each snapshot, and when a batch would not fit into a
+    /// Writes the records durably, normally as one batch. A new batch starts at each snapshot, and when a batch grows too large for a log
     /// segment.
     fn write(&mut self, records: &[R], metrics: &DiskMetrics) -> Result<(), disk::Error> {
         for record in records {

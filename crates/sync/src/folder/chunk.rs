@@ -1,8 +1,8 @@
 //! Content-defined chunking. Each chunk boundary depends only on the nearby bytes, so an insertion changes only one or two chunks.
 //!
-//! All peers must find the same boundaries, or else the same bytes would get different ids. The rules below are therefore part of the
-//! format, and the tests have golden vectors for them. netbelt implements them itself, because libraries have changed their boundaries
-//! between versions.
+//! All peers must find the same boundaries, so that the same bytes get the same ids. The rules below are therefore part of the format, and
+//! the tests have golden vectors for them. netbelt does not use a chunking library, because libraries have changed their boundaries between
+//! versions.
 //!
 //! - The average chunk length depends on the content size. It is 64 KiB by default, 128 KiB from 64 MiB, 256 KiB from 1 GiB, and 1 MiB from
 //!   8 GiB.
@@ -18,7 +18,7 @@ use crate::merge::ChunkId;
 /// Files of up to this size, in bytes, are not split into several chunks.
 pub const WHOLE: u64 = 64 << 10;
 
-/// Maps a minimum file size to the average chunk length for such files. Smaller files have an average of 64 KiB.
+/// Pairs of a minimum file size and the average chunk length for such files. Smaller files have chunks of 64 KiB on average.
 const AVERAGES: [(u64, usize); 3] = [(8 << 30, 1 << 20), (1 << 30, 256 << 10), (64 << 20, 128 << 10)];
 
 /// The first 256 numbers of `SplitMix64` (Steele, Lea and Flood, 2014), seeded with 0.

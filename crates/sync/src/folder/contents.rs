@@ -1,4 +1,4 @@
-//! Reads a file version from any local source: a current file, its copy in `.sync/copies`, or the store of old versions.
+//! Reads a version of a file from the user's current files, from their copies in `.sync/copies`, or from the store of old versions.
 
 use std::cell::OnceCell;
 use std::collections::BTreeMap;
@@ -39,7 +39,7 @@ impl<'a, F: FileSystem> Contents<'a, F> {
         if size == 0 || self.files.get(&content).is_some_and(is_there) || self.store.has_content(self.disk, content)? {
             return Ok(true);
         }
-        // The store may have only some chunks of a large file version. Look for the others in the current files.
+        // The store of old versions may hold only some chunks of a large file. Look for the other chunks in the user's current files.
         let Some(manifest) = self.store.manifest(self.disk, content)? else { return Ok(false) };
         for (chunk, _) in &manifest.chunks {
             if !self.chunk_locations()?.contains_key(chunk) && !self.store.has_chunk(self.disk, *chunk)? {

@@ -10,8 +10,8 @@ use crate::merge::ChunkId;
 
 /// Splits a file into chunks, and hashes the chunks.
 ///
-/// Finding chunk boundaries is slower than hashing. The hasher therefore first tries the chunks of the previous version of the file. If the
-/// hash of an old chunk still matches at its position, the old boundary is reused.
+/// Searching for chunk boundaries is slower than hashing. The hasher therefore compares the file with the chunk hashes of its previous
+/// version, and skips the search wherever a chunk is unchanged.
 #[derive(Debug)]
 pub struct FileHasher {
     hasher: Hasher,
@@ -29,11 +29,11 @@ impl FileHasher {
         let old_size = old.size();
         let is_of_use = size > WHOLE && old_size > WHOLE && Hasher::has_same_average(size, old_size);
         let old = old.ranges().filter(|_| is_of_use).map(|(chunk, at)| (at.start, chunk, (at.end - at.start) as u32));
-        let data = 0..if size <= WHOLE { size } else { 0 }; // small files are not worth a search for holes
+        let data = 0..if size <= WHOLE { size } else { 0 }; // do not search for holes in small files
         Self { hasher: Hasher::new(size), size, data, old: old.collect(), old_size }
     }
 
-    /// Hashes the next buffer or chunk, and any hole before it. Returns false at the end of the file.
+    /// Hashes the next part of the file: one buffer or one unchanged chunk, plus any preceding hole. Returns false at the end of the file.
     pub fn work<F: FileSystem>(&mut self, disk: &F, file: &F::File, buffer: &mut [u8]) -> io::Result<bool> {
         if self.hasher.offset() >= self.data.end && self.hasher.offset() < self.size {
             self.data = match disk.next_data(file, self.hasher.offset())? {
@@ -65,8 +65,8 @@ impl FileHasher {
         Ok(read > 0)
     }
 
-    /// Returns the chunk of the previous version that starts at the current offset. To allow for insertions and deletions, the offset is
-    /// also tried as a distance from the end of the file.
+    /// Returns the chunk of the previous version that starts at the current offset. If there is none, looks for a chunk at the same
+    /// distance from the end of the file, because an insertion or deletion shifts all later chunks.
     fn old_chunk_here(&self) -> Option<(ChunkId, u32)> {
         let at = self.hasher.offset();
         if !self.hasher.is_between_chunks() || self.old.is_empty() {
@@ -124,7 +124,7 @@ mod tests {
         #![proptest_config(ProptestConfig::with_cases(64))]
 
         #[test]
-        fn hasher_gives_same_result_when_reusing_old_chunks(
+        fn reusing_old_chunks_does_not_change_result(
             edits in proptest::collection::vec((0..1_200_000usize, 0..3000usize, 0..3000usize), 0..4),
             cut in prop_oneof![Just(0), 0..300_000usize],
         ) {

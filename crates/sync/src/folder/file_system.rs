@@ -6,7 +6,7 @@ use std::ops::Range;
 use crate::merge::{RelPath, WallTime};
 use netbelt_machines::mutant;
 
-/// The buffer size for copies that the file system cannot perform itself.
+/// Buffer size for copying a file with ordinary reads and writes.
 const COPY_BUFFER_BYTES: usize = 256 * 1024;
 
 /// Operations on a directory tree. All paths are relative to its root, including sync-peer's own files ([`RelPath::private`]).
@@ -14,8 +14,8 @@ const COPY_BUFFER_BYTES: usize = 256 * 1024;
 /// No operation follows a symbolic link, in any component of a path. A link in place of a parent directory causes `NotADirectory`.
 ///
 /// # Errors
-/// All operations return the error codes of the operating system, also in the simulation. Only an error for which [`is_absent`] returns
-/// true means that the path does not exist. Treating any other error as a missing file would delete the file on all peers.
+/// All operations return the error codes of the operating system, even on a simulated disk. A path counts as missing only if [`is_absent`]
+/// returns true for the error. Treating any other error as a missing file would delete the file on all peers.
 pub trait FileSystem {
     /// An open file. The handle stays valid until it is dropped, even if the file is renamed or removed.
     type File;
@@ -105,14 +105,14 @@ pub trait FileSystem {
     /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
     fn begin_sync(&self, _file: &Self::File) {}
 
-    /// Makes the content, permissions and modification time of a file durable. Metadata is included because its loss in a power failure
-    /// would look like an edit by the user. The name of the file becomes durable only with [`Self::sync_directory`].
+    /// Makes the content, permissions and modification time of a file durable. If a power failure lost the metadata, that would look like
+    /// an edit by the user. To make the file's name durable too, call [`Self::sync_directory`].
     fn sync(&self, file: &Self::File) -> io::Result<()>;
 
     /// Makes the names in a directory durable. Does not include subdirectories.
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()>;
 
-    /// Makes all data on the file system of the root durable.
+    /// Flushes the whole file system that contains the root directory.
     fn sync_all(&self) -> io::Result<()>;
 
     /// Creates a directory with exactly these permissions, regardless of the umask.

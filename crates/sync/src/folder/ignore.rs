@@ -29,7 +29,7 @@ impl IgnoreRules {
     /// Reads both ignore files, either of which may be missing. Returns the rules, and an error message for each invalid line.
     ///
     /// # Errors
-    /// Fails if a file is unreadable or too large. The caller must then keep the old rules, or it would send ignored files to peers.
+    /// Fails if a file is unreadable or too large. The caller must then keep the old rules, so that ignored files are not sent to peers.
     pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
         let (mut rules, mut wrong) = (GitignoreBuilder::new(""), Vec::new());
         for path in [RelPath::new(SHARED_FILE).expect("it is a name"), RelPath::private(Self::LOCAL_FILE)] {
@@ -134,14 +134,14 @@ mod tests {
     }
 
     #[test]
-    fn valid_ignore_rules_apply_despite_invalid_line() {
+    fn invalid_line_does_not_disable_other_ignore_rules() {
         let (rules, wrong) = IgnoreRules::read(&disk_with(b"a\n[z-a]\n\xff\nc", b"")).unwrap();
         assert!(wrong[0].starts_with(".syncignore, line 2: ") && wrong[1].contains("line 3"), "{wrong:?}");
         assert!(["a", "c"].iter().all(|name| rules.is_ignored(&path(name), false)));
     }
 
     #[test]
-    fn oversized_or_unreadable_ignore_file_is_an_error() {
+    fn oversized_ignore_file_is_rejected() {
         let disk = disk_with(&vec![b'a'; MAX_FILE_BYTES as usize + 1], b"");
         assert!(IgnoreRules::read(&disk).unwrap_err().to_string().contains(SHARED_FILE));
         disk.set_error(path(SHARED_FILE), Some(rustix::io::Errno::IO));

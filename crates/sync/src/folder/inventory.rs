@@ -18,7 +18,7 @@ pub struct Inventory {
 /// One file in the store of old versions: a chunk, a whole file, or a list of chunks (manifest).
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Item {
-    /// Time from which the item's age counts: when it was stored, or when its age was last reset.
+    /// Time at which the item was stored, or at which its age was last reset to zero.
     pub since: WallTime,
     kind: &'static str,
     content: ContentId,
@@ -53,7 +53,7 @@ impl Inventory {
     /// Returns the stored items to remove. Selects all items older than `since`, and then the oldest remaining items until the rest fits
     /// into `max_bytes`.
     ///
-    /// An item that alone exceeds `max_bytes` is removed first. Otherwise it would push out all other items.
+    /// An item larger than `max_bytes` is selected first, because keeping it would evict all other items.
     ///
     /// Never selects data of the `needed` file versions, or the chunk list of a current file.
     pub fn garbage<F: FileSystem>(

@@ -148,7 +148,7 @@ mod tests {
         }
 
         #[test]
-        fn invalid_manifest_input_causes_no_panic(
+        fn decoding_random_bytes_does_not_panic(
             bytes in proptest::collection::vec(any::<u8>(), 0..100), old in manifest(), beginning: u32, end: u32,
         ) {
             let _ = Manifest::decode(bytes.clone().into());

@@ -2,8 +2,8 @@
 //!
 //! - [`FileSystem`]: the disk operations that the engine needs. [`Disk`] implements them for a real disk, and the simulator has its own
 //!   disk.
-//! - [`Hasher`], [`FileHasher`], [`Manifest`]: split a content into chunks, and compute its id from the chunks.
-//! - [`Store`], [`Inventory`], [`Contents`]: keep old versions, select the versions to remove, and read any content.
+//! - [`Hasher`], [`FileHasher`], [`Manifest`]: split a file into chunks, and compute its content id from the chunks.
+//! - [`Store`], [`Inventory`], [`Contents`]: keep old file versions, select the versions to remove, and read any version.
 //! - [`Watcher`] reports changed paths, and [`IgnoreRules`] excludes paths from the synchronisation.
 
 mod chunk;

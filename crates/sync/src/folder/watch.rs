@@ -20,8 +20,8 @@ use super::ignore::IgnoreRules;
 use super::store;
 use crate::merge::{ContentId, PRIVATE, RelPath};
 
-/// The `inotify` events that are watched in user directories. Reads are excluded, because hashing alone would fill the queue. Single writes
-/// are excluded too, so a file is reported only when it is closed.
+/// The `inotify` events to watch in user directories. Reads are excluded, because hashing files would overflow the event queue. Writes are
+/// excluded too, so a modified file is reported only when it is closed.
 ///
 /// Two kinds of changes therefore need a scan: writes to a file that is never closed, and `touch -m`, which `inotify` treats as a write.
 const EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
@@ -61,7 +61,7 @@ pub struct Watcher {
 }
 
 impl Watcher {
-    /// Watches all directories that are not ignored. The caller must scan the directories after this call, or else it may miss changes.
+    /// Watches all directories that are not ignored. The caller must then scan them, to find changes from before the watches existed.
     ///
     /// # Errors
     /// Fails if the limit of `inotify` instances is reached, or if a directory cannot be opened or watched.
@@ -79,7 +79,7 @@ impl Watcher {
         Ok(watcher)
     }
 
-    /// Returns true if all directories are watched. Otherwise, only a scan finds the changes in the unwatched directories.
+    /// Returns true if all directories are watched. Changes in unwatched directories are found only by a scan.
     pub const fn is_complete(&self) -> bool {
         self.is_complete
     }
@@ -103,7 +103,7 @@ impl Watcher {
         }
     }
 
-    /// Returns changes since the last call, without blocking. The descriptor stays readable if more events are pending.
+    /// Returns the changes since the last call, without blocking. If events remain queued, the `inotify` descriptor stays readable.
     pub fn changes(&mut self, disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<BTreeSet<Change>> {
         let (mut changes, mut moved) = (BTreeSet::new(), BTreeSet::new());
         for (watch, events, name) in self.read()? {
@@ -198,7 +198,7 @@ impl Watcher {
                 {
                     return Err(error);
                 }
-                Err(_) => continue, // the directory was removed, or the scan will report the error
+                Err(_) => continue, // the directory was removed or cannot be opened; the next scan reports any error
             };
             // Watch through the descriptor, because the path may already refer to another directory.
             let fd_path = format!("/proc/self/fd/{}", directory.as_raw_fd());

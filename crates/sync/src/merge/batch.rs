@@ -1,8 +1,8 @@
-//! A batch consists of consecutive events of one author and a signature, the seal. Each batch is written, synced and sent as a unit.
+//! A batch is a signed group of consecutive events (file changes) from one device. Each batch is written, synced and sent as a unit.
 //!
-//! The seal is the last line of a batch: `{"seal":".."}`. It contains the author's signature of the id of the last event. Each event
-//! contains the hash of the previous event, so one signature covers all earlier events of the author. A signature for each event would cost
-//! more than the transfer.
+//! The last line of a batch is its seal: `{"seal":".."}`. The seal is the author's signature of the last event's id. Each event contains
+//! the hash of the previous event, so one signature covers all earlier events of the author. Signing each event would cost more than
+//! sending it.
 
 use std::ops::Range;
 
@@ -19,7 +19,7 @@ use super::id::{Author, EventId, WallTime};
 /// The maximum size of a batch of events, in bytes. Batches that are built with [`Batch::fits`] are far smaller.
 pub const MAX_BATCH: usize = 16 * 1024 * 1024;
 
-/// The size in bytes at which a new batch starts. Batches are sent whole, so a larger size would delay a small edit behind them.
+/// The target size of a batch of events, in bytes. Batches are sent whole, so a larger batch would delay the small edits queued behind it.
 const TARGET_BATCH_BYTES: usize = 1024 * 1024;
 
 /// The maximum number of earlier events that one event can replace. Any further versions remain as conflicts, so no data is lost.
@@ -83,7 +83,7 @@ impl Batch {
         Self { events: write_events(author, after, time, changes, &mut Vec::new()), signature: [0; 64] }
     }
 
-    /// Returns how many leading `changes` go into the next batch: about 1 MiB of text, but at least one change.
+    /// Returns how many of the first `changes` fit into one batch of about 1 MiB. The batch always takes at least one change.
     pub fn fits(changes: &[Change]) -> usize {
         let lengths = changes.iter().map(|change| {
             let from = change.moved_from.as_ref().map_or(0, |from| from.as_bytes().len());
@@ -216,8 +216,8 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
     })
 }
 
-/// Decides whether an invalid batch is an interrupted write or corruption. The write counts as interrupted if the bad line is the last line
-/// or contains zeros. After a power failure, unwritten blocks read as zeros, and no data after them was synced.
+/// Decides whether an invalid batch comes from an interrupted write or from corruption. Assumes an interrupted write if the bad line is the
+/// last line or contains zero bytes. After a power failure, unwritten blocks read as zeros, and no data after them was synced.
 fn classify_error(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();

@@ -25,15 +25,15 @@ pub(super) fn digest(entry: &Entry) -> Option<[u8; 32]> {
     }
 }
 
-/// Returns the path for a conflict copy of `path`, or `None` if it would be invalid. If `path` is itself a conflict copy, its conflict
-/// suffix is replaced.
+/// Returns the path for a conflict copy of `path`, or `None` if the result is not a valid path. If `path` is itself a conflict copy, its
+/// conflict suffix is replaced.
 pub(super) fn of(path: &RelPath, digest: &[u8; 32], device: u32) -> Option<RelPath> {
     let whole = Name { stem: path.name(), copy: None, extension: b"" };
     let name = if mutant!("merge_copy_of_copy") { whole } else { Name::read(path.name()) };
     Name { copy: Some((CONTENT_DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
 }
 
-/// Returns the path of a conflict copy with twice as many content id digits, to avoid a collision. `None` if all digits are in use.
+/// Doubles the number of hash digits in a conflict copy's name, to avoid a collision. Returns `None` if the name has the full hash.
 pub(super) fn longer(copy: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
     let name = Name::read(copy.name());
     let (digits, device) = name.copy.filter(|(digits, _)| *digits < 2 * digest.len())?;

@@ -35,8 +35,8 @@ pub struct Change {
     pub path: RelPath,
     /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
-    /// The events that produced the author's previous version of the path ([`OnDisk::base`](super::OnDisk::base)). These events are all in
-    /// earlier batches. If the path did not exist on the author's disk, the list depends on the merged tree:
+    /// The events that this change supersedes: those that produced the author's previous version ([`OnDisk::base`](super::OnDisk::base)).
+    /// They are all in earlier batches. If the path did not exist on the author's disk, the list depends on the merged tree:
     ///
     /// - If the tree had no entry either, the list contains the tombstones of the path (its [heads](super::Tree::heads)).
     /// - If the tree had an entry, the list is empty, because the author has not seen that entry.

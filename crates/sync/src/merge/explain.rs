@@ -8,20 +8,20 @@ use super::tree::{Occupant, Tree};
 /// Explains why a path has its current state after all events are merged.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Why {
-    /// The path has no current events.
+    /// No event decides the state of this path.
     Unknown,
-    /// There is no conflict: all current events of the path describe the same state. Holds these events.
+    /// There is no conflict: the latest events of the path all describe the same state. Holds these events.
     Agreed(Vec<EventId>),
-    /// The current events of the path are in conflict.
+    /// Concurrent changes of the path conflict with each other.
     Won {
-        /// The event whose entry is at the path.
+        /// The event that won the conflict.
         winner: EventId,
         /// The rule that selected the winner.
         rule: Rule,
         /// The events that lost the conflict. Their files and links are kept as conflict copies.
         others: Vec<EventId>,
     },
-    /// The path is a directory only because it has children. Holds its current events, which describe a file, a link or a deletion.
+    /// The path stays a directory because it has children. Holds its latest events, which describe a file, a link or a deletion.
     HoldsSomething(Vec<EventId>),
     /// The path is a conflict copy of another path.
     Copy {

@@ -15,8 +15,8 @@ use super::record::{EventStatus, Record};
 use super::summary::Known;
 use super::tree::Tree;
 
-/// The maximum number of event chains (branches) that this peer lists when it reports which events it has. The oldest chains are left out,
-/// so other peers send those events again.
+/// The maximum number of event chains (branches) in the summary of known events that is sent to peers. Older chains are omitted, so peers
+/// resend their events.
 const MAX_BRANCHES: usize = 1000;
 
 /// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
@@ -51,7 +51,7 @@ struct Position {
 #[derive(Clone, Debug)]
 struct Branch {
     author: Author,
-    /// The event in another branch from which this branch forks.
+    /// The event in another branch that precedes the first event of this branch.
     fork_point: Option<u32>,
     /// Sequence number of the first event in this branch.
     first_seq: u64,
@@ -69,14 +69,14 @@ pub struct Added {
 /// The reason why a batch was rejected. No event of a rejected batch is added.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 pub enum NotAdded {
-    /// An event depends on an unknown event. The caller should report its known events to the peer again, to get the missing ones.
+    /// An event depends on an unknown event. To get the missing events, the caller should resend its summary of events to the peer.
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
         event: EventId,
         /// The unknown event, which `event` names in `prev` or in `replaces`.
         missing: EventId,
     },
-    /// An event's author or sequence number does not continue from its predecessor (`prev`). Requesting the batch again does not help.
+    /// An event does not follow its predecessor (`prev`): its author or sequence number is wrong. A retry does not help.
     #[error("event {event} does not follow the last event of its author")]
     NotNext { event: EventId },
 }
@@ -86,7 +86,7 @@ impl History {
         Self::default()
     }
 
-    /// Adds the new events of a batch, and skips known events. Batches with new events are numbered from 0.
+    /// Adds the new events of a batch, and skips known events. A batch with new events gets the next batch number, starting at 0.
     ///
     /// # Errors
     /// Fails if the batch depends on an unknown event or does not continue its author's chain. The history is then unchanged.
@@ -125,8 +125,8 @@ impl History {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
-    /// Resolves the ids that the new `events` refer to into local event numbers. Returns the predecessor of the first event, and for each
-    /// event the events that it replaces.
+    /// Looks up the local numbers of the events on which `events` depend. Returns the predecessor of the first event, and a list of
+    /// replaced events for each event.
     fn dependencies(&self, events: &[Event]) -> Result<(Option<u32>, Vec<EventNumbers>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
@@ -141,8 +141,8 @@ impl History {
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
-    /// Returns the branch to which the successor of event `last` belongs, and creates it if necessary. Also returns true if this gives the
-    /// author an additional branch.
+    /// Returns the branch for the event that follows event `last`, and creates the branch if necessary. The flag is true if the branch is
+    /// new and the author already had one.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
             let Position { branch, index } = self.origins[last as usize].position;
@@ -223,7 +223,7 @@ impl History {
         Known(known)
     }
 
-    /// Returns the numbers of the batches that a peer with the summary `theirs` lacks, in an order in which the peer can add them.
+    /// Returns the numbers of the batches that a peer lacks, in dependency order. `theirs` is the peer's summary of its known events.
     pub fn missing(&self, theirs: &Known) -> Vec<usize> {
         // For each branch, the number of events that the peer has.
         let mut have = vec![0; self.branches.len()];
@@ -244,8 +244,8 @@ impl History {
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
-    /// Returns true if the summary `theirs` lists events of `author` that this history lacks. If `author` is this peer, its directory was
-    /// restored or copied. The engine then adds those events, and continues under a new author id.
+    /// Returns true if a peer's summary of its events (`theirs`) lists events of `author` that this history lacks. For the local author,
+    /// this means that the local directory was restored or copied. The engine then adds those events, and continues under a new author id.
     pub fn lacks(&self, theirs: &Known, author: Author) -> bool {
         theirs.0.get(&author).is_some_and(|ids| ids.iter().any(|id| self.number(id).is_none()))
     }
@@ -278,8 +278,8 @@ impl History {
 
     /// Returns the content ids of the old versions that all peers must erase, because a delete event has the `forget` flag.
     ///
-    /// A version is not erased if another path had the same content at the time of that event or later. A path that had the content only
-    /// earlier, such as the temporary file of an editor, does not count.
+    /// A version is kept if another path had the same content at or after the time of the deletion. Paths that had the content only
+    /// earlier, such as an editor's temporary file, are ignored.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
@@ -311,7 +311,7 @@ impl History {
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
     }
 
-    /// Returns the current files that have the same content as an erased version of one of the `forgotten` paths. Ignores empty files.
+    /// Returns the non-empty current files that have the same content as an erased old version. `forgotten` lists the erased paths.
     pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();

@@ -84,8 +84,8 @@ id! {
     ChunkId
 }
 
-/// The writer of events: a device id plus a random number for the directory on that device. A new, copied or restored directory gets a new
-/// number, so an author never uses a sequence number twice.
+/// The author of events: a device id plus a random number that identifies the directory on that device. A new, copied or restored directory
+/// gets a new random number, so an author never uses a sequence number twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Author {
     pub device: DeviceId,

@@ -15,8 +15,8 @@ impl History {
         self.digest_with(&[])
     }
 
-    /// Returns the hash that `digest` would return after adding the event sequences in `chains`. Each pair holds the event before a
-    /// sequence and the last event of that sequence.
+    /// Predicts the result of `digest` after adding the event sequences in `chains`. Each sequence is given as (predecessor of its first
+    /// event, its last event).
     pub fn digest_with(&self, chains: &[(Option<EventId>, EventId)]) -> EventId {
         let mut last: BTreeSet<_> = self.last_events().collect();
         for (before, end) in chains {

@@ -1,4 +1,4 @@
-//! The events of a directory, and the files that result from these events. This module uses no clock, disk or network.
+//! Records the changes in a directory as events, and merges these events into a file tree. This module uses no clock, disk or network.
 //!
 //! In reading order:
 //!

@@ -7,12 +7,12 @@ use super::path::RelPath;
 use super::record::{EventStatus, Record};
 use super::tree::Tree;
 
-/// A point in the history of a directory, which selects a set of events. The set always includes the dependencies of its events.
+/// A point in the history of a directory. It selects a set of events, together with all events on which they depend.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// Includes all events that arrived up to this event, or up to the last event that has the same author and timestamp.
+    /// Includes all events up to this one, in order of arrival. Extends to the last event with the same author and timestamp.
     After(EventId),
     /// Includes the events that arrived at this peer before this event.
     Before(EventId),

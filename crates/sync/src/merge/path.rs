@@ -49,7 +49,7 @@ impl RelPath {
     /// Validates the path of a user file.
     ///
     /// # Errors
-    /// Fails if the path leaves the root, contains `.sync`, or exceeds a limit, or if file systems do not accept one of its names.
+    /// Fails if the path leaves the root, contains `.sync`, is too long or too deep, or has a component that is not a valid file name.
     pub fn new(path: impl Into<Bytes>) -> Result<Self, BadPath> {
         let path = path.into();
         if path.len() > MAX_PATH {
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn directory_sorts_directly_before_its_descendants() {
+    fn directory_is_followed_by_its_descendants_in_sort_order() {
         let mut paths = ["a-b", "a/b", "a", "a/b/c", "b", "a/b-c", "a b"].map(path);
         paths.sort_unstable();
         assert_eq!(paths.map(|path| path.to_string()), ["a", "a/b", "a/b/c", "a/b-c", "a b", "a-b", "b"]);

@@ -12,12 +12,12 @@ use super::path::RelPath;
 use super::tree::Tree;
 use netbelt_machines::mutant;
 
-/// A file, directory or link on the disk whose current state an event already describes.
+/// A file, directory or link on the disk whose current state is already recorded in the event log.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     pub entry: Entry,
-    /// The events that produced this entry. The next change of the entry will replace them. For an entry from a peer, they are the `heads`
-    /// of the step that wrote it. For a local change, this is the event that recorded the change.
+    /// The events that produced this entry, which its next change will replace. For an entry from a peer, these are the `heads` of the step
+    /// that wrote it. For a local change, this is the event that recorded the change.
     pub base: Vec<EventId>,
 }
 
@@ -39,10 +39,10 @@ impl Disk for BTreeMap<RelPath, OnDisk> {
     }
 }
 
-/// One operation on a disk. `heads` are the events behind the new entry; the caller stores them in [`OnDisk::base`] afterwards.
+/// One operation on a disk. `heads` are the events that produced the new entry; the caller stores them in [`OnDisk::base`] afterwards.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The entry on the disk is already correct. The caller only records that it now corresponds to the events `heads`.
+    /// The entry on the disk is already correct. The caller only records that the events in `heads` produced this entry.
     Know { path: RelPath, heads: Vec<EventId> },
     /// Changes only the permissions and the modification time.
     Touch { path: RelPath, entry: Entry, heads: Vec<EventId> },
@@ -123,7 +123,7 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
         if tree.at(path).is_some() {
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
-        // Skip this path's descendants if its parent is removed too, because they are collected with the parent.
+        // If the parent directory is removed too, the parent's iteration already collects these descendants.
         let is_parent_removed = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_removed(&parent));
         if is_removed(path) && !is_parent_removed() {
             paths.extend(disk.below(path));
@@ -177,9 +177,9 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Pairs each new file with an obsolete file of the same content, so that a rename can replace a copy. Files that will be deleted are
-    /// used before files that will be overwritten. Pairing in path order keeps identical files from swapping names when their directory is
-    /// renamed.
+    /// Pairs each new file with an obsolete file of the same content, so that the file can be renamed instead of copied. Prefers obsolete
+    /// files that will be deleted over those that will be overwritten. Pairs files in path order, so that identical files keep their names
+    /// when their directory is renamed.
     fn find_moves(&mut self, obsolete: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
         let (vanishing, replaced): (Vec<usize>, Vec<usize>) =
@@ -197,7 +197,7 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Frees a path for a new directory. Renames the file at this path if its destination is already free, and otherwise removes it.
+    /// Makes room for a new directory. Renames the existing file if it is needed at a free path, and otherwise removes it.
     fn clear(&mut self, nth: usize) {
         let Slot { path, target, .. } = self.slots[nth];
         let Some(was) = self.slots[nth].have() else { return };
@@ -228,7 +228,7 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
-            // Copy instead of renaming if the source path must keep its old file until its own new version has been written.
+            // Copy instead of renaming if the source path still needs its old file, because its new version is not written yet.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),

@@ -28,7 +28,7 @@ pub(super) struct Record {
 pub(super) enum EventStatus {
     /// No other event replaces this event.
     Head,
-    /// This event lost a conflict, so its file stays as a conflict copy, although a later event has replaced the winner.
+    /// This event lost a conflict, and the winner was later replaced. This event's file remains as a conflict copy.
     ConflictCopy,
     /// A user had this version on the disk, and changed or deleted it.
     Replaced,
@@ -63,8 +63,8 @@ impl Records {
     /// and a file or link wins over a tombstone. Otherwise, the newer event wins. The time of a file is its mtime, or the time of its event
     /// if that is earlier.
     ///
-    /// No peer compares these times with its own clock, because then the peers would show different trees. A peer whose clock is ahead may
-    /// win the name of a file, but the other content stays as a conflict copy.
+    /// The times are never compared with the local clock, because peers would then compute different trees. A peer whose clock is ahead may
+    /// win a conflict unfairly, but the losing version is kept as a conflict copy.
     pub(super) fn rank(&self, number: u32) -> (u8, WallTime, EventId) {
         let Record { id, time, node, .. } = &self[number];
         let (kind, time) = match node.as_ref().map(|node| &node.entry) {

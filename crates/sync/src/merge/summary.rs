@@ -62,12 +62,12 @@ mod tests {
 
     proptest! {
         #[test]
-        fn summary_round_trips_through_encoding(known in known()) {
+        fn decoded_summary_equals_original(known in known()) {
             prop_assert_eq!(Known::decode(encoded(&known)), Ok(known));
         }
 
         #[test]
-        fn decoder_accepts_only_canonical_encoding_of_summary(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
+        fn decoder_accepts_only_canonical_encoding(known in known(), at: prop::sample::Index, byte: u8, cut: prop::sample::Index) {
             let mut bytes = encoded(&known).to_vec();
             if !bytes.is_empty() {
                 let at = at.index(bytes.len());

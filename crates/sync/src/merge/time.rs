@@ -133,7 +133,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn every_time_round_trips_through_text(nanos: i64) {
+        fn formatted_time_parses_to_same_value(nanos: i64) {
             prop_assert_eq!(WallTime(nanos).to_string().parse(), Ok(WallTime(nanos)));
         }
     }

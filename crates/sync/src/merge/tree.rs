@@ -4,8 +4,8 @@
 //! with different content appears under another name, as a conflict copy. No new event is written for that copy, so every peer derives the
 //! same copy by itself. Editing or deleting the copy replaces the losing event, which resolves the conflict on all peers.
 //!
-//! A change of a path replaces all heads of the path, because the user has seen them all. However, it removes only the version that the
-//! user had under this name. The other versions stay as conflict copies until a user deletes them.
+//! A change of a path replaces all heads of the path, because the user has seen them all. However, only the winning version, which had this
+//! name on the user's disk, is removed. The losing versions stay as conflict copies until a user deletes them.
 //!
 //! A path with children is always a directory. A file with the same path is a conflict copy for as long as the children exist.
 
@@ -20,7 +20,7 @@ use super::id::EventId;
 use super::path::RelPath;
 use super::record::{EventStatus, Records};
 
-/// The default directory entry for a path that has children, but no current event that describes it as a directory.
+/// The default entry for a directory that exists only because it has children, without an event of its own.
 static IMPLICIT_DIRECTORY: Node = Node { entry: Entry::Directory { mode: 0o755 }, copy_of: None };
 
 /// The entry that each path should have, according to the events.
@@ -61,8 +61,8 @@ pub(super) enum Occupant {
 pub(super) struct ConflictState {
     /// Events that lost a conflict at another path, and whose conflict copy would have this path.
     pub(super) incoming_copies: BTreeSet<u32>,
-    /// Events that lost a conflict at this path, each with the path of its conflict copy. Also lists the `incoming_copies` that need a
-    /// longer name because this path is taken.
+    /// Events that lost a conflict at this path, each with the path of its conflict copy. Also lists conflict copies from other paths
+    /// (`incoming_copies`) that had to take a longer name because this path is taken.
     pub(super) outgoing_copies: BTreeSet<(u32, RelPath)>,
     /// Events of this path whose conflict copies a user has edited or deleted.
     pub(super) resolved_events: BTreeSet<u32>,
@@ -76,8 +76,8 @@ impl Tree {
     /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.path_states.get(path) else { return Vec::new() };
-        // If the path is a directory only because it has children, any file event of the path is shown as a conflict copy. A change of the
-        // directory must not replace that event.
+        // A file can lose its path to a directory that exists only because it has children. The file is then a conflict copy, so a change
+        // of the directory must not replace the file's event.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.status == EventStatus::Head

@@ -21,8 +21,8 @@ const BLOCK: usize = 4096;
 /// The device number of a mounted file system. The disk itself is device 1.
 const MOUNTED: u64 = 2;
 
-/// A handle for a simulated disk, held by either the sync engine (the peer) or a simulated user. All handles share the same files, but
-/// injected errors affect only the peer.
+/// A handle for a simulated disk, held by either the sync engine or a simulated user. All handles share the same files, but injected errors
+/// affect only the engine.
 #[derive(Debug)]
 pub struct SimDisk {
     state: Rc<RefCell<State>>,
@@ -34,7 +34,7 @@ pub struct SimDisk {
 pub struct SimFile {
     inode: u64,
     path: RelPath,
-    /// The peer can write only to files that it created or opened for writing. Users can write to every open file.
+    /// True if the sync engine may write through this handle. Simulated users can write through any handle.
     is_writable: bool,
 }
 
@@ -79,7 +79,7 @@ impl SimDisk {
         self.state.borrow_mut().space = bytes;
     }
 
-    /// Makes all calls of the peer at or below `path` fail with `error`, such as `EIO`, `EACCES` or `ESTALE`. `None` removes the error.
+    /// Makes the sync engine's calls at or below `path` fail with `error`, such as `EIO`, `EACCES` or `ESTALE`. `None` removes the error.
     pub fn set_error(&self, path: RelPath, error: Option<Errno>) {
         let errors = &mut self.state.borrow_mut().errors;
         match error {
@@ -110,17 +110,17 @@ impl SimDisk {
         Ok(())
     }
 
-    /// Simulates a kill of the peer after `calls` more disk calls. All later calls fail and have no effect.
+    /// Simulates killing the sync engine after `calls` more disk calls. All its later calls fail and have no effect.
     pub fn stop_after(&self, calls: u64) {
         self.state.borrow_mut().calls_left = Some(calls);
     }
 
-    /// Returns true if the peer has used up the calls that `stop_after` allowed.
+    /// Returns true if the simulated kill that `stop_after` scheduled has happened.
     pub fn has_stopped(&self) -> bool {
         self.state.borrow().calls_left == Some(0)
     }
 
-    /// Lets the peer use the disk again after a kill. The disk keeps all data that the peer wrote.
+    /// Lets the sync engine use the disk again after a simulated kill. All written data is kept.
     pub fn restart(&self) {
         self.state.borrow_mut().calls_left = None;
     }
@@ -132,12 +132,12 @@ impl SimDisk {
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
     }
 
-    /// Returns the bytes that the write from `save_after` overwrote, and clears that write. Returns `None` if it has not happened.
+    /// If the write that `save_after` scheduled has happened, returns the file's previous content and clears the schedule.
     pub fn saved_over(&self) -> Option<Vec<u8>> {
         self.state.borrow_mut().scheduled_save.take_if(|visit| visit.old_content.is_some())?.old_content
     }
 
-    /// Returns `path` with each existing component spelled as on the disk.
+    /// Returns `path` with the case and Unicode form that its existing components have on the disk.
     pub fn spelled(&self, path: &RelPath) -> RelPath {
         self.state.borrow().spelled(path)
     }
@@ -209,7 +209,7 @@ impl SimDisk {
         state.space = (state.space + before).saturating_sub(state.inodes.allocated_bytes());
     }
 
-    /// Starts a disk call that accesses `paths`. If the sync engine calls, first runs any due user write and returns any injected error.
+    /// Starts a disk call on `paths`. For the sync engine's calls, runs any scheduled user write and returns any injected error.
     fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
         let mut state = self.state.borrow_mut();
         if self.is_peer {
@@ -485,7 +485,7 @@ mod tests {
     }
 
     #[test]
-    fn simulated_kill_blocks_only_disk_calls_of_peer() {
+    fn only_user_can_access_disk_after_engine_is_killed() {
         let disk = SimDisk::new(Quirks::default());
         disk.stop_after(1);
         disk.make_directory(&path("a"), 0o755).unwrap();
@@ -508,7 +508,7 @@ mod tests {
     }
 
     #[test]
-    fn unmounted_files_disappear_until_remounted() {
+    fn files_are_hidden_while_file_system_is_unmounted() {
         let disk = SimDisk::new(Quirks::default());
         disk.make_directory(&path("photos"), 0o755).unwrap();
         disk.set_mounted(&path("photos"), true).unwrap();
@@ -526,7 +526,7 @@ mod tests {
     }
 
     #[test]
-    fn disk_can_simulate_case_folding_and_normalisation() {
+    fn simulated_disk_can_ignore_case_of_file_names() {
         let folding = SimDisk::new(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() });
         drop(folding.create(&path("Makefile")).unwrap());
         assert_eq!(folding.create(&path("makefile")).unwrap_err().kind(), io::ErrorKind::AlreadyExists);

@@ -14,7 +14,7 @@ use crate::merge::WallTime;
 
 pub(super) const ROOT: u64 = 1;
 
-/// The entries of a directory. Maps each name, in the form used for lookups, to the name as stored and its inode number.
+/// The entries of a directory. Maps each lookup key (such as a case-folded name) to the stored name and its inode number.
 pub(super) type Names = BTreeMap<Box<[u8]>, (Box<[u8]>, u64)>;
 
 #[derive(Clone, Debug)]
@@ -117,7 +117,7 @@ impl Inodes {
         self.unsynced.push(Transaction { changes, directories });
     }
 
-    /// Returns a durable copy of all files, as a backup would create it. The copies have new inode numbers, and `now` as their ctime.
+    /// Returns a durable copy of all files, like a backup. The copies get new inode numbers, and their ctime is `now`.
     pub(super) fn copied(&self, now: WallTime) -> Self {
         let first = self.last_inode;
         let new = |inode: u64| if inode == ROOT { ROOT } else { first + inode };
@@ -203,8 +203,8 @@ impl Inodes {
         self.all.retain(|inode, _| reached.contains(inode));
     }
 
-    /// Discards some unsynced directory changes, in one of two modes. The first mode keeps all changes up to a random point, as most file
-    /// systems do. The second mode keeps a random subset, but no change that depends on a lost one.
+    /// Discards some unsynced directory changes. Either keeps all changes up to a random point, as most file systems do, or keeps a random
+    /// subset. A change that depends on a lost change is always lost too.
     fn lose_names(&mut self, rng: &mut ChaCha8Rng) {
         let steps = std::mem::take(&mut self.unsynced);
         let until = rng.next_u64().is_multiple_of(2).then(|| rng.next_u64() as usize % (steps.len() + 1));
@@ -231,8 +231,8 @@ impl Inodes {
 }
 
 impl Inode {
-    /// Discards a random part of the unsynced content. The file keeps a prefix of the new bytes, followed by nothing, by zeros or by the
-    /// old bytes.
+    /// Discards a random part of the unsynced content. The file keeps a prefix of the new bytes. The rest is cut off, zeroed or reverted to
+    /// the old bytes.
     fn lose_content(&mut self, rng: &mut ChaCha8Rng) {
         let (old, old_mode, old_mtime) = std::mem::take(&mut self.durable);
         if self.kind == Kind::File && self.bytes != old {
@@ -278,7 +278,7 @@ mod tests {
         Some(bytes)
     }
 
-    /// Runs `work` and then a power failure, with 300 seeds. Returns the distinct results of `inspect`.
+    /// Runs `work` followed by a power failure, once for each of 300 seeds. Returns the distinct results of `inspect`.
     fn power_cut_outcomes<T: Ord>(work: impl Fn(&SimDisk), inspect: impl Fn(&SimDisk) -> T) -> BTreeSet<T> {
         let after_cut = |seed| {
             let disk = SimDisk::new(Quirks::default());
@@ -310,7 +310,7 @@ mod tests {
     }
 
     #[test]
-    fn rename_is_atomic_in_power_failure() {
+    fn rename_is_atomic_even_if_power_fails() {
         let work = |disk: &SimDisk| {
             disk.make_directory(&path("d"), 0o755).unwrap();
             for name in ["a", "b", "d/c"] {

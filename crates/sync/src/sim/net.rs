@@ -63,7 +63,7 @@ pub fn path(text: &str) -> RelPath {
     RelPath::new(text.as_bytes().to_vec()).expect("it is a path")
 }
 
-/// The maximum number of peers, because each key is derived from a different byte.
+/// The maximum number of peers. Each peer's key is derived from its number, which must fit into one byte.
 const MAX_PEERS: usize = 255;
 
 fn key(peer: usize) -> SigningKey {
@@ -71,7 +71,7 @@ fn key(peer: usize) -> SigningKey {
 }
 
 pub fn id(peer: usize) -> DeviceId {
-    // Cache the ids. The simulator needs an id for each message, and deriving a key takes longer than handling most messages.
+    // Cache the device ids, because each message needs one, and deriving a key takes longer than handling most messages.
     static IDS: LazyLock<Vec<DeviceId>> =
         LazyLock::new(|| (0..MAX_PEERS).map(|peer| DeviceId(key(peer).verifying_key().to_bytes())).collect());
     IDS[peer]
@@ -267,7 +267,7 @@ impl Net {
         engines.flat_map(Engine::waiting).map(ToString::to_string).collect()
     }
 
-    /// Returns true if the peer has reported sending a change since its `told` list was last cleared.
+    /// Returns true if the peer's list of notices (`told`) reports that it has sent a change.
     pub fn has_published(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }

@@ -18,8 +18,8 @@ impl Flusher {
             let write = move || receiver.into_iter().for_each(|file| drop(file.sync_data()));
             Builder::new().name("flusher".to_owned()).spawn(write).ok().map(|_| sender)
         };
-        // Reopen the file, because Linux reports a write error only once per open file. A shared handle would hide the error from the later
-        // `fsync`.
+        // Reopen the file, because Linux reports a write error only once per open file. With a shared handle, the background thread could
+        // consume the error, and the caller's `fsync` would miss it.
         if let Some(sender) = self.0.get_or_init(start)
             && let Ok(file) = File::open(format!("/proc/self/fd/{}", file.as_raw_fd()))
         {

@@ -1,7 +1,7 @@
 //! The implementation of `FileSystem` for a real directory.
 //!
-//! Paths are passed to `openat2` relative to the root, and the kernel rejects symbolic links in them. System calls without this option,
-//! such as rename and unlink, get an open parent directory and a single name.
+//! Paths are passed to `openat2` relative to the root, with a flag that makes the kernel reject symbolic links. Rename, unlink and similar
+//! calls have no such flag, so they get an open parent directory and a single name.
 
 mod attributes;
 mod flusher;
@@ -226,7 +226,7 @@ impl FileSystem for Disk {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
             Ok(file) if stat_open(&file)?.kind == Kind::File => Ok(file.into()),
             Ok(_) => Err(not_a_file()),
-            // The path is a link or a socket, or a parent is not a directory. In the last case, `stat` returns the right error.
+            // Either the path is a symbolic link or a socket, or a parent is not a directory. For a bad parent, return the error of `stat`.
             Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOTDIR | Errno::NXIO)) => {
                 self.stat(path).and_then(|_| Err(not_a_file()))
             }
@@ -333,8 +333,8 @@ impl FileSystem for Disk {
             Kind::File | Kind::Other(_) => 0,
             Kind::Symlink => return Err(Errno::OPNOTSUPP.into()),
         };
-        // `fchmod` rejects an `O_PATH` descriptor, and `chmod` on the path would follow links. The link in /proc leads to exactly the
-        // opened file.
+        // Change the mode through /proc/self/fd, which refers to exactly the opened file. `fchmod` rejects an `O_PATH` descriptor, and
+        // `chmod` on the original path would follow symbolic links.
         match fs::chmod(format!("/proc/self/fd/{}", descriptor.as_raw_fd()), Mode::from_raw_mode(others | mode & 0o777))
         {
             Err(Errno::NOENT) => Err(io::Error::other("cannot set permissions: /proc is not mounted")),
@@ -449,7 +449,7 @@ fn stat_of(stat: &Statx) -> Stat {
     };
     let time =
         |time: StatxTimestamp| WallTime(time.tv_sec.saturating_mul(1_000_000_000).saturating_add(time.tv_nsec.into()));
-    // File systems reuse the inode numbers of removed files. Mixing in the birth time distinguishes the old file from the new one.
+    // File systems reuse the inode numbers of removed files. The birth time distinguishes two files with the same inode number.
     let has_born = stat.stx_mask & StatxFlags::BTIME.bits() != 0;
     let born = if has_born { time(stat.stx_btime).0.cast_unsigned() } else { 0 };
     let is_top = stat.stx_attributes.contains(StatxAttributes::MOUNT_ROOT);

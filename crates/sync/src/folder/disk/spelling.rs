@@ -43,13 +43,13 @@ impl Spelling {
         {
             names.remove(path.name());
         }
-        // The file system may store the name differently, for example without a trailing dot, so the directory must be read again.
+        // Discard the parent's cached listing, because the file system may alter the new name, for example by removing a trailing dot.
         if let Some(parent) = new.and_then(RelPath::parent) {
             all.remove(&parent);
         }
     }
 
-    /// Returns true if each component of `path` matches the name on the disk exactly, including case. `read` lists a directory.
+    /// Returns true if `path` matches the names on the disk exactly, including case. The callback `read` lists a directory.
     pub(super) fn is_exact<F: FileSystem>(
         &self,
         disk: &F,

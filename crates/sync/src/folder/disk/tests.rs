@@ -82,7 +82,7 @@ fn symlinks_are_not_followed_in_any_path_component() {
 }
 
 #[test]
-fn directory_is_not_modified_after_it_leaves_root() {
+fn directory_is_not_modified_after_being_moved_out_of_root() {
     let place = Fixture::new();
     for (number, disk) in place.disks().into_iter().enumerate() {
         drop(disk.create(&path("a/b/one")).unwrap());
@@ -135,7 +135,7 @@ fn paths_longer_than_path_max_are_supported() {
 }
 
 #[test]
-fn opening_special_file_fails_without_blocking() {
+fn fifo_and_socket_are_rejected_without_blocking() {
     let place = Fixture::new();
     fs::mkfifoat(fs::CWD, place.root.join("fifo"), Mode::RWXU).unwrap();
     let _socket = std::os::unix::net::UnixListener::bind(place.root.join("socket")).unwrap();
@@ -229,7 +229,7 @@ fn new_file_version_inherits_owner_and_attributes() {
 }
 
 #[test]
-fn fallback_for_rename_never_overwrites_target() {
+fn rename_fallback_does_not_overwrite_existing_file() {
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
     for (from, to, done) in [("file", "a", false), ("a/b", "file", false), ("file", "new", true), ("a/b", "c", true)] {

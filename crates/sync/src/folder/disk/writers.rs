@@ -28,7 +28,7 @@ pub(super) fn have_writers(files: &[File]) -> io::Result<Vec<bool>> {
     Ok(files.iter().map(|file| open.contains(file)).collect())
 }
 
-/// Returns the device and inode of a file. Uses cached attributes, because a network file server may not respond.
+/// Returns the device and inode of a file. Uses cached attributes, so that an unresponsive file server cannot block the call.
 fn identity(path: &Path) -> io::Result<(u32, u32, u64)> {
     let stat = statx(CWD, path, AtFlags::STATX_DONT_SYNC, StatxFlags::INO)?;
     Ok((stat.stx_dev_major, stat.stx_dev_minor, stat.stx_ino))

@@ -2,16 +2,15 @@
 //!
 //! The store has three directories in `.sync`:
 //!
-//! - `chunks`: small files and single chunks, each under the id of the content that consists of only this chunk;
-//! - `files`: whole files of more than 64 KiB;
-//! - `manifests`: the chunk lists of all contents of more than 64 KiB, both old and current.
+//! - `chunks`: small files and single chunks. A chunk is named by the content id that it would have as a file of its own.
+//! - `files`: whole files of more than 64 KiB.
+//! - `manifests`: the chunk lists of all file versions of more than 64 KiB, both old and current.
 //!
 //! An old file usually enters the store by a rename. If the newer version shares most of its chunks, only the other chunks are copied. The
 //! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
 //! always kept whole, because the program may continue to write.
 //!
-//! A stored chunk or file is never older than any version that needs it. Removing the oldest items first therefore never breaks a newer
-//! version.
+//! No stored item is older than a version that uses it. Removing the oldest items first therefore never breaks a newer version.
 //!
 //! Two replaced or deleted files can have the same content, and programs may still write to both. Neither may overwrite the other in the
 //! store. The earlier file is therefore renamed with a numeric suffix. This *duplicate* stays until no program has it open.
@@ -37,7 +36,7 @@ pub(super) const MANIFESTS: &str = "manifests";
 
 /// The tolerance for modification times, in nanoseconds. Some file systems round them by up to two seconds.
 const MTIME_TOLERANCE: i64 = 2_000_000_000;
-/// The maximum number of duplicate files that one call of `remove_twins` checks, so that other work is not delayed.
+/// The maximum number of duplicate files that one cleanup call (`remove_twins`) checks, so that other work is not delayed.
 const DUPLICATES_PER_CALL: usize = 100;
 
 #[derive(Debug, Default)]
@@ -46,9 +45,9 @@ pub struct Store {
     duplicates: BTreeSet<RelPath>,
     /// The highest numeric suffix given to a duplicate file so far.
     last_duplicate_number: u64,
-    /// The duplicate file after which `remove_twins` continues, or `None` to start from the beginning.
+    /// The last duplicate file that `remove_twins` checked. The next call continues after it, or starts from the beginning if `None`.
     duplicate_cursor: Option<RelPath>,
-    /// Maps a chunk and a stored file that contains it to the chunk's byte range in that file.
+    /// The byte range of each chunk within each stored file, keyed by chunk id and file content id.
     chunks: BTreeMap<(ChunkId, ContentId), Range<u64>>,
 }
 
@@ -57,7 +56,7 @@ pub(super) fn directories_of_files() -> impl Iterator<Item = RelPath> {
     [CHUNKS, FILES].into_iter().flat_map(directories)
 }
 
-/// Returns the 16 subdirectories for one kind of item, one for each first digit of the id.
+/// Returns the 16 subdirectories of the store directory `kind`, one for each hex digit that an id can start with.
 pub(super) fn directories(kind: &str) -> impl Iterator<Item = RelPath> {
     "0123456789abcdef".chars().map(move |digit| RelPath::private(&format!("{kind}/{digit}")))
 }
@@ -189,10 +188,10 @@ impl Store {
         Ok(true)
     }
 
-    /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` describe the file as it was last seen.
-    /// `newer` is the content id of the version that replaced it.
+    /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` are the file's last known values. `newer`
+    /// is the content id of the version that replaced it.
     ///
-    /// Returns true if a program has written to the file since it was last seen. The caller must then call [`Self::rename_written`].
+    /// Returns true if a program has changed the file's size or modification time. The caller must then call [`Self::rename_written`].
     ///
     /// The call takes as long as copying the changed chunks. The file stays at `path` until the store has its data.
     pub fn keep<F: FileSystem>(
@@ -226,7 +225,7 @@ impl Store {
             manifest.ranges().filter(|(chunk, _)| !newer_chunks.contains(chunk)).collect();
         let file = disk.open(path)?;
         let is_mostly_changed = 2 * dropped_chunks.values().map(|range| range.end - range.start).sum::<u64>() > size;
-        // Check for writers first, and for changes second. In the opposite order, a write and close between the two checks would be missed.
+        // Check for open writers before checking for changes. The opposite order would miss a program that writes and closes in between.
         if is_mostly_changed || disk.has_writer(&file) || is_written(path)? {
             let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
@@ -256,8 +255,8 @@ impl Store {
         Ok(is_stored)
     }
 
-    /// Returns the store path for `content`, and frees that path if necessary. An existing file gets a numeric suffix instead of being
-    /// overwritten, because a program may still have it open.
+    /// Returns the path at which to store `content`. If a file is already there, renames that file with a numeric suffix, because a program
+    /// may still have it open.
     fn free_item_path<F: FileSystem>(&mut self, disk: &F, kind: &str, content: ContentId) -> io::Result<RelPath> {
         let first = item_path(kind, content);
         if disk.find(&first)?.is_some() {
@@ -269,8 +268,8 @@ impl Store {
         Ok(first)
     }
 
-    /// Returns the content ids of stored files that a program may have modified after they were replaced. These are the files whose
-    /// modification time is not in `times` (see [`Self::rename_written`]).
+    /// Returns the content ids of old versions that a program may have modified in the store, because their modification time is not listed
+    /// in `times`. See [`Self::rename_written`].
     pub fn perhaps_written<F: FileSystem>(
         &self,
         disk: &F,
@@ -299,8 +298,8 @@ impl Store {
         !self.duplicates.is_empty()
     }
 
-    /// Checks the next group of duplicate files, and removes those that are unmodified and no longer open. Returns the content ids of the
-    /// modified ones (see [`Self::rename_written`]), and true if more remain to be checked.
+    /// Checks up to `DUPLICATES_PER_CALL` duplicate files, and removes those that are unmodified and closed. Returns the content ids of
+    /// modified duplicates (see [`Self::rename_written`]), and whether unchecked duplicates remain.
     pub fn remove_twins<F: FileSystem>(&mut self, disk: &F) -> io::Result<(Vec<ContentId>, bool)> {
         let after = self.duplicate_cursor.take().map_or(Bound::Unbounded, Bound::Excluded);
         let some: Vec<_> =
@@ -471,7 +470,7 @@ fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -
     }
     let copied = disk.copy(&disk.open(from)?, 0..stat.size, &create(disk, to)?, 0);
     if let Err(error) = copied.and_then(|()| sync(disk, std::slice::from_ref(to))) {
-        disk.remove_file(to)?; // otherwise, the partial copy would be mistaken for an old file that a program has modified
+        disk.remove_file(to)?; // a partial copy would be mistaken for an old version that a program has modified
         return Err(error);
     }
     disk.remove_file(from)

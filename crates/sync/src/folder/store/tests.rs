@@ -20,7 +20,7 @@ fn path() -> RelPath {
     RelPath::new("file").unwrap()
 }
 
-/// Returns the temporary path of the old version after a new version has replaced it.
+/// Returns the temporary path to which a replaced file is moved.
 fn old() -> RelPath {
     RelPath::private("tmp/old")
 }
@@ -162,7 +162,7 @@ proptest! {
             place.store.remove(&place.disk, item).unwrap();
         }
         prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
-        // The test clock was at 2 when the first version was stored, so the versions are numbered from 2.
+        // The first version entered the store at time 2 of the test clock, hence `2..` below.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0), "{became_old}");
@@ -233,7 +233,7 @@ fn damaged_version_is_treated_as_missing() {
 }
 
 #[test]
-fn removing_version_keeps_chunks_of_other_versions() {
+fn shared_chunks_are_kept_when_version_is_removed() {
     let mut place = Fixture::new();
     let secret = random("secret", 400_000);
     let other = [&secret[..200_000], &random("other", 200_000)].concat();

@@ -106,7 +106,7 @@ fn event_takes_less_than_600_bytes_on_average() {
 }
 
 #[test]
-fn event_is_parsed_despite_unknown_fields() {
+fn parser_ignores_unknown_event_fields() {
     let (text, batches) = log();
     let text = String::from_utf8(text).unwrap();
     let line = text.lines().next().unwrap();
@@ -227,7 +227,7 @@ fn any_change() -> impl Strategy<Value = Change> {
 
 proptest! {
     #[test]
-    fn random_changes_round_trip_through_event_log(changes in vec(any_change(), 1..5), time: i64) {
+    fn random_changes_are_read_back_from_log(changes in vec(any_change(), 1..5), time: i64) {
         let (batch, text) = Batch::write(&key(), myself(), None, WallTime(time), changes.clone());
         let read = Batch::read(&text).unwrap();
         prop_assert_eq!(read.events.iter().map(|event| event.change.clone()).collect::<Vec<_>>(), changes);

@@ -31,7 +31,7 @@ fn author(device: u8) -> Author {
     Author { device: DeviceId([device; 32]), incarnation: 1 }
 }
 
-/// Returns a comparable description of `tree`: the entry, current events and explanation of each of its paths, and of `paths`.
+/// Returns a snapshot of `tree` for comparisons. It lists the entry, events and explanation for each path in `tree` or in `paths`.
 fn view(tree: &Tree, paths: &[RelPath]) -> Vec<(RelPath, Option<Node>, Vec<EventId>, Why)> {
     let paths = paths.iter().chain(tree.iter().map(|(path, _)| path)).cloned();
     let paths: std::collections::BTreeSet<_> = paths.collect();

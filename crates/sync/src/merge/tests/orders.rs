@@ -91,8 +91,8 @@ impl Scope {
         }
     }
 
-    /// Adds the newest edit to every history that contains its dependencies. Checks that the tree is the same if another edit arrives last
-    /// instead. By induction over the subsets of edits, this covers all orders.
+    /// Adds the newest edit to each history that has the edit's dependencies. Checks that the tree is the same whichever edit arrives last.
+    /// By induction over the subsets of edits, this covers all orders.
     fn add_last(&mut self) {
         let last = self.batches.len() - 1;
         let (batch, needs) = self.batches[last].clone();

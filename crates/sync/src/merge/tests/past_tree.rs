@@ -49,7 +49,7 @@ fn earlier_tree_is_reconstructed_despite_clock_skew() {
 }
 
 #[test]
-fn slow_directory_deletion_counts_as_one_change() {
+fn consecutive_deletions_count_as_one_change() {
     let mut peer = Peer::new(author(1));
     let files = ["d/a", "d/b", "d/c"].map(path);
     peer.publish(1, files.iter().map(|path| (path.clone(), Some(file(1, 1)))).collect());

@@ -31,13 +31,13 @@ impl Peer {
         }
     }
 
-    /// Applies changes by the user to the disk, and publishes them as one batch.
+    /// Applies the user's changes to the disk, and publishes them as one batch.
     pub(super) fn publish(&mut self, time: i64, changes: Vec<(RelPath, Option<Entry>)>) -> Batch {
         let changes = changes.into_iter().map(|(path, entry)| {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
                 Some(on_disk) => on_disk.base.clone(),
-                // A new file replaces known delete events. It does not replace a peer's version that has not reached this disk yet.
+                // A new file supersedes earlier deletions of its path, but not a peer's version that has yet to reach this disk.
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };

@@ -17,7 +17,7 @@ enum Action {
     Write { path: usize, content: u8 },
     /// Creates a directory and its parent directories.
     MakeDirectory { path: usize },
-    /// Removes the `nth` entry on the disk recursively. Selecting by index also reaches conflict copies.
+    /// Removes the `nth` entry on the disk recursively. An index is used instead of a name, so that conflict copies can be chosen too.
     Remove { nth: usize },
     /// Edits the `nth` entry on the disk.
     Edit { nth: usize, content: u8 },
@@ -45,14 +45,14 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Returns a file entry. Every two `content` values share an id prefix, so that the names of their conflict copies collide.
+/// Returns a file entry. The `content` values 0 and 1, 2 and 3, etc. get the same id prefix, so the names of their conflict copies collide.
 fn version(content: u8, time: i64) -> Entry {
     let mut id = [content; 32];
     id[..8].fill(content / 2);
     Entry::File { content: ContentId(id), size: 1, mode: 0o644, mtime: WallTime(time) }
 }
 
-/// All peers, and for each event the entry that its author had on the disk before the change.
+/// All peers. Also records, for each event, what the author's disk held at that path before the change.
 struct World {
     peers: Vec<Peer>,
     previous_entries: BTreeMap<EventId, Option<Entry>>,
@@ -150,7 +150,7 @@ fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
         let Some(entry) = event.change.entry.as_ref().filter(|entry| !entry.is_directory()) else { continue };
         let had = |by: &Event| world.previous_entries[&by.id].as_ref().is_some_and(|had| had.is_alike(entry));
         let is_replaced = events().any(|by| by.change.replaces.contains(&event.id) && had(by));
-        // Deleting a conflict copy also resolves all other events that made the same change.
+        // Identical changes share one conflict copy, so deleting that copy removes all of them.
         let is_same = |other: &Event| {
             let (a, b) = (&event.change, &other.change);
             a.path == b.path && a.replaces == b.replaces && b.entry.as_ref().is_some_and(|other| other.is_alike(entry))

@@ -32,7 +32,7 @@ fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
 }
 
 #[test]
-fn older_of_two_concurrent_edits_becomes_conflict_copy() {
+fn older_edit_becomes_conflict_copy() {
     let mut peers = peers(2, "a.txt");
     edit(&mut peers[0], "a.txt", 2, 10);
     edit(&mut peers[1], "a.txt", 3, 11);
@@ -46,7 +46,7 @@ fn older_of_two_concurrent_edits_becomes_conflict_copy() {
 }
 
 #[test]
-fn future_mtime_does_not_win_conflict() {
+fn file_cannot_win_conflict_with_mtime_in_future() {
     let mut peers = peers(3, "a");
     peers[0].publish(20, vec![(path("a"), Some(file(2, 5)))]); // a late event for a file with an old mtime
     peers[1].publish(10, vec![(path("a"), Some(file(3, 1000)))]);
@@ -66,7 +66,7 @@ fn edit_wins_over_concurrent_delete() {
 }
 
 #[test]
-fn conflict_copy_stays_if_original_is_edited_or_deleted() {
+fn conflict_copy_is_kept_if_original_changes() {
     let mut peers = peers(2, "a");
     edit(&mut peers[0], "a", 2, 10);
     edit(&mut peers[1], "a", 3, 11);
@@ -108,7 +108,7 @@ fn file_name_never_gets_two_conflict_suffixes() {
 }
 
 #[test]
-fn conflict_copy_does_not_overwrite_user_file_of_same_name() {
+fn conflict_copy_does_not_overwrite_existing_file() {
     let mut peers = peers(3, "a");
     let (copy, longer) = ("a.sync-conflict-02020202-0101010", "a.sync-conflict-0202020202020202-0101010");
     edit(&mut peers[0], "a", 2, 10);
@@ -139,7 +139,7 @@ fn identical_edits_share_one_conflict_copy() {
     delete(&mut peers[3], "a.sync-conflict-02020202-0101010", 20);
     all_have(&mut peers, &[("a", 3)]);
 
-    // The deleted copy does not return when a peer that was offline sends the same change.
+    // The deleted conflict copy does not reappear when a peer that was offline sends the same change.
     let mut away = self::peers(1, "a").remove(0);
     away.author = author(5);
     away.publish(12, vec![(path("a"), Some(file(2, 12)))]);
@@ -248,7 +248,7 @@ fn event_with_missing_dependency_is_rejected() {
 }
 
 #[test]
-fn no_edit_is_lost_if_restored_peer_forks_its_history() {
+fn no_edit_is_lost_after_peer_is_restored_from_backup() {
     let mut a = Peer::new(author(1));
     for time in 0..20 {
         a.publish(time, vec![(path("a"), Some(file(time as u8 + 1, time)))]);
@@ -260,7 +260,7 @@ fn no_edit_is_lost_if_restored_peer_forks_its_history() {
     assert!(restored.history.lacks(&b.history.known(), restored.author));
     assert!(!b.history.lacks(&restored.history.known(), restored.author));
 
-    // The restored peer ignores that it lacks some of its own events, and writes more events under the same author id.
+    // The peer restored from a backup lacks some of its own events, but still writes new events under the same author id.
     let fork = restored.publish(31, vec![(path("a"), Some(file(31, 31)))]);
     let more = restored.publish(32, vec![(path("b"), Some(file(32, 32)))]);
     assert_eq!(b.receive(fork), Ok(Added { new: 1, forked: true }));

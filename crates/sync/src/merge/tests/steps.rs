@@ -33,7 +33,7 @@ fn entries(disk: &Files) -> BTreeMap<RelPath, Entry> {
     disk.iter().map(|(path, on_disk)| (path.clone(), on_disk.entry.clone())).collect()
 }
 
-/// Generates a random tree of files, links and directories. It uses few names and contents, so that two trees differ by many kinds of
+/// Generates a random tree of files, links and directories. Names and contents come from small sets, so that two trees often differ by
 /// renames.
 fn directory() -> impl Strategy<Value = BTreeMap<RelPath, Entry>> {
     let name = || proptest::sample::select(vec!["a", "b", "c", "d"]);
@@ -95,7 +95,7 @@ proptest! {
     }
 
     #[test]
-    fn disk_update_never_overwrites_concurrent_user_edit(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
+    fn concurrent_user_edit_is_never_overwritten(have in directory(), want in directory(), nth: prop::sample::Index, is_new: bool) {
         let history = tree(&want);
         let (seen, mut disk) = (on_disk(&have), on_disk(&have));
         let places = if is_new { &want } else { &have };
