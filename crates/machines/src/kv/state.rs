@@ -103,8 +103,7 @@ impl State {
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
     }
 
-    /// Returns this state with a new cluster id. Increases the store version by a large step, so that new writes cannot reuse version
-    /// numbers of the old cluster.
+    /// Returns this state with a new cluster id. Skips many store versions, so that new writes cannot reuse those of the old cluster.
     #[must_use]
     pub fn moved_to(mut self, cluster: u64) -> Self {
         self.store.skip_versions();

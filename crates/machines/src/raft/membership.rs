@@ -109,8 +109,7 @@ impl Raft {
         }
     }
 
-    /// Steps down if this node is the leader and its removal is committed. First asks the best successor to start an election (thesis
-    /// §4.2.2).
+    /// If this leader has been removed and the removal is committed, steps down and asks a successor to take over (thesis §4.2.2).
     pub(super) fn leave_if_removed(&mut self, out: &mut Effects<Self>) {
         let is_committed = self.log.configuration_position().index <= self.commit_index;
         if matches!(self.role, Role::Leader(_)) && is_committed && !self.configuration().is_voter(self.config.id) {
