@@ -48,8 +48,7 @@ pub fn may_answer(
     } else if from.port() == port && (source == to.ip || source.is_loopback() || own.contains(&source)) {
         Err(Withheld::OwnAddress)
     } else if to.ip.is_multicast() || broadcast || to.ip != to.local {
-        // The header's destination (`to.ip`) differs from the local address (`to.local`) unless it is unicast. This catches subnet
-        // broadcasts too.
+        // Comparing the header's destination (`to.ip`) with the local address (`to.local`) also catches subnet broadcasts.
         Err(Withheld::ManyDestinations)
     } else {
         Ok(to)

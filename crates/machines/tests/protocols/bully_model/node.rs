@@ -84,8 +84,7 @@ impl ModelNode {
     }
 
     pub(crate) fn step(&mut self, input: Input<Bully>, outputs: &mut Vec<Output>) {
-        // The clock stays at one second after the node's start, plus any clock jumps. At one second, the start-up delay is over, but no
-        // timeout has expired.
+        // Apart from jumps, the clock stays at one second after the start: past the start-up delay, but before any timeout.
         let second = Duration::from_secs(u64::from(!matches!(input, Input::Started)));
         let now = Time::after_epoch(Duration::from_secs(3600) * u32::from(self.hours) + second);
         let mut effects = Effects::new();

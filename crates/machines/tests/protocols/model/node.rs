@@ -205,8 +205,7 @@ impl ModelNode {
         node.finish_step(outputs)
     }
 
-    /// Updates the node's hash, and returns the node with its `outputs`. The hash covers the state that a restart would recover from the
-    /// disk, not the raw records.
+    /// Updates the node's hash, and returns the node with its `outputs`. Disks that recover to the same state get the same hash.
     fn finish_step(mut self, outputs: Vec<Output>) -> Step {
         let disk =
             (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);

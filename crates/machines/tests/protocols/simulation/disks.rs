@@ -21,8 +21,7 @@ fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Fi
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
 
-/// Election timeouts must adapt to the disk's speed. Without that, 120 ms syncs cause 23 terms in 13 s, and with 250 ms syncs no leader is
-/// elected.
+/// Election timeouts must adapt to slow disks. Otherwise 120 ms syncs cause 23 terms in 13 s, and 250 ms syncs prevent any election.
 #[test]
 fn leader_is_stable_if_disks_are_slow() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {
