@@ -140,7 +140,7 @@ fn env_vars_set_addresses_and_data_directory() {
 }
 
 #[test]
-fn node_listens_on_loopback_if_only_port_variable_is_set() {
+fn node_listens_on_loopback_by_default() {
     let start = |insecure: &str| {
         let dir = temp();
         let mut command = raft_node();
@@ -257,7 +257,7 @@ fn node_refuses_to_start_if_peer_is_not_cluster_member() {
 }
 
 #[test]
-fn existing_member_ignores_join_option() {
+fn join_option_is_ignored_if_node_is_already_member() {
     let dir = temp();
     drop(TestNode::alone(dir.path()));
     let mut command = node_in(dir.path(), "n1");
@@ -287,7 +287,7 @@ fn node_does_not_create_own_cluster_if_join_fails() {
 }
 
 #[test]
-fn node_prints_joined_event_once_it_is_a_member() {
+fn node_prints_event_after_joining_cluster() {
     let (dir, text) = (temp(), temp());
     let first = TestNode::alone(dir.path());
     let addr = first.addr.to_string();
@@ -354,7 +354,7 @@ fn node_cannot_join_its_own_address() {
 }
 
 #[test]
-fn node_advertises_usable_address_when_listening_on_wildcard() {
+fn node_does_not_advertise_wildcard_address() {
     let dir = temp();
     let with = |options: &[&str]| {
         let mut command = raft_node();
@@ -423,7 +423,7 @@ fn data_directory_cannot_be_a_regular_file() {
 }
 
 #[test]
-fn second_node_cannot_use_same_data_directory() {
+fn two_nodes_cannot_share_data_directory() {
     let dir = temp();
     let node = TestNode::alone(dir.path());
     let path = dir.path().join("n1");
@@ -437,7 +437,7 @@ fn second_node_cannot_use_same_data_directory() {
 }
 
 #[test]
-fn error_for_corrupt_log_names_file_and_offset() {
+fn node_reports_location_of_log_corruption() {
     let dir = temp();
     let file = written_data(dir.path());
     let mut bytes = fs::read(&file).unwrap();
@@ -594,7 +594,7 @@ fn node_keeps_running_if_stdout_is_closed() {
     let dir = temp();
     let mut process = Process::start_with_read_mode(node_in(dir.path(), "n1"), ReadMode::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
-    // With `--json`, the node prints its role after the `ready` event. This write goes to the closed pipe.
+    // With `--json`, the node prints its role after the `ready` event, and so writes to the closed pipe.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
     eventually("a healthy node", || match http::get(addr, "/health") {
         Ok(response) if response.status == 200 => Ok(()),

@@ -75,7 +75,7 @@ fn cross_origin_request_gets_403_on_every_endpoint() {
 }
 
 #[test]
-fn node_serves_requests_that_are_not_cross_origin() {
+fn node_serves_same_origin_requests() {
     let (node, _dir) = alone();
     let port = node.addr.port();
     let localhost = format!("localhost:{port}");
@@ -124,8 +124,7 @@ fn node_on_loopback_rejects_unknown_host_header() {
         send(node.addr, "GET", "/kv/secret", &same, "").expect(421);
     }
     send(node.addr, "GET", "/kv/secret", &["host: kv.example"], "").expect(200);
-    // The node does not check the `Host` header of a handshake from another node. This is safe, because a browser cannot send this
-    // `upgrade` header.
+    // The handshake between nodes is exempt from the `Host` check. This is safe, because a browser cannot send the `upgrade` header.
     let peer = ["host: evil.example", "connection: upgrade", "upgrade: netbelt-raft/2"];
     send(node.addr, "GET", "/peer", &peer, "").expect(400);
     send(node.addr, "GET", "/kv/secret", &peer, "").expect(421);
@@ -140,7 +139,7 @@ fn node_on_loopback_rejects_unknown_host_header() {
 }
 
 #[test]
-fn missing_duplicate_or_invalid_host_header_gets_400() {
+fn request_with_invalid_host_header_gets_400() {
     let (node, _dir) = alone();
     for headers in [
         &[][..],

@@ -15,7 +15,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
     command
 }
 
-/// Waits until the child exits, for at most one second. This gives the child time to try a read or write that would block.
+/// Waits up to one second for the child process to exit, so that it has time to attempt a read or write that would block.
 fn wait_up_to_one_second(child: &Child) {
     let end = pidfd_open(Pid::from_child(child), PidfdFlags::empty()).unwrap();
     poll(&mut [PollFd::new(&end, PollFlags::IN)], Some(&Timespec { tv_sec: 1, tv_nsec: 0 })).unwrap();

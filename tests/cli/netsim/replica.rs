@@ -12,7 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
-fn seed_range_summary_counts_lost_writes_and_faults() {
+fn simulation_summary_counts_lost_writes() {
     let arguments = ["replica", "--seeds", "0..20", "--until", "10s", "--rule", "lowest", "--replication", "async"];
     let result = sim(&[&arguments[..], &["--json", "--check-determinism"]].concat()).expect(0);
     let all = json_lines(&result);
@@ -31,7 +31,7 @@ fn seed_range_summary_counts_lost_writes_and_faults() {
 }
 
 #[test]
-fn semi_sync_loses_no_writes_if_leader_is_chosen_by_vote() {
+fn semi_sync_replication_loses_no_writes_with_elected_leader() {
     let arguments =
         ["replica", "--seeds", "0..10", "--until", "10s", "--rule", "vote", "--replication", "semi-sync", "--json"];
     let summary = json_lines(&sim(&arguments).expect(0)).pop().unwrap();
@@ -79,7 +79,7 @@ fn script_prints_result_when_request_completes() {
 }
 
 #[test]
-fn diverged_node_rolls_back_only_after_save_command() {
+fn node_saves_conflicting_writes_before_rolling_them_back() {
     let text = "nodes 3 saves=by-hand\nrun 2000\nput 1 a before\nrun 100\nisolate 1\nput 1 a lost\nrun 16000\nput 2 b kept\n\
                 run 100\nheal\nrun 8000\nexpect 1 is=diverged store=a=lost rejected=none\nsave 1\nrun 3000\n\
                 expect 1 is=none store=a=before,b=kept rejected=a=lost lacks=a=lost\nsave 1\n";
@@ -150,7 +150,7 @@ fn no_write_is_lost_when_isolated_leader_reconnects() {
 }
 
 #[test]
-fn wiped_leader_gets_data_back_after_partition_heals() {
+fn wiped_leader_recovers_data_from_its_peers() {
     let alone =
         "nodes 3 replication=async rule=lowest\nrun 8000\nput 1 a one\nrun 1000\nisolate 1\nwipe 1\nrun 20000\n";
     script(&format!("{alone}heal\nrun 9000\nexpect 1 lacks=none store=a=one\nexpect 2 store=a=one\n")).expect(0);

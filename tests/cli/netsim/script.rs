@@ -8,7 +8,7 @@ use crate::common::{netsim, run_with};
 /// A script that starts three nodes and elects node 1 as the leader.
 const ELECTED: &str = "nodes 3\nfire 1 election\ndeliver all\n";
 
-/// Runs the script [`ELECTED`] followed by the script `text`. Returns only the output of `text`.
+/// Elects node 1 as the leader, and then runs the script `text`. Returns only the output of `text`.
 fn after_election(text: &str) -> Vec<Value> {
     let mut all = json_lines(&script(&format!("{ELECTED}{text}")).expect(0));
     all.split_off(3)
@@ -59,7 +59,7 @@ fn read_completes_after_majority_confirms_leader() {
 }
 
 #[test]
-fn pending_command_lists_oldest_message_first() {
+fn pending_messages_are_listed_oldest_first() {
     let all = json_lines(&script("nodes 3 prevote=off\nfire 2 election\npending\n").expect(0));
     let links: Vec<_> =
         all.iter().filter(|a| !a["type"].is_null()).map(|a| (a["from"].clone(), a["to"].clone())).collect();
@@ -100,14 +100,14 @@ fn script_error_does_not_discard_earlier_output() {
 }
 
 #[test]
-fn elapse_command_affects_only_given_node() {
+fn script_can_advance_clock_of_single_node() {
     let all = json_lines(&script("nodes 3\nelapse 400 2\nstate\n").expect(0));
     let states: Vec<_> = all[2..].iter().map(|state| state["state"].clone()).collect();
     assert_eq!(states, ["follower", "candidate", "follower"]);
 }
 
 #[test]
-fn follower_may_vote_against_leader_if_check_quorum_is_off() {
+fn live_leader_can_be_replaced_if_quorum_check_is_disabled() {
     let elect_another = "fire 2 election\ndeliver all\nstate 2\n";
     let sticky = script(&format!("nodes 3 prevote=off\nfire 1 election\ndeliver all\n{elect_another}")).expect(0);
     assert_eq!(json_lines(&sticky).last().unwrap()["state"], "candidate");
@@ -132,7 +132,7 @@ fn snapshot_command_compacts_log_without_losing_data() {
 }
 
 #[test]
-fn expect_command_prints_actual_values_if_it_fails() {
+fn failed_script_assertion_prints_actual_values() {
     let good =
         "expect 1 state=leader term=1 leader=n1 voted_for=1 data=\nexpect n2 leader=1 members=n1,n2,n3 read=waits\n";
     let oks: Vec<_> = after_election(good).iter().map(|response| response["ok"].clone()).collect();

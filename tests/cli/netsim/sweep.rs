@@ -7,7 +7,7 @@ use serde_json::json;
 use super::{json_lines, sim};
 
 #[test]
-fn output_for_seed_range_ends_with_summary() {
+fn summary_is_printed_after_all_seeds_have_run() {
     let result = sim(&["raft", "--seeds", "0..6", "--until", "3s", "--json", "--check-determinism"]).expect(0);
     let mut all = json_lines(&result);
     let summary = all.pop().unwrap();
@@ -52,7 +52,7 @@ fn trace_lines_are_sorted_by_time() {
 }
 
 #[test]
-fn invalid_arguments_exit_2() {
+fn invalid_arguments_cause_exit_code_2() {
     for (arguments, expected) in [
         (vec!["raft"], "--seeds 0..100"),
         (vec!["raft", "--seeds", "5..5"], "not a range of seeds"),

@@ -46,7 +46,7 @@ fn non_utf8_input_is_reported_in_base64() {
 }
 
 #[test]
-fn job_event_reports_worker_and_result() {
+fn json_output_includes_result_of_each_job() {
     let result = run_pool("a\n", &["--json", "--", "sh", "-c", "echo out $1; echo err >&2; exit 3", "sh"]).expect(1);
     let (jobs, summary) = jobs_and_summary(&result);
     let job = &jobs[0];
@@ -95,7 +95,7 @@ fn job_fails_if_its_command_cannot_be_executed() {
 }
 
 #[test]
-fn job_fails_if_input_is_too_long_or_contains_nul() {
+fn job_fails_if_its_input_is_too_long() {
     // Linux limits an argument to 128 KiB, and worker-pool limits a job to 1 MiB.
     let input = [b"a\0b\n".to_vec(), vec![b'x'; 200 << 10], b"\n".to_vec(), vec![b'y'; 2 << 20], b"\nlast\n".to_vec()];
     let result = run_pool(input.concat(), &["--json", "--", "echo"]).expect(1);
@@ -154,13 +154,13 @@ fn pool_stops_reading_input_while_queue_is_full() {
     let made = eventually("a reader that waits", || {
         same = if made() == last { same + 1 } else { 0 };
         last = made().or(last);
-        // The pipe and the read buffer hold 64 lines each, and the queue holds a few more.
+        // Before the writer blocks, the pipe and the pool's read buffer take 64 lines each. The job queue takes a few more.
         last.filter(|_| same > 30).ok_or(format!("{last:?}"))
     });
     assert!((4..=200).contains(&made), "{made} lines were taken");
     let children = format!("/proc/{}/task/{}/children", process.pid(), process.pid());
     for child in fs::read_to_string(children).unwrap().split_whitespace() {
-        signal(child.parse().unwrap(), "HUP"); // stops the producer, and worker-pool with its jobs
+        signal(child.parse().unwrap(), "HUP"); // stops both the process that writes the input and worker-pool with its jobs
     }
     process.wait_for_exit();
 }
@@ -178,7 +178,7 @@ fn dry_run_prints_the_commands_and_runs_none() {
 }
 
 #[test]
-fn no_job_runs_if_stdin_is_empty_or_unreadable() {
+fn no_job_runs_if_stdin_is_empty() {
     assert_eq!(run_pool("", &["--", "false"]).expect(0).stdout, "");
     let mut closed = Command::new("sh");
     closed.args(["-c", "exec \"$0\" -- false <&-", env!("CARGO_BIN_EXE_worker-pool")]);
@@ -189,7 +189,7 @@ fn no_job_runs_if_stdin_is_empty_or_unreadable() {
 }
 
 #[test]
-fn demo_subcommand_doubles_each_number_once() {
+fn demo_subcommand_runs_each_sample_job_once() {
     let result = run(pool(&["demo"])).expect(0);
     let lines: Vec<_> = result.stdout.lines().collect();
     assert_eq!(lines.len(), 6, "{}", result.stdout);
@@ -217,7 +217,7 @@ fn a_command_named_demo_can_be_run() {
 }
 
 #[test]
-fn tries_and_retries_options_limit_number_of_attempts() {
+fn failing_job_is_retried_up_to_configured_limit() {
     for (option, number, attempts) in
         [("--tries", "1", 1), ("--tries", "3", 3), ("--retries", "3", 4), ("--tries", "0", 6)]
     {

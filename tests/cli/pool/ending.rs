@@ -65,7 +65,7 @@ fn timeout_does_not_kill_processes_of_other_jobs() {
 }
 
 #[test]
-fn job_ignoring_sigterm_is_killed_after_grace_period() {
+fn job_is_killed_if_it_ignores_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     let ignores_sigterm = "trap '' TERM; sleep 1000 & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--json", "--", "sh", "-c", ignores_sigterm];
@@ -75,7 +75,7 @@ fn job_ignoring_sigterm_is_killed_after_grace_period() {
 }
 
 #[test]
-fn child_ignoring_sigterm_is_killed_after_parent_exits() {
+fn child_of_job_is_killed_if_it_ignores_sigterm() {
     let dir = tempfile::tempdir().unwrap();
     // The child has closed its output, so the pool can find the child only in the process table.
     let script = "(trap '' TERM; echo ready > up; exec sleep 1000 >/dev/null 2>&1) & echo $$ $! >> pids; wait";
@@ -93,7 +93,7 @@ fn job_can_clean_up_during_grace_period() {
 }
 
 #[test]
-fn job_completes_while_its_background_process_keeps_running() {
+fn background_process_does_not_keep_job_from_finishing() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! > pids; echo done";
     let arguments = ["--grace", "200ms", "--", "sh", "-c", script];
@@ -111,7 +111,7 @@ fn job_completes_while_its_background_process_keeps_running() {
 }
 
 #[test]
-fn job_does_not_time_out_if_only_its_child_still_runs() {
+fn leftover_child_process_does_not_cause_job_timeout() {
     let dir = tempfile::tempdir().unwrap();
     let script = "sleep 1000 & echo $! >> pids; echo done; exit $1";
     let arguments = ["--timeout", "2s", "--grace", "1000s", "--retries", "1", "--backoff", "1ms", "--joblog", "log"];
@@ -175,7 +175,7 @@ fn each_attempt_has_its_own_timeout() {
 }
 
 #[test]
-fn halt_soon_option_lets_running_jobs_finish() {
+fn graceful_halt_lets_running_jobs_finish() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     // Job 1 fails only after job 2 has started.
@@ -189,7 +189,7 @@ fn halt_soon_option_lets_running_jobs_finish() {
 }
 
 #[test]
-fn halt_now_option_kills_running_jobs() {
+fn immediate_halt_kills_running_jobs() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) read _ < gate; exit 1;; *) sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; esac";
@@ -222,7 +222,7 @@ fn failures_do_not_halt_pool_by_default() {
 }
 
 #[test]
-fn first_option_kills_other_jobs_after_one_succeeds() {
+fn other_jobs_are_killed_after_first_success() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 1) echo slow; sleep 1000 & echo $$ $! >> pids; echo > gate; wait;; 2) echo bad; exit 1;; \
@@ -235,7 +235,7 @@ fn first_option_kills_other_jobs_after_one_succeeds() {
 }
 
 #[test]
-fn first_option_fails_if_no_job_succeeds() {
+fn race_between_jobs_fails_if_no_job_succeeds() {
     run_pool(seq(3), &["--first", "--", "false"]).expect(1).expect_stderr(&["no job succeeded"]);
     let (jobs, summary) = jobs_and_summary(&run_pool("", &["--first", "--json", "--", "true"]).expect(1));
     assert_eq!((jobs.len(), &summary["ok"]), (0, &0.into()));
@@ -246,7 +246,7 @@ fn first_option_fails_if_no_job_succeeds() {
 #[test]
 fn pool_stops_all_jobs_if_stdout_is_closed() {
     let dir = tempfile::tempdir().unwrap();
-    // The pool must detect the closed pipe although no write fails, because nothing is printed after the one line of job 1.
+    // Job 1 prints one line and nothing follows, so no write fails. The pool must still notice that stdout is closed.
     let script =
         "case $1 in 1) until [ -s pids ]; do :; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
     for arguments in [&[][..], &["--json"]] {

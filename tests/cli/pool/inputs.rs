@@ -56,7 +56,7 @@ fn jobs_can_be_read_from_file() {
 }
 
 #[test]
-fn no_job_runs_if_nothing_follows_triple_colon() {
+fn no_job_runs_if_input_list_is_empty() {
     for arguments in [&["echo", ":::"][..], &["echo", ":::", "a", ":::"]] {
         let result = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
         assert_eq!(result.stdout, "");
@@ -67,7 +67,7 @@ fn no_job_runs_if_nothing_follows_triple_colon() {
 }
 
 #[test]
-fn triple_colon_is_ordinary_argument_after_double_dash() {
+fn double_dash_disables_triple_colon_separator() {
     assert_eq!(run_pool("a\n", &["--", "echo", ":::", "b"]).expect(0).stdout, "::: b a\n");
     assert_eq!(ordered(&["echo", "--", ":::", "a"]).expect(0).stdout, "-- a\n", "these dashes are the command's own");
     run_pool("", &["--", "echo", ":::", "b"])
@@ -124,7 +124,7 @@ fn placeholders_select_parts_of_path() {
 }
 
 #[test]
-fn numbered_placeholder_is_not_replaced_if_job_has_one_input() {
+fn number_in_braces_stays_literal_if_job_has_one_input() {
     // Existing user scripts may contain text such as `{3}`, for example in a regular expression. These scripts must keep working.
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), "no 12 but 345\n").unwrap();

@@ -7,7 +7,7 @@ use crate::common::{Process, run};
 
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand";
 
-/// Returns the columns of each line after the header.
+/// Returns the rows of the job log without its header, split into columns.
 fn lines(log: &Path) -> Vec<Vec<String>> {
     let text = fs::read_to_string(log).unwrap();
     let mut lines = text.lines();
@@ -26,7 +26,7 @@ fn run_logged(dir: &Path, jobs: &str, arguments: &[&str], code: i32) -> String {
 }
 
 #[test]
-fn the_log_has_the_columns_of_gnu_parallel() {
+fn job_log_has_same_columns_as_gnu_parallel() {
     let dir = tempfile::tempdir().unwrap();
     let jobs = "echo 'a b'\nexit 3\nkill -9 $$\nsleep 1000\nprintf 'x\ty'\n";
     let arguments = ["-j1", "--timeout", "2s", "--joblog", "log", "--shell"];
@@ -45,7 +45,7 @@ fn the_log_has_the_columns_of_gnu_parallel() {
 }
 
 #[test]
-fn resume_skips_jobs_that_are_in_job_log() {
+fn resumed_run_skips_finished_jobs() {
     let dir = tempfile::tempdir().unwrap();
     assert_eq!(run_logged(dir.path(), "a\nb\n", &[], 0), "a b");
     assert_eq!(run_logged(dir.path(), "a\nb\n", &["--resume"], 0), "");
@@ -55,7 +55,7 @@ fn resume_skips_jobs_that_are_in_job_log() {
 }
 
 #[test]
-fn resume_recognises_finished_jobs_by_their_command() {
+fn resumed_run_identifies_jobs_by_their_command() {
     let dir = tempfile::tempdir().unwrap();
     run_logged(dir.path(), "a\nb\n", &[], 0);
     assert_eq!(run_logged(dir.path(), "new\nb\na\na\n", &["--resume"], 0), "new a", "the second a has no line yet");
@@ -66,7 +66,7 @@ fn resume_recognises_finished_jobs_by_their_command() {
 }
 
 #[test]
-fn failed_jobs_run_again_only_with_resume_failed_option() {
+fn resumed_run_retries_failed_jobs_only_on_request() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--", "sh", "-c", "[ -e fixed ] || exit $1", "sh"];
     let go = |option: &str, code| {
@@ -84,7 +84,7 @@ fn failed_jobs_run_again_only_with_resume_failed_option() {
 }
 
 #[test]
-fn resume_reports_skipped_jobs() {
+fn resumed_run_reports_skipped_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["--joblog", "log", "--resume", "--", "sh", "-c", "exit $1", "sh"];
     run_pool_in(dir.path(), "0\n7\n", &arguments).expect(1);
@@ -96,7 +96,7 @@ fn resume_reports_skipped_jobs() {
 }
 
 #[test]
-fn resume_recognises_job_even_if_worker_number_differs() {
+fn resumed_run_ignores_worker_number_when_matching_jobs() {
     let dir = tempfile::tempdir().unwrap();
     let arguments = ["-j4", "--joblog", "log", "--resume", "--", "echo", "{%}", "{}"];
     assert_eq!(run_pool_in(dir.path(), seq(20), &arguments).expect(0).stdout.lines().count(), 20);
@@ -105,7 +105,7 @@ fn resume_recognises_job_even_if_worker_number_differs() {
 }
 
 #[test]
-fn resume_continues_after_pool_is_killed() {
+fn run_can_be_resumed_after_pool_is_killed() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let script = "case $1 in 3) [ -e resumed ] || { : > begun; read _ < gate; };; esac; echo $1 >> ran";
@@ -136,7 +136,7 @@ fn resume_continues_after_pool_is_killed() {
 }
 
 #[test]
-fn a_job_that_was_cancelled_is_not_in_the_log() {
+fn cancelled_job_is_not_logged() {
     let dir = tempfile::tempdir().unwrap();
     let script = "case $1 in 1) until [ -e two ]; do :; done; exit 1;; *) : > two; sleep 1000;; esac";
     let arguments = ["-j2", "--halt", "now", "--joblog", "log", "--", "sh", "-c", script, "sh"];
@@ -174,7 +174,7 @@ fn unwritable_log_is_reported_before_any_job_runs() {
 }
 
 #[test]
-fn second_pool_cannot_use_same_job_log() {
+fn two_pools_cannot_share_job_log() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));
     let mut command = pool(&["--joblog", "log", "--", "sh", "-c", "echo $$ >> pids; read _ < gate"]);
@@ -255,7 +255,7 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     }
 }
 
-/// The job log has the format of release 7e886a0.
+/// The test uses a job log as commit 7e886a0 wrote it.
 #[test]
 fn job_log_from_older_release_can_be_resumed() {
     let dir = tempfile::tempdir().unwrap();

@@ -8,8 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::common::{Process, copy_program, run};
 
-/// Runs the `ulimit` command `limits`, and then a pool with `jobs` jobs that each sleep for `seconds`. Asserts that each job succeeds and
-/// appears once in the job log.
+/// Asserts that all jobs succeed and are logged once under the `ulimit` command `limits`. Each job only sleeps.
 fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
     let dir = tempfile::tempdir().unwrap();
     let script =
@@ -44,7 +43,7 @@ fn file_limit_of_1024_is_enough_for_150_workers() {
 }
 
 #[test]
-fn low_file_limit_never_causes_partial_results() {
+fn pool_runs_all_jobs_or_none_under_low_file_limit() {
     let mut successes = 0;
     for files in (5..64).step_by(3).chain([16]) {
         let mut command = Command::new("bash");
@@ -71,7 +70,7 @@ fn long_output_is_complete_despite_low_file_limit() {
 }
 
 #[test]
-fn jobs_run_with_original_open_file_limit() {
+fn jobs_do_not_inherit_raised_open_file_limit() {
     for soft in [1024, 40] {
         let mut command = Command::new("bash");
         let script = format!("ulimit -S -n {soft}; ulimit -H -n; exec \"$0\" -j 300 -- sh -c 'ulimit -n' sh");
@@ -100,7 +99,7 @@ fn idle_user() -> u32 {
     users.find(|user| !busy.contains(user)).expect("there is always another one")
 }
 
-/// Returns a command that runs `tool` as `user` with a limit of `processes` processes. Returns `None` unless the test runs as root.
+/// Returns a command that runs `tool` as `user`, with `processes` as the process limit. Returns `None` unless the test runs as root.
 fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Command> {
     if !rustix::process::geteuid().is_root() {
         eprintln!("skipped: only root can become a user who has no other process");
@@ -119,7 +118,7 @@ fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Comma
 }
 
 #[test]
-fn low_process_limit_never_causes_partial_results() {
+fn pool_runs_all_jobs_or_none_under_low_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     let mut successes = 0;
     for processes in 1..=14 {
@@ -148,7 +147,7 @@ fn jobs_can_fork_despite_low_process_limit() {
 }
 
 #[test]
-fn resume_runs_jobs_that_could_not_be_started() {
+fn resumed_run_executes_jobs_that_could_not_start() {
     let dir = tempfile::tempdir().unwrap();
     let logged = ["--joblog", "log", "--resume", "-j2", "--", "echo"];
     let user = idle_user();
@@ -171,7 +170,7 @@ fn resume_runs_jobs_that_could_not_be_started() {
 }
 
 #[test]
-fn signal_stops_pool_while_process_limit_blocks_jobs() {
+fn signal_stops_pool_even_at_process_limit() {
     let dir = tempfile::tempdir().unwrap();
     let Some(mut command) = limited_to(6, idle_user(), dir.path(), "worker-pool") else { return };
     command.args(["-j4", "--", "sh", "-c", "echo $$ >> pids; exec sleep 1000", "sh"]);

@@ -17,7 +17,7 @@ fn blank_lines_are_skipped_by_default() {
 }
 
 #[test]
-fn failure_percentage_does_not_count_blank_lines_or_header() {
+fn failure_percentage_ignores_blank_input_lines() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("jobs"), "code\n1\n\n\n\n0\n").unwrap();
     let arguments = ["-j1", "-a", "jobs", "--header", "--halt", "soon,fail=50%", "--json", "--shell", "exit {code}"];

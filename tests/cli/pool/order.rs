@@ -22,7 +22,7 @@ fn results_are_printed_in_completion_order_by_default() {
 }
 
 #[test]
-fn keep_order_option_prints_results_in_input_order() {
+fn results_can_be_printed_in_input_order() {
     let script = "[ $1 = 3 ] || read _ < after$(($1 + 1)); echo $1; [ $1 = 1 ] || echo > after$1";
     for arguments in [&["-k"][..], &["--keep-order", "--json"]] {
         let dir = tempfile::tempdir().unwrap();
@@ -48,7 +48,7 @@ fn a_thousand_jobs_keep_their_order() {
 }
 
 #[test]
-fn window_option_limits_how_far_jobs_run_ahead() {
+fn new_jobs_wait_if_reorder_window_is_full() {
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate2"));
     fifo(&dir.path().join("gate3"));

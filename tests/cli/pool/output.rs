@@ -68,7 +68,7 @@ fn long_output_is_saved_to_file_in_json_mode() {
 fn temporary_file_is_removed_if_stdout_write_fails() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
-    // Writes to /dev/full fail. A closed pipe would not work for this test, because the pool would stop the job too early.
+    // Use /dev/full to make writes to stdout fail. With a closed pipe, the pool would stop the job too early.
     command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", env!("CARGO_BIN_EXE_worker-pool"), PRINT]);
     command.env("TMPDIR", dir.path());
     run_with(command, "1\n").expect(6).expect_stderr(&["cannot write to stdout"]);
@@ -120,7 +120,7 @@ fn tag_option_prefixes_each_line_with_job_input() {
 }
 
 #[test]
-fn line_buffer_option_prints_lines_while_jobs_run() {
+fn line_buffering_prints_output_while_jobs_run() {
     let dir = tempfile::tempdir().unwrap();
     for gate in ["gate1", "gate2"] {
         fifo(&dir.path().join(gate));
@@ -142,7 +142,7 @@ fn line_buffer_option_prints_lines_while_jobs_run() {
 }
 
 #[test]
-fn line_buffer_option_keeps_every_line_intact() {
+fn line_buffering_keeps_every_line_intact() {
     let line = "0123456789".repeat(20);
     let script = format!("yes {line} | head -n 20000");
     let result = run(pool(&["-j4", "--lb", "--tag", "sh", "-c", &script, ":::", "1", "2", "3", "4"])).expect(0);
@@ -154,7 +154,7 @@ fn line_buffer_option_keeps_every_line_intact() {
 }
 
 #[test]
-fn line_buffer_option_loses_no_output_if_reader_is_slow() {
+fn line_buffering_loses_no_output_if_reader_is_slow() {
     // The output of job 1 fills all queues of the pool. The output of job 2 fits into a pipe, so job 2 exits before the pool reads it.
     let dir = tempfile::tempdir().unwrap();
     let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |

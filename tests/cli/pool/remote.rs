@@ -76,7 +76,7 @@ impl Farm {
         run(self.pool(arguments))
     }
 
-    /// Returns the PID of the sshd process on `host` that the pool is connected to. A job must first have run the script [`HANG`] there.
+    /// Returns the PID of the sshd process that serves the pool on `host`. Works only after a job has run [`HANG`] on that host.
     fn session(&self, host: &str) -> u32 {
         let agent = &pids(&self.path(&format!("agent.{host}")), 1)[0];
         let status = fs::read_to_string(format!("/proc/{agent}/status")).unwrap();
@@ -136,7 +136,7 @@ fn each_job_is_logged_once_despite_lost_connections() {
 }
 
 #[test]
-fn lost_jobs_can_be_resumed_after_host_disconnects() {
+fn interrupted_jobs_can_be_rerun_after_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let with = |option| ["-S", "a/2", option, "--joblog", "log", "--shell", HANG, ":::", "x", "y"];
     let process = Process::start(farm.pool(&with("--resume")));
@@ -152,7 +152,7 @@ fn lost_jobs_can_be_resumed_after_host_disconnects() {
 }
 
 #[test]
-fn pool_fails_when_no_host_is_left() {
+fn pool_fails_when_all_hosts_are_lost() {
     let Some(farm) = Farm::start("") else { return };
     let process = Process::start(farm.pool(&["-S", "a/1", "--json", "--shell", HANG, ":::", "x", "y"]));
     pids(&farm.path("pids"), 3);
@@ -217,7 +217,7 @@ fn jobs_are_distributed_over_all_hosts() {
 }
 
 #[test]
-fn bring_option_copies_worker_pool_binary_to_host() {
+fn pool_can_copy_its_binary_to_remote_host() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());
     fs::remove_file(farm.path("a/worker-pool")).unwrap();
@@ -241,7 +241,7 @@ fn bring_option_copies_worker_pool_binary_to_host() {
 }
 
 #[test]
-fn signals_to_pool_also_apply_to_remote_jobs() {
+fn remote_jobs_react_to_signals_like_local_jobs() {
     let Some(farm) = Farm::start("") else { return };
     fifo(&farm.path("gate"));
     let mut command = farm.pool(&["-S", "a/1", "--shell", "echo $$ > begun; read _ < gate; echo {}", ":::", "x", "y"]);
@@ -261,7 +261,7 @@ fn signals_to_pool_also_apply_to_remote_jobs() {
 }
 
 #[test]
-fn slow_login_to_one_host_does_not_disconnect_other_host() {
+fn slow_ssh_login_does_not_disconnect_other_hosts() {
     let Some(farm) = Farm::start("ServerAliveInterval 2\nServerAliveCountMax 2") else { return };
     fs::write(farm.path("b/.bashrc"), "sleep 7").unwrap();
     let result =
@@ -270,7 +270,7 @@ fn slow_login_to_one_host_does_not_disconnect_other_host() {
 }
 
 #[test]
-fn job_is_not_lost_if_host_disconnects_during_start_delay() {
+fn unstarted_job_is_not_reported_lost_if_host_disconnects() {
     let Some(farm) = Farm::start("") else { return };
     let script = format!("[ {{}} = y ] || {HANG}");
     let process =

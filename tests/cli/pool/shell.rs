@@ -15,7 +15,7 @@ fn shell_option_passes_input_as_one_word() {
 }
 
 #[test]
-fn shell_option_runs_each_input_line_if_no_command_is_given() {
+fn input_lines_can_be_run_as_shell_commands() {
     let result = run_pool("echo a | tr a b\nexit 3\n\n", &["--shell", "--json", "--keep-blank"]).expect(1);
     let (jobs, _) = jobs_and_summary(&result);
     let exits: Vec<_> = jobs.iter().map(|job| job["exit"].as_i64()).collect();
@@ -23,7 +23,7 @@ fn shell_option_runs_each_input_line_if_no_command_is_given() {
 }
 
 #[test]
-fn error_suggests_shell_option_if_command_has_shell_syntax() {
+fn pool_prints_hint_if_command_needs_shell() {
     run_pool("a\n", &["echo {} | rev"]).expect(1).expect_stderr(&["cannot run echo a | rev", "use --shell"]);
     assert!(!run_pool("a\n", &["no-such-command"]).expect(1).stderr.contains("--shell"));
 }

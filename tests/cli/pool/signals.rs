@@ -52,7 +52,7 @@ fn second_signal_kills_running_job_and_its_children() {
     let dir = tempfile::tempdir().unwrap();
     let (mut process, _stdin) = start_with_blocked_job(dir.path(), &["--json", "-vv"]);
     process.signal("INT");
-    process.err.line_with("no new jobs start"); // without this wait, the kernel may merge the two signals
+    process.err.line_with("no new jobs start"); // wait until the first signal is handled, because the kernel may merge two pending signals
     process.signal("INT");
     assert_eq!(process.wait_for_exit().code(), Some(130));
     let events = process.out.events();

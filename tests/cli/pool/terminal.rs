@@ -52,7 +52,7 @@ impl Terminal {
         self.output.lock().unwrap_or_else(PoisonError::into_inner).clone()
     }
 
-    /// Waits until the terminal shows the text `what`. Removes and returns all output up to and including that text.
+    /// Waits until the terminal shows the given text. Consumes and returns all output up to and including that text.
     #[track_caller]
     pub(crate) fn wait_for(&self, what: &str) -> String {
         eventually(&format!("{what:?} on the terminal"), || {
@@ -90,7 +90,7 @@ fn wait_for_state(pids: &[String], wanted: impl Fn(&str) -> bool) {
 }
 
 #[test]
-fn ctrl_z_suspends_pool_and_jobs_until_fg_command() {
+fn ctrl_z_suspends_pool_and_its_jobs() {
     let dir = tempfile::tempdir().unwrap();
     for job in 1..=2 {
         fifo(&dir.path().join(format!("gate{job}")));
@@ -161,7 +161,7 @@ fn sigtstp_is_ignored_if_shell_has_no_job_control() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// Inside a container, a session and a process group that were created outside have the id 0. This id must not cause a panic.
+/// In a container, the session id and process group id are 0 if their leader is outside. The pool must not panic on these ids.
 #[test]
 fn sigtstp_is_ignored_if_session_leader_is_outside_container() {
     let container = ["--pid", "--fork", "--mount-proc"];
@@ -213,7 +213,7 @@ fn tty_option_gives_job_the_terminal() {
 }
 
 #[test]
-fn job_can_be_suspended_and_stopped_with_tty_option() {
+fn ctrl_z_suspends_job_that_owns_terminal() {
     let dir = tempfile::tempdir().unwrap();
     let terminal = Terminal::open(dir.path());
     fs::write(dir.path().join("job"), "sh -c 'echo $$ $PPID > $0; exec sleep 1000' $1; :\n").unwrap();
@@ -243,7 +243,7 @@ fn tty_option_fails_without_terminal() {
 }
 
 #[test]
-fn pool_does_not_kill_job_after_sigstop() {
+fn job_is_not_killed_while_paused_by_sigstop() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("job"), "echo $$ >> pids; kill -STOP $$; echo went on\n").unwrap();
     let mut command = pool(&["--", "sh", "job"]);
@@ -265,7 +265,7 @@ fn pool_does_not_kill_job_after_sigstop() {
 }
 
 #[test]
-fn progress_bar_estimates_time_only_after_first_job_ends() {
+fn progress_bar_shows_eta_only_after_first_job_ends() {
     let dir = tempfile::tempdir().unwrap();
     for name in ["gate1", "gate2", "gate3", "more"] {
         fifo(&dir.path().join(name));

@@ -35,7 +35,7 @@ fn worker_count_is_reloaded_when_its_file_changes() {
 }
 
 #[test]
-fn invalid_worker_count_file_is_fatal_only_at_startup() {
+fn running_pool_ignores_invalid_worker_count_in_file() {
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("workers"), "some\n").unwrap();
     let arguments = ["-j", "workers", "--", "sh", "-c", "echo none > workers; echo $1", "sh"];

@@ -71,7 +71,7 @@ fn rolled_back_writes_can_be_restored() {
 }
 
 #[test]
-fn dump_and_status_subcommands_work_through_follower() {
+fn data_can_be_dumped_through_follower() {
     let mut replicas = Replicas::of_three(&[]);
     let leader = replicas.put_at_leader("a", "1");
     let (follower, other) = ((leader + 1) % 3, (leader + 2) % 3);

@@ -70,7 +70,7 @@ fn keys_may_contain_special_characters() {
 }
 
 #[test]
-fn invalid_json_and_oversized_values_are_rejected() {
+fn invalid_values_are_rejected() {
     let (node, _dir) = single_node();
     put(&node, "/key/k", "1").expect(200);
     for none in ["", "{", "1 2", "nul", "'a'", "{\"a\":1,}", "\u{feff}1", "NaN"] {
@@ -96,7 +96,7 @@ fn invalid_json_and_oversized_values_are_rejected() {
 }
 
 #[test]
-fn invalid_requests_get_matching_error_status() {
+fn invalid_requests_get_correct_http_status() {
     let (node, _dir) = single_node();
     assert_eq!(get(&node, "/key/no/such").expect(404).json(), object!({ "error": "Key not found", "key": "no/such" }));
     let deleted = send_request(&node, "DELETE", "/key/no", &[], "").expect(404).json();

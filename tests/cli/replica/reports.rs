@@ -36,7 +36,7 @@ fn status_endpoint_reports_role_keys_and_settings() {
 }
 
 #[test]
-fn health_endpoints_return_200_or_503_depending_on_state() {
+fn health_check_fails_if_node_has_no_leader() {
     let (node, _dir) = single_node();
     assert_eq!(json(get(&node, "/health")), object!({ "status": "ok" }));
     for path in ["/readyz", "/livez"] {

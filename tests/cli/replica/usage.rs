@@ -112,7 +112,7 @@ fn node_rejects_unusable_data_directory() {
 }
 
 #[test]
-fn node_warns_that_semi_sync_needs_leader_chosen_by_vote() {
+fn node_warns_if_semi_sync_is_used_without_voting() {
     let dir = tempfile::tempdir().unwrap();
     let flags = ["--replication", "semi-sync", "--peer", "node-2=127.0.0.1:9"];
     let node = Server::start(command_in(dir.path(), &flags));

@@ -6,7 +6,7 @@ use super::{Folder, sync};
 use crate::common::{Server, eventually};
 
 impl Folder {
-    /// Returns the arguments that run subcommand `what` on the directory of peer 0.
+    /// Returns the command-line arguments for running a subcommand on the directory of peer 0.
     fn subcommand_args<'a>(&'a self, what: &'a str, rest: &[&'a str]) -> Vec<String> {
         let dir = self.dir(0).display().to_string();
         [what.to_owned(), dir].into_iter().chain(rest.iter().map(|word| (*word).to_owned())).collect()
@@ -82,7 +82,7 @@ fn maintenance_subcommands_work_while_sync_is_stopped() {
 }
 
 #[test]
-fn large_file_does_not_delay_small_file_if_rate_is_limited() {
+fn large_transfer_does_not_delay_small_file() {
     let folder = Folder::of(2);
     let first = Server::start({
         let mut command = folder.command(0, &[], "run");

@@ -46,7 +46,7 @@ fn old_versions_are_restored_from_local_copies() {
 }
 
 #[test]
-fn local_copies_are_default_if_file_system_has_reflinks() {
+fn old_versions_are_kept_by_default_if_reflinks_are_supported() {
     let folder = Folder::of(1);
     let Some(mount) = Mount::xfs(&folder.home.path().join("disk")) else { return };
     folder.move_to(0, &mount);
@@ -54,7 +54,7 @@ fn local_copies_are_default_if_file_system_has_reflinks() {
 }
 
 #[test]
-fn local_copies_are_removed_if_incoming_file_needs_space() {
+fn backup_copies_are_removed_if_incoming_file_needs_space() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "24m") else { return };
     folder.move_to(1, &mount);
@@ -65,14 +65,14 @@ fn local_copies_are_removed_if_incoming_file_needs_space() {
     command.args(["--copies", "always"]);
     let second = Server::start(command);
     eventually("the copy", || fs::metadata(folder.dir(1).join(".sync/copies")).map(drop));
-    fs::write(folder.dir(0).join("b"), bytes(5_000_000, 4_000_000)).unwrap(); // this file fits only if the copy is removed
+    fs::write(folder.dir(0).join("b"), bytes(5_000_000, 4_000_000)).unwrap(); // this file fits on the disk only if peer 1 deletes its backup copy of `a`
     second.process.out.line_with("so the copies of the current files were removed");
     folder.agree("both to have both", |tree| tree.len() == 2);
 }
 
-/// `sync-peer restore` must work without a restart. `sync-peer forget` must erase the local copy of a file too.
+/// Also checks that `sync-peer restore` needs no restart, and that `sync-peer forget` erases a file's backup copy.
 #[test]
-fn local_copy_can_be_restored_after_mass_deletion() {
+fn file_can_be_restored_after_mass_deletion() {
     let folder = Folder::of(1);
     let dir = folder.dir(0);
     (0..14).for_each(|number| save(&dir, &[(&format!("{number}"), &format!("private {number}"))]));

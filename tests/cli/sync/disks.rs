@@ -32,7 +32,7 @@ fn fill(mount: &Mount) -> PathBuf {
 }
 
 #[test]
-fn sync_resumes_after_full_disk_gets_free_space() {
+fn sync_resumes_after_disk_space_is_freed() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::tmpfs(&folder.home.path().join("disk"), "12m") else { return };
     folder.move_to(1, &mount);
@@ -72,7 +72,7 @@ fn sync_resumes_after_full_disk_gets_free_space() {
 
 /// exFAT ignores case, so a rename that changes only the case must not delete the file.
 #[test]
-fn change_of_case_keeps_the_file_on_exfat() {
+fn file_survives_case_only_rename_on_exfat() {
     let folder = Folder::of(2);
     let Some(mount) = Mount::exfat(&folder.home.path().join("disk")) else { return };
     folder.move_to(1, &mount);
@@ -111,7 +111,7 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
-    // A program may write files to the empty mount point. The peer must not conclude that all other files of the directory were deleted.
+    // Write a file to the empty mount point. The peer must still not treat the unmounted files as deleted.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);
@@ -231,7 +231,7 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
 }
 
 #[test]
-fn unreadable_files_are_reported_and_not_deleted_on_peers() {
+fn unreadable_files_are_not_deleted_on_peers() {
     let folder = Folder::in_memory(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("closed", "1"), ("dir/x", "2"), ("dir/e/y", "3"), ("c", "4"), ("tight/z", "5")]);
@@ -308,7 +308,7 @@ fn all_files_sync_after_inotify_queue_overflow() {
 }
 
 #[test]
-fn init_can_be_retried_after_disk_was_full() {
+fn initialisation_can_be_retried_after_disk_was_full() {
     let home = tempfile::tempdir().unwrap();
     let Some(mount) = Mount::tmpfs(&home.path().join("disk"), "1m") else { return };
     let filler = fill(&mount);

@@ -1,4 +1,4 @@
-//! Tests the ways in which editors save files. Peers must receive only complete versions, and no temporary deletions.
+//! Tests the ways in which editors save files. Peers must never receive a half-written file, or mistake a save for a deletion.
 
 use std::fs::{self, File};
 use std::io::Write;
@@ -108,7 +108,7 @@ fn peer_receives_only_complete_versions_when_editor_saves() {
             scope.spawn(move || {
                 for number in 1..=LAST {
                     save(&path, &version(number));
-                    pause_ms(150); // lets the peer notice that the file was closed; otherwise it could read the next version half-written
+                    pause_ms(150); // gives the peer time to read this version before the next save starts
                 }
             });
         }
@@ -148,7 +148,7 @@ fn new_file_is_sent_only_after_writer_closes_it() {
 /// data must not be lost.
 #[test]
 fn write_is_not_lost_if_peer_replaces_open_file() {
-    // Test a large file too. Large files are stored in chunks, and the write would be lost if only the changed chunks were kept.
+    // Also test a large file, because it is stored in chunks. Keeping only its changed chunks would lose the write.
     for initial in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));

@@ -184,8 +184,8 @@ fn files_are_never_written_through_symlinks() {
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
     let mut attacker = Attacker::connect(&first);
-    // The attacker tries to write through two symlinks. It sends the symlink `d` itself, and the user replaces the directory `mine` with a
-    // symlink.
+    // The attacker tries to write outside the directory through two symlinks. The attacker creates the symlink `d`. The local user creates
+    // the symlink `mine` in place of a directory.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
     let behind = chain_after(&file("d/x", content(b"evil"), 4), 2, &link);
     let mine = chain_after(&file("mine/y", content(b"evil"), 4), 3, &behind);
@@ -204,7 +204,7 @@ fn files_are_never_written_through_symlinks() {
 }
 
 #[test]
-fn no_file_is_lost_if_peer_sends_repeated_or_conflicting_events() {
+fn no_file_is_lost_if_peer_sends_conflicting_events() {
     let folder = folder(2);
     let (first, _second) = folder.start_two();
     let mut attacker = Attacker::connect(&first);
@@ -228,10 +228,10 @@ fn file_is_not_created_if_peer_sends_wrong_chunk_list() {
     let ids = [0, 1].map(|piece: usize| ChunkId(blake3::hash(&pieces[piece]).into()));
     let manifest = |lengths: [u32; 2]| Manifest { chunks: ids.into_iter().zip(lengths).collect() };
     let genuine = manifest([70_000, 80_000]);
-    // A file that would fill the disk, and whose content no peer has.
+    // Announce a file that is too large for any disk. No peer has its content.
     let huge = file("huge", ContentId([7; 32]), u64::MAX);
     let large = chain_after(&file("large", genuine.content(), genuine.size()), 2, &huge);
-    // A file with a wrong size. This file must not make the honest peers disconnect from each other.
+    // Announce a file with a wrong size. The honest peers must stay connected to each other.
     let longer = chain_after(&file("longer", genuine.content(), genuine.size() + 1), 3, &large);
     let send_manifest = |attacker: &mut Attacker, manifest: &Manifest| {
         while !matches!(attacker.receive().expect("it asks"), Message::GetManifest { content, .. } if content == genuine.content())
@@ -271,7 +271,7 @@ fn file_is_not_created_if_peer_sends_wrong_chunk_list() {
 }
 
 #[test]
-fn idle_or_invalid_connections_do_not_block_real_peers() {
+fn idle_connections_do_not_block_real_peers() {
     let folder = Folder::of(2);
     let mut command = folder.command(0, &[], "run");
     command.arg("-v");
