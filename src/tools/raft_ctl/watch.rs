@@ -17,8 +17,7 @@ use crate::wire::sse::{LAST_EVENT_ID, Message, Parser};
 
 /// `raft-ctl watch` switches to another node if it receives nothing for this time. A healthy node sends two keep-alives in this time.
 const WATCH_IDLE_TIMEOUT: Duration = Duration::from_secs(40);
-/// Maximum line length that a client accepts in an event stream. It fits the largest key and value, even if JSON escapes every byte as
-/// `\u0000`.
+/// Maximum length of a line in the event stream. The largest key and value fit in it, even if JSON escapes every byte as `\u0000`.
 const MAX_EVENT_LINE: usize = 8 * (MAX_VALUE_BYTES + MAX_KEY_BYTES);
 
 #[derive(Clone, Debug, clap::Args)]
@@ -157,7 +156,7 @@ impl Watch<'_> {
                 let remedy = "watch without --after, then list the keys";
                 return Err(Failure::new(Kind::No, format!("{why} ({remedy})")));
             }
-            _ => return Ok(()), // ignore event types of newer versions
+            _ => return Ok(()), // ignore event types that newer servers may add
         };
         let Some(fields) = data.as_object_mut() else { return Err(broken(&"an event without fields")) };
         fields.shift_insert(0, "event".to_owned(), Value::from(message.event.as_str()));
@@ -169,6 +168,6 @@ impl Watch<'_> {
 enum StreamEnd {
     /// The number of changes has reached `--count`.
     CountReached,
-    /// The connection was lost for this reason.
+    /// The connection was lost. Contains the reason.
     Lost(String),
 }

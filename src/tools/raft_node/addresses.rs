@@ -47,7 +47,7 @@ impl Args {
         if let Some(own) = named {
             return ServerAddress::Said(own.addr.clone());
         }
-        // If peers use their host names as IDs, this node's ID may be a host name too. Use it if it resolves to this computer.
+        // If the peers' IDs are host names, this node's ID may be one too. Advertise the ID if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
             let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;
@@ -66,7 +66,7 @@ impl Args {
         let Some(join) = &self.join else { return Ok(()) };
         let option = origin::name("--join", "JOIN");
         let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(join)).await;
-        let found = found.ok().and_then(Result::ok).unwrap_or_default(); // the name may resolve later
+        let found = found.ok().and_then(Result::ok).unwrap_or_default(); // not an error: the host name may become resolvable later
         let here = own_addresses().map_err(|error| udp_failure(&error))?;
         let is_own = |at: &SocketAddr| {
             let everywhere = addr.ip().is_unspecified() && (at.ip().is_loopback() || here.contains(&at.ip()));

@@ -17,8 +17,8 @@ use crate::tools::node::names;
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
 /// response per follower. The delay exceeds the commit time of a fast local cluster, and is negligible if the followers are far away.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
-/// Maximum delay before a node saves its commit index on disk. This costs at most a few syncs per second. A node that restarts without its
-/// peers can then serve all but the latest commits.
+/// Maximum delay before a node saves its commit index on disk. The saved index lets a node that restarts alone serve all but the latest
+/// commits. Saving costs at most a few syncs per second.
 const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 
 /// Run one node of a replicated key-value store (Raft)
@@ -107,7 +107,7 @@ pub struct Args {
     pub(super) common: Common,
 }
 
-/// Parses `--snapshot-every`. The minimum keeps the node from spending all its time on snapshots.
+/// Parses `--snapshot-every`. Rejects small values, with which the node would spend all its time on snapshots.
 fn snapshot_every(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= MIN_SNAPSHOT_EVERY { Ok(size) } else { Err(format!("at least {MIN_SNAPSHOT_EVERY} bytes")) }
@@ -167,7 +167,7 @@ impl Args {
     }
 }
 
-/// Returns `--peer` or `PEER_IDS`, whichever supplied the peers, for use in messages.
+/// Returns the name of the option or variable that listed the peers (`--peer` or `PEER_IDS`), for error messages.
 pub(super) fn peers_option_name() -> &'static str {
     origin::name("--peer", "PEER_IDS")
 }

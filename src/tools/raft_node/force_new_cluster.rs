@@ -146,7 +146,7 @@ async fn check_other_members(
                  raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir"
             )));
         }
-        // Older versions do not report the term of their last entry.
+        // Older netbelt versions do not report `lastTerm`.
         let is_ahead = match (status["lastTerm"].as_u64(), status["lastIndex"].as_u64()) {
             (Some(term), Some(index)) => (term, index) > (last.term.0, last.index.0),
             _ => status["commitIndex"].as_u64() > Some(last.index.0),

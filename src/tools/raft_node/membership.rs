@@ -29,7 +29,7 @@ pub(super) fn on_members_changed(members: &Members, configuration: &Configuratio
         .collect();
     tracing::info!("the members are {}", names.join(", "));
     if let Err(error) = members.set_configuration(configuration.clone()) {
-        tracing::error!("{error}"); // the node retries this when it restarts
+        tracing::error!("{error}"); // the node tries again at its next start
     }
 }
 
@@ -59,8 +59,8 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
     }
 }
 
-/// Sends join requests to the node at `at` until this node receives the member list. Reports success only when this node is a member and
-/// also knows a leader. Without a leader, the member list may be outdated, and this node may have been removed.
+/// Sends join requests to the node at `at` until this node receives the member list. Reports success only once this node is in the list and
+/// knows a leader, because a list without a leader may be outdated.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -86,7 +86,7 @@ pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, out
     let _ = output.result(&joined, || format!("raft-node {id} is a member of {name}")); // an output error must not stop the server
 }
 
-/// Repeats the join request until the future `joined` completes, which means that the node has joined or stopped.
+/// Repeats the join request until the future `joined` completes. That happens when the node has joined or has stopped.
 async fn retry_join(
     joined: impl Future<Output = Result<(), Stopped>>,
     at: &str,

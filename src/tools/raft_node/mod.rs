@@ -129,7 +129,7 @@ impl Tool for Args {
             }
         };
         let halt = |error: &disk::Error| {
-            tracing::error!("{error}. Rejecting all requests until the node has stopped"); // another node takes over
+            tracing::error!("{error}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
             drop(halted.set(error.to_string()));
             subscribers.give_up();
         };
@@ -138,7 +138,7 @@ impl Tool for Args {
     }
 }
 
-/// Describes the write-ahead log's records to the disk writer: a complete snapshot replaces all earlier records.
+/// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
 const RECORDS: RecordKind<Record> = RecordKind {
     entries: Record::entries,
     begins: |record| matches!(record, Record::SnapshotBegin(_)),

@@ -22,8 +22,8 @@ use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure, newer_version_failure, replay};
 
 impl Args {
-    /// Restores the Raft log, the state machine and the record of known peers. Until the node has taken part in a cluster, the command line
-    /// can still replace the stored list of initial members.
+    /// Restores the Raft log, the state machine and the list of known peers. If the node has never taken part in a cluster, the initial
+    /// members on the command line replace the stored ones.
     pub(super) fn recover(
         &self,
         data_dir: &mut DataDir,
@@ -56,8 +56,8 @@ impl Args {
         Ok((log, machine, known))
     }
 
-    /// Fails if `--peer` names a node that is not a member, because that node was probably forgotten when the cluster was created. Only
-    /// logs a warning if members have been added or removed since then.
+    /// Checks that each `--peer` node is a cluster member. If not, that node was probably left out when the cluster was created, which is
+    /// an error. If the membership has changed since the cluster was created, only a warning is logged.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
             let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);

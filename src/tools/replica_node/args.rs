@@ -139,7 +139,7 @@ fn election_timeout(text: &str) -> Result<RangeInclusive<Duration>, String> {
     Ok(shortest..=shortest.saturating_add(shortest / 4))
 }
 
-/// Parses `--backlog`. The minimum keeps the node from spending all its time on snapshots.
+/// Parses `--backlog`. Rejects small values, with which the node would spend all its time on snapshots.
 fn backlog(text: &str) -> Result<u64, String> {
     let size = args::size(text)? as u64;
     if size >= MIN_SNAPSHOT_EVERY {
@@ -160,7 +160,7 @@ fn web_origin(text: &str) -> Result<String, String> {
     }
 }
 
-/// Returns `--peer` or `PEERS`, whichever supplied the peers, for use in messages.
+/// Returns the name of the option or variable that listed the peers (`--peer` or `PEERS`), for error messages.
 pub(super) fn peers_option_name() -> &'static str {
     origin::name("--peer", "PEERS")
 }
@@ -221,7 +221,7 @@ impl Args {
         idle
     }
 
-    /// Returns the settings that must be the same on every node, except for the number of nodes, which `Roster` adds.
+    /// Returns the settings that must be the same on every node. `Roster` adds one more setting, the number of nodes.
     pub(super) fn settings(&self) -> Settings {
         let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
         let time = |duration: Duration| humantime::format_duration(duration).to_string();
@@ -257,7 +257,7 @@ impl Args {
                 return Err(Failure::usage(format!("{from} names {addr} twice: name every node only once")));
             }
         }
-        // Without `--rule vote`, `--min-replicas` determines whether a node may become leader. This is unsafe if the value was once lower.
+        // Without `--rule vote`, a node relies on `--min-replicas` to decide whether it may become leader. Raising that value is unsafe.
         if self.change_settings && self.replication == Replication::Sync && self.rule != Rule::Vote {
             return Err(Failure::usage(
                 "--change-settings can lose writes with --replication sync and without --rule vote: stop all nodes, and start them \
@@ -282,7 +282,7 @@ mod tests {
     }
 
     #[test]
-    fn web_origin_accepts_only_scheme_host_and_port() {
+    fn allowed_origin_may_contain_only_scheme_host_and_port() {
         for origin in ["http://app.example:3000", "https://app.example", "http://[::1]:8080"] {
             assert_eq!(web_origin(origin).as_deref(), Ok(origin));
         }

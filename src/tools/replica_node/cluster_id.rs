@@ -17,7 +17,7 @@ use crate::net::identity::random_id::RandomId;
 use crate::node_id::NodeId;
 use crate::replica::{Replica, RoleName};
 
-/// Interval at which replica-node repeats its request for the name of a peer.
+/// Interval between attempts to get a peer's name or the cluster ID.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
 pub(super) struct ClusterIdTask {
@@ -33,7 +33,7 @@ pub(super) struct ClusterIdTask {
     pub(super) role_changed: Arc<Notify>,
 }
 
-/// The node's view of the leader and the peers, which decides where the cluster ID comes from.
+/// The information about the leader and the peers that this node needs to choose between generating and adopting a cluster ID.
 struct LeaderState {
     is_leader: bool,
     leader: Option<NodeId>,

@@ -53,8 +53,8 @@ impl NameDiscovery {
         self.store_names(args, own)
     }
 
-    /// Deletes the record of the peers' data directories. Without `--rule vote`, a peer may replace its directory, and an outdated record
-    /// would make this node reject that peer once `--rule vote` is enabled again.
+    /// Deletes the stored IDs of the peers' data directories, which only `--rule vote` keeps up to date. Stale IDs would later make this
+    /// node reject a peer that has replaced its directory.
     pub(super) fn forget_directories(&self) {
         let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = KnownPeers::forget(dir.path()) {
@@ -75,8 +75,8 @@ impl NameDiscovery {
         }
     }
 
-    /// Requests each missing peer name once. A duplicate ID or an incompatible version is fatal only in the first round of requests
-    /// (`is_first`), because later it may be temporary.
+    /// Asks each unnamed peer for its name once. A duplicate ID or an incompatible version is fatal only on the first call (`is_first`). On
+    /// later calls, such an error may be temporary.
     async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, lookup) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);

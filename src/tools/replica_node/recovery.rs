@@ -22,11 +22,11 @@ pub(super) struct RecoveredNode {
     pub(super) dir: DataDir,
     pub(super) log: Log,
     pub(super) machine: Replica,
-    /// Record of the peers' data directories. Only `--rule vote` needs it, because only there can a wiped node forget its votes.
+    /// The IDs of the peers' data directories, used to detect a peer that was wiped and has forgotten its votes. Only with `--rule vote`.
     pub(super) known: Option<KnownPeers>,
     pub(super) cluster: Cluster,
     pub(super) names: PeerNames,
-    /// True if the node has taken part in its cluster, so that it may have votes or writes that must not be lost.
+    /// True if the node has already taken part in the cluster. It may then have votes or writes that must not be lost.
     pub(super) has_begun: bool,
     pub(super) rejected: RejectedFiles,
 }
@@ -84,7 +84,7 @@ impl Args {
 }
 
 impl RecoveredNode {
-    /// Loads the record of the peers' data directories, for `--rule vote`. Makes a new node wait for its peers before it starts.
+    /// Loads the IDs of the peers' data directories, which `--rule vote` needs. Makes a new node wait for its peers before it starts.
     fn load_known_peers(&mut self, args: &Args) -> Result<(), Failure> {
         let (dir, id) = (&self.dir, args.id.as_str());
         let known = BootHistory::begin(dir.path(), RandomId(entropy()?))
@@ -108,8 +108,8 @@ impl RecoveredNode {
     }
 }
 
-/// Stores `members` if they differ from the stored members. With `--rule vote`, fails instead if the node has already taken part in the
-/// cluster, because the old and the new majority might not overlap.
+/// Updates the stored member list to `members`. With `--rule vote`, a changed list is an error once the node has taken part in the cluster,
+/// because the old and the new majority might not overlap.
 pub(super) fn check_members(
     dir: &mut DataDir,
     members: &BTreeMap<String, String>,
@@ -139,8 +139,7 @@ pub(super) fn check_members(
     )))
 }
 
-/// Returns true if the record contains writes. Fails if a write is from a newer netbelt version, which would otherwise be detected only
-/// when the write is applied.
+/// Returns true if the record contains writes. Fails if a write is from a newer netbelt version, so that this is detected at start-up.
 fn check_writes(record: &Record, dir: &Path) -> Result<bool, Failure> {
     let (Record::Append(entries) | Record::SnapshotTail(entries)) = record else { return Ok(false) };
     let mut has_writes = false;

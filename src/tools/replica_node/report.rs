@@ -30,7 +30,7 @@ pub(super) struct Reporter {
     warning_state: Arc<Mutex<WarningState>>,
 }
 
-/// State for warning that the leader is running without a majority of the nodes.
+/// The data needed to warn the user when this node is the leader but cannot reach a majority.
 #[derive(Debug, Default)]
 struct WarningState {
     is_leader: bool,
@@ -47,7 +47,7 @@ impl Reporter {
         rule: Rule,
         roster: Arc<Roster<ReplicaProtocol>>,
     ) -> io::Result<Self> {
-        // A closed stdout cancels this token. Use a new token, so that the server keeps running in that case.
+        // `Events` cancels the token when stdout closes. Pass an unused token, so that the server keeps running in that case.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, feed, json: output.is_json(), id, rule, roster, warning_state: Arc::default() })
     }

@@ -69,7 +69,7 @@ struct Line {
     complete: Option<bool>,
 }
 
-/// Deserialises JSON `null` as a present value, so that it differs from a missing field.
+/// Deserialises JSON `null` as `Some`, so that a null value can be distinguished from a missing field.
 fn any_value<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Box<RawValue>>, D::Error> {
     Box::<RawValue>::deserialize(value).map(Some)
 }
@@ -153,7 +153,7 @@ fn unreadable(file: &Path, error: &io::Error) -> Failure {
 }
 
 async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Result<(), Failure> {
-    leader_of(&options.node).await?; // fail at once on a wrong address, which the writer tasks would keep retrying
+    leader_of(&options.node).await?; // fail early if the address is wrong; the writer tasks would keep retrying it
     let queue = Arc::new(Mutex::new(writes.into_iter()));
     let mut writers = JoinSet::new();
     for _ in 0..RESTORE_WRITERS {

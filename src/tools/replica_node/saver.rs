@@ -28,8 +28,8 @@ pub(super) struct Saver {
 #[derive(Debug)]
 enum Task {
     Save(Arc<Rejected>),
-    /// Keeps the file of saved writes permanently, because they have been rolled back. Contains the position at which the node's log was
-    /// truncated, or `None` if a full copy of the leader's data replaced the log.
+    /// The rollback has happened, so the file with the rolled-back writes must be kept permanently. Contains the position at which the log
+    /// was truncated, or `None` if a full copy of the leader's data replaced the log.
     Keep(Option<Position>),
 }
 
@@ -57,7 +57,7 @@ impl Saver {
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // Retry until the task succeeds. If a new task arrives, the leader has changed, so abandon the failing task.
+            // Retry until the task succeeds. A new task means that the leader has changed, so it replaces the failing task.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {

@@ -33,7 +33,7 @@ use crate::tools::node::{
     Listen, first_request, guess_advertised_addr, names, start_writer, wait_for_founding, warn_if_unreachable,
 };
 
-/// Describes the write-ahead log's records to the disk writer: a complete snapshot replaces all earlier records.
+/// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
 const RECORDS: RecordKind<Record> =
     RecordKind { entries: Record::entries, begins: Record::begins, completes: Record::completes };
 
@@ -141,7 +141,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let stop_on_error = stop.clone();
     tokio::spawn(async move {
         if let Err(why) = start(named, Arc::new(args), own).await {
-            let _ = error_sender.send(why); // the enclosing function reads it before returning
+            let _ = error_sender.send(why); // `run` returns this error after the shutdown
             stop_on_error.cancel();
         }
     });
@@ -156,7 +156,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         }
     };
     let halt = |error: &disk::Error| {
-        tracing::error!("{error}. This node rejects all requests until it is restarted"); // another node takes over
+        tracing::error!("{error}. This node rejects all requests until it is restarted"); // the other nodes continue without this node
         drop(halted.set(error.to_string()));
         subscribers.give_up();
     };

@@ -43,8 +43,8 @@ const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// Maximum number of times in a row that a peer may reconnect while its previous connection is still open and new (`SHORT_CONNECTION`). A
-/// restart does this once. More frequent reconnects show that two processes use the same key.
+/// Maximum number of times in a row that a peer may replace its open connection within `SHORT_CONNECTION`. A restarted peer does this once.
+/// If it happens more often, two processes are using the same key.
 const MAX_TAKEOVERS: u32 = 3;
 const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// If two processes connect with the same key, the second process is rejected for this time.
@@ -105,7 +105,7 @@ impl Connections {
         self.last_errors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the error for a timeout without a connected peer. The message lists the failed attempts.
+    /// Returns the error to report if the time limit expires while no peer is connected. The message lists the failed connection attempts.
     pub(super) fn no_peer_error(&self, used_discovery: bool) -> Failure {
         if self.has_connected.load(Ordering::Relaxed) {
             let why = "the connection was lost before everything was synchronised, and no peer connected again in time: check \
@@ -254,7 +254,7 @@ impl Connections {
                 &own[..8]
             ));
         }
-        // Only the listening side checks the folder name. That is enough, because both users see its rejection.
+        // Only the listening side checks the folder name. The connecting side receives the rejection, so both users see the error.
         if end == End::Listens {
             self.home.check_folder_name(folder)?;
         }

@@ -127,14 +127,14 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
                     let (connections, addr) = (Arc::clone(&connections), with_port(from, at));
                     tokio::spawn(async move { connections.connect_discovered(addr).await });
                 } else {
-                    next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start()); // announce soon, so that the other peer can connect
+                    next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start()); // send the next announcement soon, so that the peer can connect to this device
                 }
             }
         }
     }
 }
 
-/// Returns the warning that another directory has the same device id. Two such directories keep disconnecting each other from their peers.
+/// Returns the warning for a discovered directory that has this device's id. Peers keep dropping one of the two for the other.
 fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
     let dir = connections.home().root.display();
     format!(
@@ -151,7 +151,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 
 fn beacon(connections: &Connections) -> Beacon {
     let trusted = connections.home().trusted().unwrap_or_default();
-    // Address the announcement to this device's own id too, so that a copy of this directory can detect the duplicate id.
+    // Include this device's own id among the recipients, so that a copy of this directory can detect the duplicate id.
     let ids = trusted.into_keys().chain([connections.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
     Beacon::new(&connections.home().key, &keys)
@@ -167,5 +167,5 @@ fn interfaces() -> Vec<Ipv4Addr> {
 }
 
 fn nonce() -> u64 {
-    getrandom::u64().unwrap_or_default() // a repeated nonce reveals only that two packets are from the same device
+    getrandom::u64().unwrap_or_default() // 0 is a safe fallback: it only reveals that two packets are from the same device
 }

@@ -45,19 +45,19 @@ pub(super) enum Input {
         peer: DeviceId,
         outbox: Outbox,
     },
-    /// The connection with this number has ended.
+    /// The connection to a peer has ended.
     Left {
         peer: DeviceId,
         connection: u64,
     },
-    /// A message from a peer. `permit` accounts for the memory of the message until it is processed.
+    /// A message from a peer. `permit` counts the message against the memory limit until the message is processed.
     Received {
         peer: DeviceId,
         connection: u64,
         message: Message,
         permit: OwnedSemaphorePermit,
     },
-    /// File system changes from the watcher, and the time up to which the list is complete.
+    /// Changes that the file watcher has detected, and the time up to which it has reported all changes.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Writable,
@@ -99,7 +99,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// With a rate limit, the queue holds about 100 ms of data, so that small messages are not delayed for long.
+    /// With a `rate` limit, sizes each peer's send queue to about 100 ms of data, so that small messages are not delayed for long.
     pub(super) fn new(rate: Option<usize>, keep: Keep) -> Self {
         Self {
             queue: rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES)),

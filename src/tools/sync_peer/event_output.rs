@@ -11,8 +11,8 @@ use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
-/// Maximum number of changes that are logged at info level until the directory is up to date again. The limit is needed because a first
-/// synchronisation can have thousands of changes.
+/// Maximum number of changes to log at info level, because a first synchronisation can have thousands. The count restarts whenever the
+/// directory is up to date.
 const MAX_LOGGED_CHANGES: usize = 100;
 
 pub(super) enum Event<'a> {
@@ -54,7 +54,7 @@ impl EventPrinter {
         Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
     }
 
-    /// Prints a JSON `error` event for this directory. Used if the process continues to synchronise other directories.
+    /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
     pub(super) fn failed(&self, Failure { kind, message }: &Failure) {
         self.print_json(|| json!({ "event": "error", "kind": kind.as_str(), "message": message }));
     }
@@ -136,7 +136,7 @@ impl EventPrinter {
     }
 }
 
-/// Returns whether the notice is a warning, and its message.
+/// Returns the log message for `notice`, with a flag that is true for a warning.
 pub(super) fn text(notice: &Notice) -> (bool, String) {
     let (warning, info) = (|text| (true, text), |text| (false, text));
     match notice {

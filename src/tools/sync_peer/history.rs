@@ -42,8 +42,8 @@ fn read_error(dir: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| path_error("read", dir, &error)
 }
 
-/// Fetches missing file contents for `entries` from peers if possible, and returns a reader for the stored contents. Also returns the error
-/// message to show for a file whose content is still missing.
+/// Returns a reader for the contents of `entries`, after trying to fetch missing contents from peers. Also returns the error message to
+/// show for a file that is still missing.
 async fn open_contents<'a>(
     home: &Home,
     disk: &'a Disk,
@@ -119,7 +119,7 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
 }
 
-/// Returns the event id of the last change by `device`, to look up which files it had then. Returns `None` if the device is in sync.
+/// Returns the id of the last change that `device` made. Returns `None` if the device is in sync, and thus has the current files.
 pub(super) async fn last_event_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
     let home = Home::open(dir)?;
     if let Some(Ok(now)) = send_request(&home, &Request::Status).await?
@@ -229,7 +229,7 @@ fn text_of(bytes: Option<Vec<u8>>) -> Option<String> {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).filter(|text| !text.contains('\0'))
 }
 
-/// Copies the files as of `at`, a time or an event id, to the separate directory `out`. The default is the latest recorded state.
+/// Writes the files to another directory, `out`, as they were at `at` (a time or an event id). The default is the latest state.
 pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     let tree = tree_at(&history, at)?;
@@ -310,7 +310,7 @@ fn system_time(WallTime(nanos): WallTime) -> SystemTime {
     time.unwrap_or(UNIX_EPOCH)
 }
 
-/// Returns the versions of a file, newest first. Of several conflicting versions, includes only the newest and its predecessors.
+/// Returns the versions of a file, newest first. Where versions conflict, follows only the branch with the newest version.
 fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     let latest = |ids: &[EventId], path: &RelPath| {
         let events = ids.iter().filter_map(|id| history.get(id)).filter(|event| event.change.path == *path);

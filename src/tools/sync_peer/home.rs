@@ -169,12 +169,12 @@ impl Home {
         Ok((DirLock { _lock: lock, boot }, life))
     }
 
-    /// Records that all files have been checked after a power failure. Until then, every start repeats the check.
+    /// Records that the file check after a power failure is complete. Until this is called, every start repeats that check.
     pub(super) fn mark_recovered(&self) -> Result<(), Failure> {
         write(&self.root.join(".sync/boot"), &boot_id(), 0o600)
     }
 
-    /// Stores the `incarnation` number that identifies this copy of the directory from the next start on.
+    /// Stores the random number that distinguishes this directory from its copies. The number takes effect at the next start.
     pub(super) fn set_incarnation(&self, incarnation: u64) -> Result<(), Failure> {
         let folder = read_folder(&self.root)?;
         if folder.incarnation != incarnation {
@@ -257,7 +257,7 @@ impl DirLock {
     /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
         if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
-            let _ = fs::remove_file(&self.boot); // if this fails, the only cost is a check of all files after the next reboot
+            let _ = fs::remove_file(&self.boot); // if this fails, all files are checked unnecessarily after the next reboot
         }
     }
 }

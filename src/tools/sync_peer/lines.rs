@@ -104,7 +104,7 @@ mod tests {
         }
 
         #[test]
-        fn diff_matches_only_equal_lines_in_order(old in text(), new in text()) {
+        fn diff_marks_only_equal_lines_as_unchanged(old in text(), new in text()) {
             let (before, after): (Vec<_>, Vec<_>) = (old.split_inclusive('\n').collect(), new.split_inclusive('\n').collect());
             let kept = unchanged(&old, &new);
             prop_assert_eq!(kept.len(), before.len());

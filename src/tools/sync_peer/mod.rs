@@ -49,7 +49,7 @@ use paths::display_path;
 use request::{Request, Response};
 use synchronise::Mode;
 
-/// Interval at which `sync-peer wait` checks whether files that cannot be synchronised prevent further progress.
+/// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
 impl Tool for Args {
@@ -227,7 +227,7 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
-        // Warn early about files that cannot be synchronised. The command fails only once all changes stop, which may never happen.
+        // Warn early about files that cannot be synchronised. While other files keep changing, the command keeps waiting and does not fail.
         if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {

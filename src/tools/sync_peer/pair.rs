@@ -91,7 +91,7 @@ pub(super) async fn pair(home: &Home, options: PairOptions, output: &Output) -> 
     }
     let until = Instant::now() + options.timeout;
     if io::stdin().is_terminal() {
-        // Discard earlier input, because a "yes" typed before the code was shown confirms nothing.
+        // Discard buffered input, so that a "yes" typed before the code is shown does not confirm the code.
         tcflush(io::stdin(), QueueSelector::IFlush)
             .map_err(|error| Failure::local(format!("cannot use the terminal: {error}")))?;
     }
@@ -188,7 +188,7 @@ async fn find(
                     let other = "a device on the network pairs a different folder name: change one name with sync-peer init DIR --folder NAME";
                     record_hint(hint, other);
                 }
-                // The side with the smaller random number connects.
+                // Both sides announce a random number. The side with the smaller number opens the connection.
                 Some((theirs, port, _)) if number < theirs && has_room => {
                     let (home, to) = (home.clone(), with_port(from, port));
                     if dialled.insert(to) {
@@ -214,7 +214,7 @@ async fn find(
     }
 }
 
-/// Logs a possible reason why no peer was found, unless it equals the previous reason. Saves the reason for the timeout error.
+/// Saves a hint about why no peer has been found, for the timeout error. Also logs the hint if it has changed.
 fn record_hint(hint: &Mutex<String>, what: &str) {
     let text = format!("; {what}");
     let mut hint = hint.lock().unwrap_or_else(PoisonError::into_inner);

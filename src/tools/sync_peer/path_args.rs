@@ -45,7 +45,7 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
 
 /// Converts a path argument to a path relative to the synchronised directory `dir`.
 ///
-/// If the user omitted DIR, `path` is relative to the working directory, which is `below` inside `dir`. Otherwise `path` is relative to
+/// If the user omitted DIR, `below` is the working directory relative to `dir`, and `path` starts there. Otherwise `path` is relative to
 /// `dir`. A leading `dir/` is also accepted, because shell completion produces such paths.
 pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     if path.is_empty() {
@@ -66,7 +66,8 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     let Ok(rest) = Path::new(path).strip_prefix(dir) else { return whole };
     let rest = normalise(rest, path);
     match (&whole, &rest) {
-        // `dir/x` can mean the file `x`, or `x` in a subdirectory that is also named `dir`. Prefer the subdirectory if it ever existed.
+        // The prefix `dir/` can mean the synchronised directory, or a subdirectory with the same name. Prefer the subdirectory if it ever
+        // existed.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
             let paths = read_log(dir, false)?.paths();
             let is_known =

@@ -44,7 +44,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn limiter_enforces_rate_even_after_idle_time() {
+    fn rate_limiter_allows_no_burst_after_idle_time() {
         let (rate, now, seconds) = (RateLimiter::new(Some(1000)), Instant::now(), Duration::from_secs);
         let last = (0..31).map(|_| rate.reserve(now, 100, 1000)).last().unwrap();
         assert_eq!(last - now, seconds(3));

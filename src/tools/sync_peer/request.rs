@@ -1,4 +1,4 @@
-//! Requests from other `sync-peer` commands to the process that synchronises a directory, and their handling.
+//! Defines and handles the requests that other `sync-peer` commands send to the running `sync-peer` process.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -34,7 +34,7 @@ pub(super) enum Request {
         peers: Vec<String>,
         yes_delete: Option<usize>,
     },
-    /// Confirms a mass deletion of up to this number of files.
+    /// Confirms a pending mass deletion, if it affects at most `files` files.
     Confirm {
         files: usize,
     },
@@ -91,7 +91,8 @@ enum RequestState {
     Done(Response),
 }
 
-/// Confirms up to `files` deletions. Deletions that already wait for confirmation count first, then those that the next scan finds.
+/// Allows up to `files` files to be deleted. The allowance goes first to deletions that await confirmation, then to those that the next
+/// scan finds.
 fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
     let held = engine.doubtful_deletes().unwrap_or_default();
     engine.allow_held(files);
@@ -164,8 +165,8 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
-                // Without `--at`, undo the last change. That change may be missing from the event log: a file may be corrupted, or its
-                // deletion may still wait for confirmation.
+                // Without `--at`, undo the last change. Two kinds of change are not in the event log: the corruption of a file, and a
+                // deletion that awaits confirmation.
                 let unlogged = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],

@@ -26,8 +26,8 @@ pub(super) struct SyncStatus {
 }
 
 impl SyncStatus {
-    /// Returns true if no local work remains and all `peers` are in sync. An empty set means all connected peers, and gives false if no
-    /// peer is connected.
+    /// Returns true if no local work remains and all `peers` are in sync. If `peers` is empty, at least one peer must be connected, and all
+    /// connected peers must be in sync.
     pub(super) fn are_in_sync(&self, peers: &BTreeSet<String>) -> bool {
         let all_named = peers.iter().all(|peer| self.peers.get(peer) == Some(&true));
         let all_here = !self.peers.is_empty() && self.peers.values().all(|is_in_step| *is_in_step);
@@ -47,7 +47,7 @@ impl SyncStatus {
     }
 }
 
-/// Fails with exit code 1 if the status `now` lists files that cannot be synchronised. The error gives the reason for each file.
+/// Fails with exit code 1 if the given status lists files that cannot be synchronised. The error gives the reason for each file.
 pub(super) fn fail_if_skipped(now: &Value) -> Result<(), Failure> {
     let all = now["skipped"].as_array().into_iter().flatten();
     let lines: Vec<_> =

@@ -49,7 +49,7 @@ const BLOCKED_ON_PEER: &str =
 const READ_ONLY: &str = "a peer ignores the changes made here, because it trusts this directory as read-only: to allow changes, run \
                          sync-peer trust DIR ID on the machine of the peer";
 
-/// Time limit for control requests that need no waiting, such as `Status`.
+/// Time limit for requests that the running `sync-peer` answers immediately, such as `Status`.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
 /// Maximum number of concurrent incoming handshakes, if the open-file limit allows it. Further connections wait to be accepted.
 const MAX_HANDSHAKES: usize = 2000;
@@ -195,7 +195,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
         let (result_sender, ended) = oneshot::channel();
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
-            let _span = tracing::error_span!("directory", %dir).entered(); // error level, so that the directory appears in messages of every level
+            let _span = tracing::error_span!("directory", %dir).entered(); // error level enables the span at any verbosity, so every log line names the directory
             let new_printer = || EventPrinter::new(&output, Some(dir.clone()));
             let result = runtime.block_on(synchronise_one(run, mode, rates, new_printer(), &output));
             if let Err(failure) = &result {
@@ -217,7 +217,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
     result.map_err(|first| Failure::new(first.kind, "some directories were not synchronised: see the errors above"))
 }
 
-/// Returns the listen address for directory `number` (from 0): the port of `listen` plus `number`. Port 0 stays 0.
+/// Returns the listen address for the directory with index `number`, by adding `number` to the port of `listen`. Port 0 stays 0.
 fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
     let (host, port) = listen.rsplit_once(':').unwrap_or((listen, "0"));
     match port.parse::<u16>() {

@@ -63,7 +63,7 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
     let known: BTreeSet<_> = history.tree().iter().map(|(path, _)| path).collect();
     let mut open = vec![RelPath::root()];
     while let Some(directory) = open.pop() {
-        let Ok(names) = disk.list(&directory) else { continue }; // if this directory is synchronised, the loop above has reported its errors
+        let Ok(names) = disk.list(&directory) else { continue }; // the loop above has already reported unreadable synchronised files
         for (name, stat) in names.into_iter().filter(|(name, _)| !name.eq_ignore_ascii_case(PRIVATE)) {
             let Ok(path) = directory.join(&name) else { continue }; // `sync-peer status` reports invalid names
             if rules.is_ignored(&path, stat.kind == Is::Directory) || matches!(stat.kind, Is::Other(_)) {

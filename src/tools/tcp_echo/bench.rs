@@ -87,7 +87,7 @@ fn interval(text: &str) -> Result<Duration, String> {
     if interval >= SHORTEST_INTERVAL { Ok(interval) } else { Err("it must be at least 10ms".to_owned()) }
 }
 
-/// Minimum for `--interval`. Each row merges the histograms of all threads, which takes a fraction of a millisecond.
+/// Minimum for `--interval`. Each report merges the histograms of all threads, which takes a fraction of a millisecond.
 const SHORTEST_INTERVAL: Duration = Duration::from_millis(10);
 
 /// Maximum number of bytes in flight on one connection. This limits the memory that a large `--window` can use.
@@ -381,7 +381,7 @@ impl RateCheck {
     }
 }
 
-/// Describes a benchmark in which the replies stopped long before the end, so that the mean rate would be misleading.
+/// Describes a stall: the replies stopped long before the benchmark ended, which makes the mean rate misleading.
 struct Stall {
     /// Seconds from the start of the measurement to the last reply.
     after: f64,

@@ -115,7 +115,7 @@ impl Frame {
     }
 }
 
-/// Parses `--max-frame`. The limit is half of `MAX_HELD`, so that a server can buffer two frames of the maximum size.
+/// Parses `--max-frame`. Accepts at most half of the memory limit for buffers (`MAX_HELD`), so that a server can buffer two frames.
 pub(super) fn max_frame(text: &str) -> Result<usize, String> {
     let size = args::size(text)?;
     if (1..=MAX_HELD / 2).contains(&size) { Ok(size) } else { Err("it must be a size from 1 to 128MiB".to_owned()) }

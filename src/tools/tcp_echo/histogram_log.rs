@@ -111,7 +111,7 @@ fn push_number(number: i64, out: &mut Vec<u8>) {
     out.push(rest as u8);
 }
 
-/// Returns a zlib stream (RFC 1950) of stored blocks (RFC 1951, 3.2.4).
+/// Wraps `bytes` in a zlib stream (RFC 1950) without compressing them (stored blocks, RFC 1951, 3.2.4).
 fn zlib_stream(bytes: &[u8]) -> Vec<u8> {
     let mut out = vec![0x78, 0x01];
     let mut blocks = bytes.chunks(usize::from(u16::MAX)).peekable();
@@ -137,7 +137,7 @@ mod tests {
 
     /// The expected bytes come from the serializer of the hdrhistogram crate.
     #[test]
-    fn encoding_matches_reference_encoder() {
+    fn histogram_encoding_matches_hdrhistogram_crate() {
         let mut latency = Histogram::new_with_bounds(100, 1_000_000, 1).unwrap();
         for value in [100, 100, 150, 30_000, 999_999] {
             latency.record(value).unwrap();

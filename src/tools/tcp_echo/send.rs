@@ -235,7 +235,7 @@ fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>
     Ok(())
 }
 
-/// Why a stream ended early.
+/// An error that ends the data transfer early.
 enum StreamError {
     Echo(EchoError),
     Output(Failure),

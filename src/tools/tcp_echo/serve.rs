@@ -183,7 +183,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
         return Err(Failure::new(Kind::ClosedPipe, "")); // the reader of the events closed the pipe
     }
     if !events.written_within(DRAIN).await {
-        return Err(Failure::new(Kind::ClosedPipe, "")); // the summary could not be written either
+        return Err(Failure::new(Kind::ClosedPipe, "")); // skip the summary, because writing it would fail too
     }
     totals(output, "summary", &server, &events, started)
 }

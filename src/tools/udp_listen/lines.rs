@@ -12,7 +12,7 @@ use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;
 
-/// The text with which a datagram's output line starts, in text mode and in JSON mode.
+/// The prefixes of a datagram's output line: one for text mode and one for JSON mode.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
 
 #[derive(Debug)]
@@ -186,7 +186,7 @@ mod tests {
     }
 
     #[test]
-    fn output_lines_have_exact_expected_format() {
+    fn datagram_is_printed_as_text_hex_or_json() {
         assert_eq!(line(false, false, &datagram(b"hello")), "Received 5 bytes from 127.0.0.1:40000: hello\n");
         assert_eq!(
             line(true, false, &datagram(b"hello")),

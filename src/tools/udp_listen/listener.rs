@@ -65,7 +65,7 @@ impl<'a> Listener<'a> {
     pub(super) async fn run(mut self, mut signals: Signals, writers: Writers) -> Result<(), Failure> {
         let ended = self.listen(&mut signals, &writers).await;
         ready::stopping();
-        // The output for the received datagrams is flushed even after a failure.
+        // Even after a failure, print the datagrams that were already received.
         let (end, failure) = match ended {
             Ok(end) => (end, None),
             Err(failure) => (End::Output, Some(failure)),
@@ -97,7 +97,7 @@ impl<'a> Listener<'a> {
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // If datagrams go to stdout, a closed stdout is an error. Otherwise the reader may close it once the address is printed.
+        // A closed stdout is an error only if datagrams are printed there. In other cases, the reader may need only the listen address.
         let prints_to_stdout = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut stdout_closed = pin!(closed::stdout());
         loop {

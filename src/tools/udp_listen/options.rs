@@ -127,7 +127,7 @@ impl Args {
         Ok(())
     }
 
-    /// Returns which metadata to request from the kernel for each datagram. This is the minimum that the options need.
+    /// Returns the per-datagram metadata to request from the kernel. Requests only what the command-line options need.
     pub(super) const fn details(&self) -> Details {
         match (&self.pcap, &self.reply, self.common.quiet) {
             (Some(_), ..) => Details::Header,
@@ -141,8 +141,8 @@ impl Args {
         self.size.map_or(UDP_MAX_DATAGRAM, |size| size.min(UDP_MAX_DATAGRAM))
     }
 
-    /// Returns how many bytes of each datagram the kernel must copy. The minimum is the header that `udp-send --stamp` adds. `--pcap` needs
-    /// all bytes, to compute the checksum.
+    /// Returns how many bytes of each datagram to read from the kernel. This is always enough for the header of `udp-send --stamp`.
+    /// `--pcap` needs all bytes, to compute the checksum.
     pub(super) fn copy_len(&self) -> usize {
         match self.details() {
             Details::Header => UDP_MAX_DATAGRAM,

@@ -11,7 +11,7 @@ use crate::cli::measure::{microseconds, quantiles, quantiles_text, time};
 use crate::datagram::runs::Run;
 use crate::tools::counted;
 
-/// An interval report or the summary. In text form, the last line has the totals of all datagrams.
+/// The statistics for a periodic report or for the final summary. In text form, the last line shows the totals.
 #[derive(Debug, Serialize)]
 pub(super) struct Event {
     pub(super) event: &'static str,

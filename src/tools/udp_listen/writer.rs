@@ -31,7 +31,7 @@ impl Chunk {
     }
 }
 
-/// The writer for the lines, and the optional writer for the pcap file.
+/// The writer threads: one for the text or JSON output, and optionally one for the pcap file.
 #[derive(Debug)]
 pub(super) struct Writers {
     pub(super) lines: Writer,

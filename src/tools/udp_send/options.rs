@@ -131,7 +131,8 @@ impl Args {
         Err(failed.expect("a name has an address"))
     }
 
-    /// Returns the payloads to send, and the channel for more lines if stdin is used. Fails if a payload has more than `longest` bytes.
+    /// Returns the payloads to send. If they come from stdin, also returns the channel that delivers the lines. Fails if a payload has more
+    /// than `longest` bytes.
     pub(super) fn payloads(&self, longest: usize) -> Result<(Payloads, Option<Feeder>), Failure> {
         let payloads = match self.filler_size() {
             Some(size) if self.stamp && size < STAMP_BYTES => {

@@ -153,7 +153,7 @@ mod tests {
     }
 
     #[test]
-    fn words_are_joined_into_one_repeated_payload() {
+    fn text_arguments_are_joined_into_one_payload() {
         let mut payloads = Payloads::words(&["hello".into(), "there".into()], false).unwrap();
         assert_eq!(shown(&mut payloads, 7, 2), ["hello there", "hello there"]);
         assert_eq!(payloads.mark_sent(2), 22);
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn sent_lines_are_removed_from_queue() {
+    fn stdin_line_leaves_queue_after_it_is_sent() {
         let mut payloads = Payloads::Lines([b"a".to_vec(), b"bc".to_vec()].into());
         assert_eq!(shown(&mut payloads, 0, 9), ["a", "bc"]);
         assert_eq!(payloads.mark_sent(1), 1);

@@ -25,8 +25,8 @@ use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
 
-/// With `--stamp`, a final datagram reports the number of datagrams sent. It is sent once after each of these delays. They add up to a
-/// third of a second, so that a full queue can drain before the last copy.
+/// Delays before each copy of the final `--stamp` datagram, which reports how many datagrams were sent. The delays add up to a third of a
+/// second, so that a full queue can drain before the last copy.
 const UDP_END_PAUSES: [Duration; 6] = [
     Duration::ZERO,
     Duration::from_millis(10),
@@ -180,7 +180,7 @@ impl<'a> SendLoop<'a> {
 
     /// Checks the socket for errors, and waits for replies if `--wait-reply` is given.
     async fn wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        // If the receiver is local or nearby, the error for a closed port has already arrived.
+        // A local or nearby receiver whose port is closed has already returned an ICMP error by now.
         self.sender.check().map_err(|error| self.socket_failure(&error))?;
         let (Some(reply_timeout), Some(last)) = (self.args.wait_reply, self.last_sent_at) else { return Ok(()) };
         let mut end = pin!(at(last.checked_add(reply_timeout)));
@@ -301,7 +301,7 @@ impl<'a> SendLoop<'a> {
     }
 }
 
-/// An interval report or the summary.
+/// The statistics for a periodic report or for the final summary.
 #[derive(Debug, Serialize)]
 struct Event {
     event: &'static str,

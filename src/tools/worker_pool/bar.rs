@@ -23,7 +23,7 @@ pub(super) fn hidden_bar(intake: &Arc<Intake>) -> ProgressBar {
 
 /// Sets the total number of jobs, for the progress bar and for `--halt` with a percentage.
 pub(super) fn set_total(bar: &ProgressBar, total: u64, intake: &Arc<Intake>, work: &Arc<Work>) {
-    let _ = work.total.set(total); // keep the total if it was already counted in advance
+    let _ = work.total.set(total); // has no effect if the total is already set
     let (intake, work) = (Arc::clone(intake), Arc::clone(work));
     let left = move |state: &ProgressState, to: &mut dyn fmt::Write| {
         // Exclude skipped jobs and paused time from the estimate.
@@ -38,7 +38,7 @@ pub(super) fn set_total(bar: &ProgressBar, total: u64, intake: &Arc<Intake>, wor
     bar.set_length(total);
 }
 
-/// Estimates the remaining time in whole seconds from the average so far. Returns `None` if `done` or `rest` is 0.
+/// Estimates the remaining time in whole seconds from the average time per finished job. Returns `None` if `done` or `rest` is 0.
 fn time_left(time: Duration, done: u64, rest: u64) -> Option<Duration> {
     let seconds = time.as_secs_f64() / done as f64 * rest as f64;
     (done > 0 && rest > 0).then(|| Duration::from_secs(seconds.ceil() as u64))

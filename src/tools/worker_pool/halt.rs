@@ -93,7 +93,7 @@ mod tests {
     }
 
     #[test]
-    fn failure_percentage_applies_only_if_job_count_is_known() {
+    fn percent_limit_is_ignored_until_job_count_is_known() {
         let tenth = Failures::Percent(10);
         assert!(tenth.are_reached(2, Some(20)) && !tenth.are_reached(1, Some(20)) && !tenth.are_reached(9, None));
     }

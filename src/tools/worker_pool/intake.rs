@@ -1,4 +1,4 @@
-//! Shares the progress of reading the job input with the other threads.
+//! Counters through which other threads can see how many jobs have been read from the input.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
@@ -10,7 +10,7 @@ use crate::cli::Failure;
 pub(super) struct Intake {
     pub(super) submitted: AtomicU64,
     pub(super) skipped: AtomicU64,
-    /// Number of jobs that were skipped although the job log records that they failed earlier.
+    /// Number of jobs that `--resume` skipped and that had failed in the earlier run.
     pub(super) skipped_failed: AtomicU64,
     failure: Mutex<Option<String>>,
 }

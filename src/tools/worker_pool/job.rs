@@ -27,7 +27,7 @@ use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
 
-/// Maximum delay before a job is retried. If the job needs a service that is down, the job resumes soon after the service recovers.
+/// Maximum delay before a job is retried. The limit ensures that a job resumes soon after a service that it needs has recovered.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
 /// How long to retry starting a command that hits a process or file limit, if no other job is running. Unrelated processes may exit and
 /// free resources in this time.
@@ -65,13 +65,13 @@ pub(super) struct Work {
     pub(super) output_mode: OutputMode,
     /// True with `--first`: the first successful job cancels all others.
     pub(super) first: bool,
-    /// Cancelled to prevent new jobs from starting.
+    /// When this token is cancelled, no new jobs start.
     pub(super) stop: CancellationToken,
     /// Terminates the running jobs.
     pub(super) cancel: Cancel,
     pub(super) running: AtomicU64,
     pub(super) groups: Arc<Groups>,
-    /// Random prefix of the environment marker by which the pool recognises its jobs' processes.
+    /// Random prefix of a value that the pool puts in each job's environment, so that it can find the job's processes later.
     pub(super) mark: String,
     pub(super) spawn_state: SpawnState,
     /// True if only errors are printed to stderr.
@@ -80,7 +80,7 @@ pub(super) struct Work {
     pub(super) has_winner: AtomicBool,
     /// True if the pool stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// True if Ctrl-C killed a job that uses the terminal. The pool's own SIGINT may be handled too late to prevent the next job.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool also gets SIGINT, but may handle it only after starting another job.
     pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
     pub(super) is_stdout_closed: AtomicBool,
@@ -195,8 +195,7 @@ impl Work {
 
     /// Runs `command` until it succeeds or the retries are used up. Returns the start time of the first attempt.
     ///
-    /// A job occupies its worker while it waits for a retry. If a failed service makes all jobs fail, the pool therefore slows down, and
-    /// retries do not pile up.
+    /// A job keeps its worker while it waits for a retry. So if all jobs fail, the pool slows down instead of piling up retries.
     async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
         let (mut backoff, mut start_time) = (self.backoff, Instant::now());
         let streams = match &self.output_mode {
