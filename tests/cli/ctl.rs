@@ -92,7 +92,7 @@ fn exit_code_is_1_if_key_is_missing() {
 }
 
 #[test]
-fn conditional_write_prints_current_value_if_it_fails() {
+fn failed_conditional_write_prints_current_value() {
     let fixture = Fixture::new();
     fixture.ctl(&["cas", "k", "old", "new"]).expect(1).expect_stderr(&["k does not exist"]);
     fixture.ctl(&["set", "k", "v", "--if-version", "1"]).expect(1).expect_stderr(&["k does not exist"]);
@@ -126,7 +126,7 @@ fn json_output_has_one_object_per_line() {
 }
 
 #[test]
-fn leader_and_status_subcommands_show_current_leader() {
+fn name_of_current_leader_is_printed() {
     let fixture = Fixture::new();
     assert_eq!(fixture.prints(&["leader"]), "n1\n");
     let table = fixture.prints(&["status"]);
@@ -137,7 +137,7 @@ fn leader_and_status_subcommands_show_current_leader() {
 }
 
 #[test]
-fn list_subcommand_fetches_all_pages() {
+fn long_key_listing_is_complete() {
     let fixture = Fixture::new();
     let key = |number: usize| format!("page/{number:04}");
     set_many(&fixture.node, (0..1234).map(key), "v");
@@ -235,7 +235,7 @@ fn negative_number_is_parsed_as_value_not_flag() {
 }
 
 #[test]
-fn error_distinguishes_unreachable_node_from_missing_leader() {
+fn json_error_says_why_cluster_is_unavailable() {
     for arguments in
         [&["get", "k"][..], &["set", "k", "v"], &["del", "k"], &["list"], &["status"], &["leader"], &["bench"]]
     {
@@ -262,7 +262,7 @@ fn error_distinguishes_unreachable_node_from_missing_leader() {
 }
 
 #[test]
-fn error_suggests_nodes_option_if_no_node_is_reachable() {
+fn error_gives_hint_if_no_node_is_reachable() {
     for arguments in [&["get", "k"][..], &["set", "k", "v"], &["list"], &["status"], &["leader"], &["bench"]] {
         let mut command = raft_ctl();
         command.args(["--nodes", "127.0.0.1:1"]).args(arguments);
@@ -271,7 +271,7 @@ fn error_suggests_nodes_option_if_no_node_is_reachable() {
 }
 
 #[test]
-fn members_subcommand_skips_node_that_has_not_joined() {
+fn member_list_is_not_read_from_node_outside_cluster() {
     let fixture = Fixture::new();
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n4");
@@ -335,7 +335,7 @@ fn start_disconnecting_server() -> (std::net::SocketAddr, std::thread::JoinHandl
 #[test]
 fn write_is_retried_on_next_node_with_idempotency_key() {
     let fixture = Fixture::new();
-    fixture.prints(&["set", "before", "0"]); // on its first write, `raft-ctl` creates the client name that its idempotency keys contain
+    fixture.prints(&["set", "before", "0"]); // the first write registers a client name, which later idempotency keys contain
     let (addr, thread) = start_disconnecting_server();
     let nodes = format!("{addr},{}", fixture.node.addr);
     assert_eq!(fixture.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
@@ -405,7 +405,7 @@ fn write_outcome_stays_unknown_if_retry_is_rejected() {
 }
 
 #[test]
-fn write_is_reported_as_not_applied_if_there_is_no_leader() {
+fn error_says_nothing_was_written_if_there_is_no_leader() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = node_in(dir.path(), "n1");
     command.args(["--peer", "n2=127.0.0.1:1"]);
@@ -418,7 +418,7 @@ fn write_is_reported_as_not_applied_if_there_is_no_leader() {
 }
 
 #[test]
-fn client_session_is_reused_unless_it_is_locked() {
+fn consecutive_runs_share_one_client_session() {
     let fixture = Fixture::new();
     let names = || {
         let metrics = fixture.node.get("/metrics").text();
@@ -430,7 +430,7 @@ fn client_session_is_reused_unless_it_is_locked() {
         fixture.prints(&["set", "k", value]); // an identical command counts as a separate write
     }
     assert_eq!((names(), fixture.prints(&["--json", "get", "k"]).contains(r#""version":8"#)), (1, true));
-    // Lock the file that stores the session's client name, as a concurrent `raft-ctl` would.
+    // Simulate a concurrent `raft-ctl` by locking the file that stores the client name.
     let name_file = std::fs::File::open(fixture.dir.path().join("state/netbelt/raft-ctl/0")).unwrap();
     name_file.lock().unwrap();
     fixture.prints(&["set", "k", "5"]);
@@ -481,10 +481,10 @@ fn retried_write_is_rejected_after_its_session_was_evicted() {
         "{refused}"
     );
     assert_eq!(fixture.prints(&["get", "k"]), "new\n");
-    // The session of `raft-ctl` was evicted too, so `raft-ctl` switches to a new client name.
+    // The node has also evicted the session of `raft-ctl`, which therefore starts a new session.
     fixture.prints(&["set", "k", "newer"]);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
-    // An unknown client that started at an old version (`since=1`) is rejected, because its session may have been evicted.
+    // The node rejects an unknown client whose session began long ago (`since=1`), because it may have evicted that session.
     named("never heard of;since=1:1", &old).expect(409);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
     let version = fixture.node.get("/status").json()["version"].clone();
@@ -525,7 +525,7 @@ fn control_characters_are_escaped_in_output() {
 }
 
 #[test]
-fn watching_status_continues_after_node_crashes() {
+fn live_status_keeps_updating_after_node_crashes() {
     let mut fixture = Fixture::new();
     let mut text = Process::start(fixture.command(&["status", "--watch", "--interval", "20ms"]));
     let mut json = Process::start(fixture.command(&["--json", "status", "--watch", "--interval", "20ms"]));
@@ -552,7 +552,7 @@ fn watching_status_continues_after_node_crashes() {
 }
 
 #[test]
-fn watching_status_redraws_table_on_terminal() {
+fn live_status_table_is_redrawn_on_terminal() {
     let fixture = Fixture::new();
     let screen = Process::start(on_a_terminal(&fixture, &["status", "--watch", "--interval", "20ms"]));
     eventually("three drawings", || {
@@ -636,7 +636,7 @@ fn exit_code_is_5_if_server_is_not_raft_node() {
 }
 
 #[test]
-fn bench_prints_exactly_one_summary() {
+fn benchmark_prints_exactly_one_summary() {
     let fixture = Fixture::new();
     let load =
         ["bench", "--clients", "4", "--duration", "300ms", "--warm-up", "100ms", "--value", "64", "--keys", "50"];
@@ -648,7 +648,7 @@ fn bench_prints_exactly_one_summary() {
     for kind in ["write", "read"] {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
-        // The pause is the longest of the N + 1 gaps around N responses, so it lies between the average gap and the whole duration.
+        // `pause` is the longest time without a response. It must lie between the average such time and the duration of the run.
         let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");
@@ -659,7 +659,7 @@ fn bench_prints_exactly_one_summary() {
 }
 
 #[test]
-fn interrupted_bench_still_prints_summary() {
+fn interrupted_benchmark_still_prints_summary() {
     let fixture = Fixture::new();
     let command = fixture.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]);
     let mut process = Process::start(command);
@@ -674,7 +674,7 @@ fn interrupted_bench_still_prints_summary() {
 }
 
 #[test]
-fn bench_prints_progress_on_sigusr1() {
+fn benchmark_prints_progress_on_sigusr1() {
     let fixture = Fixture::new();
     let mut process =
         Process::start(fixture.command(&["--json", "bench", "--clients", "2", "--duration", "60s", "--warm-up", "0s"]));

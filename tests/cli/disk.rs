@@ -44,7 +44,7 @@ fn timed(node: &TestNode, method: &str, path: &str, body: &str) -> (Response, Du
 /// While the disk stalls, requests must time out, `/health` must report the stall, and SIGTERM must stop the node.
 #[test]
 #[expect(clippy::disallowed_methods, reason = "how long it took is what the test is about")]
-fn stalled_disk_does_not_delay_requests_beyond_timeout() {
+fn requests_time_out_if_disk_stalls() {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::alone(dir.path());
     node.set("before", "1");
@@ -90,10 +90,10 @@ fn stalled_disk_does_not_delay_requests_beyond_timeout() {
 }
 
 #[test]
-fn node_exits_without_acknowledging_write_after_disk_error() {
-    // The `at`-th such system call fails, counted from when strace attaches.
+fn write_is_not_acknowledged_after_disk_error() {
+    // `at` selects which call fails: 1 is the first call after strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // Retry if the fault comes too early. On a busy machine, an extra write of the commit index can trigger it.
+        // Retry if the injected error comes too early. On a busy computer, an extra disk write for the commit index can cause this.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {
@@ -105,8 +105,8 @@ fn node_exits_without_acknowledging_write_after_disk_error() {
     }
 }
 
-/// Writes keys until the system call `call` fails with `error` on its `at`-th use. Then checks the node's error message, and its data after
-/// a restart. Returns the number of acknowledged writes, or `None` if strace is unavailable.
+/// Makes system call `call` fail with `error` on use number `at`, and writes keys until then. Checks the node's error message, and its data
+/// after a restart. Returns the number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::alone(dir.path());
@@ -268,7 +268,7 @@ fn snapshots_in(log: &Path) -> String {
 }
 
 #[test]
-fn full_disk_during_snapshot_loses_no_acknowledged_write() {
+fn no_write_is_lost_if_disk_fills_during_snapshot() {
     let dir = tempfile::tempdir().unwrap();
     // The 25 MiB of data need two log segments of 16 MiB, and a snapshot needs two more. The disk holds only three.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "56m") else { return };
@@ -317,7 +317,7 @@ fn full_disk_during_snapshot_loses_no_acknowledged_write() {
 }
 
 #[test]
-fn node_compacts_log_in_reserved_space_if_disk_is_full() {
+fn node_compacts_log_if_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
     // The disk holds three log segments of 16 MiB, plus the 16 MiB file that reserves space for compaction.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };

@@ -39,7 +39,7 @@ fn server_under_nohup_survives_sighup() {
     }
 }
 
-/// Also checks that child processes get the default signal actions when the tests run under `nohup`.
+/// This must pass even under `nohup`, because the test harness resets the signal actions of its child processes.
 #[test]
 fn server_without_nohup_exits_on_sighup() {
     let dir = tempfile::tempdir().unwrap();

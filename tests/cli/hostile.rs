@@ -37,8 +37,8 @@ fn assert_serves(node: &TestNode) {
     assert_eq!(node.value("still").as_deref(), Some("serving"));
 }
 
-/// Sends `bytes` followed by a valid request, and returns all data received. Keeps the write half open until a read times out, because the
-/// node may not respond after an immediate shutdown.
+/// Sends `bytes` followed by a valid request, and returns all data received. Half-closes the connection only after a read times out,
+/// because an immediate half-close could prevent the response.
 fn send_raw_and_wait(node: &TestNode, bytes: &[u8]) -> Vec<u8> {
     let mut connection = Http::connect_with(node.addr, Duration::from_millis(30)).unwrap();
     let _ = connection.send([bytes, &request("GET", "/health", &["connection: close"], b"")].concat());
@@ -82,7 +82,7 @@ fn non_http_input_is_rejected_or_disconnected() {
 }
 
 #[test]
-fn malformed_request_does_not_discard_earlier_responses() {
+fn valid_request_is_answered_even_if_garbage_follows() {
     let (node, _dir) = alone();
     assert_eq!(status_of(&send_raw_and_wait(&node, b"GARBAGE\r\n\r\n")), Some(400));
     let mut connection = Http::connect(node.addr).unwrap();
@@ -216,7 +216,7 @@ impl Drop for SlowReaders {
 }
 
 #[test]
-fn applied_write_never_gets_overload_error() {
+fn write_is_acknowledged_even_if_response_memory_is_full() {
     let (node, _dir) = alone();
     raise_priority(node.process.pid());
     let _readers = SlowReaders::of(&node);
@@ -247,8 +247,8 @@ fn applied_write_never_gets_overload_error() {
 }
 
 #[test]
-fn unfinished_large_bodies_do_not_starve_small_requests() {
-    // 93 bodies of this size fill the node's 128 MiB for request bodies almost exactly.
+fn stalled_uploads_do_not_block_smaller_requests() {
+    // The node has 128 MiB of memory for request bodies. 93 bodies of this size fill it almost exactly.
     const SENT: usize = (128 << 20) / 93;
     let (node, _dir) = alone();
     raise_priority(node.process.pid());
@@ -296,8 +296,7 @@ fn node_reserves_connections_for_peers_and_monitoring() {
             "--peers-have-no-data",
         ]);
         let node = TestNode::start(command);
-        // Open more connections than the node accepts, even counting those reserved for peers. Half of them send an incomplete peer
-        // request.
+        // Use up all connections, including those reserved for peers. Every second client sends the start of a peer request.
         let crowd = (0..files).map(|number| {
             let mut connection = Http::connect(node.addr).unwrap();
             if number % 2 == 0 {

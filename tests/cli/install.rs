@@ -37,7 +37,7 @@ fn help(tool: &Path, subcommand: &[String]) -> String {
     run(command).expect(0).stdout
 }
 
-/// Returns `call` (a list of subcommand names) and all subcommands nested below it, as found in the `--help` output.
+/// Returns the subcommand path `call` and the paths of all subcommands below it. Finds them in the `--help` output.
 fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
     let help = help(tool, &call);
     let listed = help.split("Commands:\n").nth(1).unwrap_or_default();
@@ -64,7 +64,7 @@ const COMPLETE: &str = r#"
     printf '%s\n' "$options" "${COMPREPLY[@]}"
 "#;
 
-/// Returns the `compopt` options, followed by the bash completions for the last of `words`.
+/// Runs bash completion on the last of `words`. Returns the options passed to `compopt`, followed by the completions.
 fn completed(share: &Path, words: &[&str]) -> Vec<String> {
     let mut bash = Command::new("bash");
     bash.args(["--norc", "-c", COMPLETE, "bash"]).arg(share.join("bash-completion/completions").join(words[0]));
@@ -262,7 +262,7 @@ fn uninstall_removes_only_installed_files() {
 }
 
 #[test]
-fn uninstall_removes_prefix_directory_if_installer_created_it() {
+fn uninstall_removes_directory_that_installer_created() {
     let binaries = small_binaries();
     let home = tempfile::tempdir().unwrap();
     let prefix = home.path().join("netbelt");

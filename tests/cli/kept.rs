@@ -41,7 +41,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn node_loads_all_data_from_directory_of_earlier_build() {
+fn node_loads_data_directory_of_older_version() {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
     copy(&fixture_path("n1"), &data);
@@ -72,8 +72,8 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
     assert!(peers.contains(r#""removed":true"#), "{peers}");
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "n2 came and went");
 
-    // Repeat requests that the earlier build processed, with the same idempotency keys, and expect the original responses. They include a
-    // write before the snapshot, a failed write and a write after the snapshot.
+    // Retry three writes that the older version processed, with the same idempotency keys, and expect the original responses. One write is
+    // in the snapshot, one failed, and one is in the log after the snapshot.
     let order = r#"{"key":"order","value":"first"}"#;
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;
@@ -118,7 +118,7 @@ fn node_loads_all_data_from_directory_of_earlier_build() {
 }
 
 #[test]
-fn backup_from_earlier_build_is_restored() {
+fn backup_from_older_version_can_be_restored() {
     let dir = tempfile::tempdir().unwrap();
     let node = TestNode::alone(dir.path());
     let mut restore = raft_ctl();

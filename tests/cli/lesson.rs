@@ -193,7 +193,7 @@ fn failed_cluster_restart_stops_nodes_and_keeps_data() {
 }
 
 #[test]
-fn exercise_scripts_ask_question_before_showing_answer() {
+fn tutorial_scripts_ask_question_before_showing_answer() {
     let raft = ["raft-basics", "raft-failover", "raft-partition", "raft-persistence"];
     for name in raft.into_iter().chain(["replica-basics", "replica-faults", "replica-lag", "replica-election"]) {
         let text = fs::read_to_string(root().join(format!("scripts/{name}.sh"))).unwrap();
@@ -210,7 +210,7 @@ fn exercise_scripts_ask_question_before_showing_answer() {
 }
 
 #[test]
-fn node_logs_pre_vote_and_election_separately() {
+fn log_messages_distinguish_pre_vote_from_election() {
     let dir = tempfile::tempdir().unwrap();
     let port = free_ports();
     let _stopped = StopOnDrop(dir.path(), port);
@@ -224,7 +224,7 @@ fn node_logs_pre_vote_and_election_separately() {
 }
 
 #[test]
-fn chaos_script_counts_the_writes_of_each_cluster() {
+fn chaos_script_reports_write_counts_per_cluster() {
     let mut command = shell(&root());
     command.arg("scripts/chaos.sh").args(["raft", "lowest async"]).env("ROUNDS", "2").env("SEED", "1");
     let result = run(command).expect(0);

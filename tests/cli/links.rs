@@ -12,7 +12,7 @@ fn with(mut command: Command, arguments: &[&str]) -> Command {
 }
 
 #[test]
-fn all_tools_require_interface_for_link_local_address() {
+fn link_local_address_works_only_with_interface_name() {
     let Some(net) = Net::of(2, &[]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let serve = |inner: Command| Server::start(net.on(1, &inner));
@@ -77,8 +77,8 @@ fn nonexistent_host_is_reported_as_unreachable() {
     let mut command = udp_send();
     command.args([&silent.addr.to_string(), "anybody?", "--wait-reply", "300ms"]);
     run(net.on(1, &command)).expect(124).expect_stderr(&["no reply"]);
-    // In the first loop, `udp-send` times out while the kernel is still resolving the address. In the second loop, it waits until the
-    // kernel reports a failure.
+    // This loop uses a short timeout, which expires during ARP or neighbour discovery. The next loop waits until the kernel reports that
+    // the host is unreachable.
     for absent_host in ["10.99.0.66:9000", "[fd00:99::66]:9000"] {
         let mut command = udp_send();
         command.args([absent_host, "anybody?", "--wait-reply", "200ms"]);

@@ -72,7 +72,7 @@ impl Net {
         format!("{}-{number}", self.prefix)
     }
 
-    /// Returns the directory whose files `ip netns exec` mounts over those in `/etc`.
+    /// Returns the directory with the host's own `/etc` files. `ip netns exec` mounts them over the real files.
     fn etc(&self, number: u8) -> PathBuf {
         PathBuf::from("/etc/netns").join(self.name(number))
     }

@@ -13,7 +13,7 @@ use super::cluster::reserve_port;
 use super::http::{self, Http, Response};
 use super::{Server, eventually, replica_node};
 
-/// Timing options that are long enough for a busy machine.
+/// Heartbeat and election timeout options, with values that suit a heavily loaded computer.
 pub(crate) const TIMES: [&str; 4] = ["--heartbeat", "100ms", "--election-timeout", "2s..3s"];
 
 /// A cluster of nodes node-1, node-2, ... with their data in one temporary directory. The nodes are killed on drop.

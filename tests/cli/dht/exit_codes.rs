@@ -46,7 +46,7 @@ fn exit_code_is_3_if_network_is_unreachable() {
 }
 
 #[test]
-fn exit_code_distinguishes_missing_from_forged_value() {
+fn forged_value_has_its_own_exit_code() {
     let network = Network::start(2);
     network
         .get(&["--public", "nothing"])
@@ -83,7 +83,7 @@ fn exit_code_is_124_after_timeout() {
 
 #[test]
 fn put_exits_with_1_if_a_node_has_newer_value() {
-    // The node reveals its newer value only after it rejects the `put`, as happens with two concurrent writers.
+    // Simulate a concurrent writer: the fake node rejects the `put`, and only then starts to return a newer value.
     let newer = i64::MAX - 1;
     let item = Item::mutable(&SigningKey::from_bytes(&KEY), Bytes::new(), newer, Bytes::from_static(b"5:newer"));
     let mut shown = None;
@@ -105,7 +105,7 @@ fn put_exits_with_1_if_a_node_has_newer_value() {
 }
 
 #[test]
-fn exit_code_distinguishes_rejection_from_too_few_copies() {
+fn exit_code_is_5_if_all_nodes_reject_value() {
     for (code, words) in [(203, "invalid token"), (206, "invalid signature"), (999, "unknown reason")] {
         let expected = [&format!("rejected by 1 ({code}")[..], words, "no node accepted it"];
         put(fake::rejecting_node(code), &["x", "1"]).expect(5).expect_stderr(&expected);

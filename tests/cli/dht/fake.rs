@@ -24,7 +24,7 @@ pub(super) fn node(mut respond: impl FnMut(&Query) -> Option<Body> + Send + 'sta
     addr
 }
 
-/// Returns a reply from node `id` that lists `nodes` and contains a write token.
+/// Builds a reply from node `id`. The reply contains `nodes` and a write token.
 pub(super) fn reply(id: Id, nodes: &[(Id, SocketAddr)]) -> Reply {
     let nodes = nodes.iter().map(|(id, at)| Contact { id: *id, at: (*at).into() }).collect();
     Reply { id, nodes, token: Some(Bytes::from_static(b"token")), ..Reply::default() }

@@ -27,7 +27,7 @@ fn one_mebibyte_value_is_returned_unchanged() {
 }
 
 #[test]
-fn get_exits_quietly_when_stdout_is_closed() {
+fn dht_get_exits_quietly_when_stdout_is_closed() {
     let network = Network::start(1);
     let lines: String = (0..20_000).map(|number| format!("{number}\n")).collect();
     run_with(network.put_command(&["lines"]), lines).expect(0);
@@ -36,7 +36,7 @@ fn get_exits_quietly_when_stdout_is_closed() {
 }
 
 #[test]
-fn keep_option_republishes_saved_records() {
+fn node_republishes_records_from_file() {
     let network = Network::start(1);
     let path = |name: &str| network.home.path().join(name).to_str().unwrap().to_owned();
     let (kept, value) = (path("kept.jsonl"), path("value"));
@@ -81,7 +81,7 @@ fn downloaded_records_can_be_republished() {
 }
 
 #[test]
-fn put_rejects_oversized_value() {
+fn oversized_value_is_rejected() {
     let network = Network::start(1);
     run_with(network.put_command(&["x"]), vec![0; (2 << 20) + 1]).expect(2).expect_stderr(&["at most 2 MiB"]);
     let result = run_with(network.put_command(&["x", "--mainline"]), vec![0; (16 << 10) + 1]).expect(2);

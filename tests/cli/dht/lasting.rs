@@ -39,7 +39,7 @@ fn has_ipv6() -> bool {
 }
 
 #[test]
-fn values_survive_a_kill_of_the_node() {
+fn values_survive_node_crash() {
     let home = tempfile::tempdir().unwrap();
     let (home, state) = (home.path(), file(home.path(), "state"));
     let start = || Server::start(node_command(&["--state", &state]));
@@ -86,7 +86,7 @@ fn node_skips_expired_and_damaged_values_when_loading() {
 }
 
 #[test]
-fn values_file_stays_bounded_when_values_are_renewed() {
+fn repeated_puts_do_not_grow_data_file_without_limit() {
     let home = tempfile::tempdir().unwrap();
     let (home, state) = (home.path(), file(home.path(), "state"));
     let (mut node, value) = (Server::start(node_command(&["--state", &state])), noise(200_000));
@@ -126,7 +126,7 @@ fn values_move_to_nodes_that_join_later() {
 }
 
 #[test]
-fn keep_option_republishes_only_newest_version() {
+fn node_republishes_only_newest_version() {
     let network = Network::start(1);
     let (home, kept) = (network.home.path(), file(network.home.path(), "kept"));
     let text = |letter: char| (0..1000).map(|number| format!("{letter}{number}")).collect::<String>();
@@ -168,7 +168,7 @@ fn start_holders(delay: Option<Duration>) -> (SocketAddr, String, Id) {
 }
 
 #[test]
-fn get_waits_for_slow_node_with_newest_version() {
+fn lookup_waits_for_slow_node_with_newest_version() {
     let home = tempfile::tempdir().unwrap();
     let (entrance, key, target) = start_holders(Some(Duration::from_millis(250)));
     for wanted in [key, target.to_string()] {
@@ -177,7 +177,7 @@ fn get_waits_for_slow_node_with_newest_version() {
 }
 
 #[test]
-fn get_warns_if_node_near_target_does_not_respond() {
+fn lookup_warns_if_closest_node_does_not_respond() {
     let home = tempfile::tempdir().unwrap();
     let (entrance, key, _) = start_holders(None);
     let found = get(entrance, home.path(), &[&key, "--json"])
@@ -187,7 +187,7 @@ fn get_warns_if_node_near_target_does_not_respond() {
 }
 
 #[test]
-fn put_counts_only_copies_that_can_be_read_back() {
+fn copy_is_not_counted_if_it_cannot_be_read_back() {
     let home = tempfile::tempdir().unwrap();
     let forgetful = fake::node(|_| Some(Body::Reply(reply(Id([7; 20]), &[]))));
     let result = put(forgetful, home.path(), &["x", "1", "--json"])
@@ -197,12 +197,12 @@ fn put_counts_only_copies_that_can_be_read_back() {
 }
 
 #[test]
-fn dual_stack_node_counts_as_one_copy() {
+fn copy_on_dual_stack_node_is_counted_once() {
     if !has_ipv6() {
         return;
     }
     let home = tempfile::tempdir().unwrap();
-    let node = node_at("[::]:0", &["--bootstrap", "[::1]:0"]); // with an IPv6 bootstrap address, the node joins both networks
+    let node = node_at("[::]:0", &["--bootstrap", "[::1]:0"]); // an IPv6 bootstrap address makes the node join both the IPv4 and the IPv6 DHT
     let both = format!("127.0.0.1:{0},[::1]:{0}", node.addr.port());
     let put = put(node.addr, home.path(), &["x", "1", "--json", "--bootstrap", &both]).expect(0).json();
     let found = get(node.addr, home.path(), &["x", "--json", "--bootstrap", &both]).expect(0).json();
@@ -229,7 +229,7 @@ fn large_update_reaches_all_nodes_over_ipv6() {
 }
 
 #[test]
-fn put_skips_nodes_that_do_not_store_values() {
+fn client_skips_nodes_that_refuse_to_store_values() {
     let network = Network::start(3);
     let target = Item::immutable(Bytes::from_static(b"5:hello")).target();
     let real = network.nodes.iter().map(|node| (node.ready["id"].as_str().unwrap().parse().unwrap(), node.addr));
@@ -270,7 +270,7 @@ fn client_uses_cached_nodes_if_bootstrap_node_is_down() {
 }
 
 #[test]
-fn node_rejoins_from_state_file_after_early_crash() {
+fn node_rejoins_through_saved_contacts_after_crash() {
     let network = Network::start(1);
     let (state, other) = (file(network.home.path(), "state"), network.addr().to_string());
     let mut node = Server::start(node_command(&["--state", &state, "--bootstrap", &other]));

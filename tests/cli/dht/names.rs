@@ -21,7 +21,7 @@ fn value_can_be_stored_in_tiny_network() {
 }
 
 #[test]
-fn put_and_get_print_results_as_json() {
+fn results_can_be_printed_as_json() {
     let network = Network::start(3);
     let put = network.put(&["greeting", "hello", "--json"]).expect(0).json();
     let keys = |value: &Value| value.as_object().unwrap().keys().cloned().collect::<Vec<_>>();
@@ -37,7 +37,7 @@ fn put_and_get_print_results_as_json() {
 }
 
 #[test]
-fn only_owner_can_change_non_public_value() {
+fn only_owner_can_change_value_unless_it_is_public() {
     let network = Network::start(3);
     let address = network.put(&["greeting", "hello"]).expect(0).stdout;
     let address = address.trim();

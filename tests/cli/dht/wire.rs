@@ -38,9 +38,9 @@ fn node_responds_from_address_that_received_query() {
     }
 }
 
-/// libtorrent bans an address after 50 datagrams within ten seconds.
+/// The limit is needed even on a LAN, because libtorrent bans an address that sends 50 datagrams within ten seconds.
 #[test]
-fn queries_to_third_party_nodes_are_rate_limited_even_on_lan() {
+fn queries_to_third_party_nodes_are_rate_limited() {
     let ((sender, times), mut items) = (mpsc::channel(), Vec::new());
     let node = fake::node(move |query| {
         sender.send(Instant::now()).unwrap();
@@ -81,7 +81,7 @@ fn large_value_round_trips_if_nodes_have_public_addresses() {
 }
 
 #[test]
-fn announce_with_implied_port_also_sends_source_port() {
+fn announce_query_contains_port_even_if_port_is_implied() {
     let (node, home) = (socket(), tempfile::tempdir().unwrap());
     let arguments = ["--announce", &"ab".repeat(20), "--implied-port"];
     let _put = crate::common::Process::start(configure(dht_put(), node.local_addr().unwrap(), home.path(), &arguments));
@@ -118,7 +118,7 @@ fn node_counts_malformed_datagrams() {
 }
 
 #[test]
-fn magnet_links_and_z_base_32_keys_are_accepted() {
+fn lookup_accepts_magnet_links_and_z_base_32_keys() {
     let network = Network::start(1);
     let torrent = "magnet:?xt=urn:btih:L67374IMLVVE5SFIRZGGVNGCROK65ZAB&dn=name";
     network.put(&["--announce", torrent, "--port", "6999"]).expect(0);

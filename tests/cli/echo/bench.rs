@@ -42,7 +42,7 @@ fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     })
 }
 
-/// Requests a progress report with SIGUSR1. Returns an error if `bench` has no handler yet, because the signal would then kill it.
+/// Sends SIGUSR1 to request a progress report. Fails instead if `bench` has no signal handler yet, because SIGUSR1 would kill it.
 fn request_progress(bench: &Process) -> Result<(), String> {
     const USR1: u64 = 1 << 9;
     let status = std::fs::read_to_string(format!("/proc/{}/status", bench.pid())).map_err(|error| error.to_string())?;
@@ -88,7 +88,7 @@ fn fake_server(transform: impl Fn(&mut Vec<u8>) + Clone + Send + 'static) -> Soc
 }
 
 #[test]
-fn bench_succeeds_in_every_framing_and_load_mode() {
+fn benchmark_succeeds_in_every_mode() {
     for framing in ["raw", "lines", "length"] {
         let server = serving(&["--frame", framing]);
         for load_flags in [
@@ -127,7 +127,7 @@ fn rate_option_limits_message_count() {
         let summary = bench(&server, &["--rate", "1000", "--conns", "4", "--duration", "500ms"]);
         assert_eq!(summary["rate"], 1000.0);
         let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
-        // A counted message may have been scheduled before the measurement began, but by no more than the maximum latency (`max_us`).
+        // The count can include messages that were due before the measurement began, by at most the maximum latency (`max_us`).
         let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
         assert!(messages <= (seconds + due_before) * 1000.0 + 5.0, "{summary}");
         if messages > 300.0 { Ok(()) } else { Err(summary) }
@@ -135,7 +135,7 @@ fn rate_option_limits_message_count() {
 }
 
 #[test]
-fn latency_includes_one_second_server_stall() {
+fn measured_latency_includes_server_stall() {
     let server = serving(&[]);
     let mut bench = bench_command(server.addr, &["--conns", "2", "--rate", "1000", "--duration", "2s"]);
     bench.arg("--json");
@@ -155,7 +155,7 @@ fn latency_includes_one_second_server_stall() {
 }
 
 #[test]
-fn summary_reports_waiting_time_if_server_never_resumes() {
+fn summary_reports_waiting_time_if_server_hangs() {
     for load_flags in [&["--rate", "1000"] as &[_], &[], &["--reconnect"]] {
         let server = serving(&[]);
         let mut bench =
@@ -196,7 +196,7 @@ fn wrong_reply_counts_as_error() {
 }
 
 #[test]
-fn server_crash_is_counted_in_errors() {
+fn benchmark_counts_errors_if_server_crashes() {
     let mut server = serving(&[]);
     let mut bench = bench_command(server.addr, &["--conns", "3", "--duration", "700ms", "--json"]);
     bench.args(["--rate", "300"]);
@@ -211,7 +211,7 @@ fn server_crash_is_counted_in_errors() {
 }
 
 #[test]
-fn summary_has_time_of_last_reply_after_server_crash() {
+fn summary_shows_time_of_last_reply_if_server_crashes() {
     for load_flags in [&["--rate", "300"] as &[_], &[], &["--reconnect"]] {
         let mut server = serving(&[]);
         let bench =
@@ -234,7 +234,7 @@ fn summary_has_time_of_last_reply_after_server_crash() {
             number("last_reply_s") > 0.1 && number("last_reply_s") <= killed + 0.001,
             "killed before {killed} s: {summary}"
         );
-        // An unanswered message counts as waiting until the benchmark ends.
+        // The waiting time of an unanswered message runs until the end of the benchmark.
         assert!(
             number("unanswered_us") > (number("seconds") - killed) * 1e6 * 0.9,
             "at {killed} s, {load_flags:?}: {summary}"
@@ -281,7 +281,7 @@ fn missing_measurements_are_not_reported_as_zero() {
 }
 
 #[test]
-fn bench_fails_if_server_is_unreachable() {
+fn benchmark_fails_if_server_is_unreachable() {
     let refused = echo(&["bench", "127.0.0.1:1", "--json"]).expect(3).expect_stderr(&["connection refused"]);
     assert_eq!(refused.json()["kind"], "refused");
     let unknown = echo(&["bench", "nosuchhost.invalid:1", "--json"]).expect(3);
@@ -289,7 +289,7 @@ fn bench_fails_if_server_is_unreachable() {
 }
 
 #[test]
-fn interrupted_bench_prints_partial_summary() {
+fn interrupted_benchmark_prints_partial_summary() {
     let server = serving(&[]);
     for (name, code) in [("INT", 130), ("TERM", 143)] {
         let mut command = bench_command(server.addr, &["--conns", "2", "--duration", "1h"]);
@@ -328,7 +328,7 @@ fn progress_line_appears_only_on_terminal() {
 }
 
 #[test]
-fn bench_exits_quietly_when_stdout_is_closed() {
+fn benchmark_exits_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
     let mut command = bench_command(server.addr, &["--conns", "2", "--duration", "400ms"]);
     command.arg("--json");
@@ -380,7 +380,7 @@ fn huge_durations_do_not_panic() {
 
 /// With `--rate`, each connection also needs a file descriptor for its timer, so only half as many connections fit.
 #[test]
-fn connections_beyond_file_limit_are_rejected() {
+fn connection_count_must_fit_open_file_limit() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
     let bench = |conns: &str, more: &[&str]| {
@@ -409,7 +409,7 @@ fn connections_beyond_file_limit_are_rejected() {
 }
 
 #[test]
-fn large_messages_are_not_copied_per_connection() {
+fn connections_share_one_copy_of_large_message() {
     let server = serving(&[]);
     let mut command =
         bench_command(server.addr, &["--conns", "40", "--size", "8MiB", "--window", "2", "--duration", "1h"]);

@@ -58,7 +58,7 @@ fn logged_seed_reproduces_message_drops() {
 }
 
 #[test]
-fn reset_option_resets_only_active_connections() {
+fn resets_are_injected_only_on_active_connections() {
     let server = serving(&["--frame", "lines", "--reset", "100%"]);
     let silent = dial(server.addr);
     for _ in 0..20 {
@@ -77,7 +77,7 @@ fn reset_option_resets_only_active_connections() {
 }
 
 #[test]
-fn client_subcommands_report_injected_faults() {
+fn client_reports_injected_faults() {
     let server = serving(&["--drop", "100%"]);
     let addr = server.addr.to_string();
     let twice = ["send", &addr, "hello", "--count", "2", "--timeout", "200ms"];
@@ -104,7 +104,7 @@ fn server_sends_delayed_replies_after_sigterm() {
 }
 
 #[test]
-fn client_is_disconnected_if_it_never_reads_delayed_replies() {
+fn client_is_disconnected_if_it_never_reads() {
     let server = serving(&["--delay", "1ms", "--idle-timeout", "1s"]);
     let mut client = dial(server.addr);
     while client.write_all(&[b'x'; 1 << 16]).is_ok() {} // until the server has closed the connection
@@ -133,7 +133,7 @@ fn invalid_percentages_are_rejected() {
 }
 
 #[test]
-fn option_without_effect_is_rejected() {
+fn option_is_rejected_if_it_would_have_no_effect() {
     for (options, words) in [
         (&["--discard", "--delay", "1s"] as &[_], &["--discard", "--delay"] as &[_]),
         (&["--hangup", "--drop", "1%"], &["--hangup", "--drop"]),

@@ -126,7 +126,7 @@ fn thousand_simultaneous_connections_are_all_served() {
 }
 
 #[test]
-fn server_waits_without_spinning_at_open_file_limit() {
+fn server_does_not_busy_loop_at_open_file_limit() {
     let server = serving_with_file_limit(40, &[]);
     let served = dial(server.addr);
     assert_echoes(&served, b"before");
@@ -151,7 +151,7 @@ fn server_waits_without_spinning_at_open_file_limit() {
 }
 
 #[test]
-fn partial_frames_of_many_clients_cannot_exhaust_memory() {
+fn incomplete_frames_cannot_exhaust_server_memory() {
     let server = serving(&["--frame", "length", "--max-frame", "64MiB"]);
     let block = [&(60u32 << 20).to_be_bytes(), vec![0; 59 << 20].as_slice()].concat();
     let mut crowd = Vec::new();
@@ -216,7 +216,7 @@ fn act() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Performs `act`: opens a new connection, or uses the connection at index `on` (modulo the length of `open`). Ignores write errors.
+/// Performs one client action. `on` selects the connection from `open`, modulo its length. Ignores write errors.
 fn perform(act: Action, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
     if let Action::Connect = act {
         open.push(dial(server.addr));

@@ -85,7 +85,7 @@ fn periodic_reports_add_up_to_summary() {
 }
 
 #[test]
-fn bench_with_intervals_exits_quietly_when_stdout_is_closed() {
+fn periodic_reports_stop_quietly_when_stdout_is_closed() {
     let server = serving(&[]);
     let mut command = tcp_echo();
     command.args(["bench", &server.addr.to_string(), "--duration", "1h", "--interval", "50ms"]);
@@ -129,7 +129,7 @@ fn exported_histograms_match_periodic_reports() {
 }
 
 #[test]
-fn one_way_mode_reports_throughput_and_tcp_statistics() {
+fn one_way_benchmark_reports_tcp_statistics() {
     let server = serving(&["--discard"]);
     let events = events(&bench(&server, &["--one-way", "--interval", "200ms", "--json"]).expect(0));
     for event in &events {
@@ -144,7 +144,7 @@ fn one_way_mode_reports_throughput_and_tcp_statistics() {
         let ends = server.process.out.events().into_iter().filter(|event| event["event"] == "disconnect");
         let ends: Vec<_> = ends.map(|end| (end["received_bytes"].as_u64().unwrap(), end["bytes"].clone())).collect();
         assert!(ends.iter().all(|(_, bytes)| *bytes == 0), "it answers: {ends:?}");
-        // There are three connections because the benchmark first probes whether the server is reachable.
+        // Expect three connections: two for the load, and one with which the benchmark first checks that the server is reachable.
         if ends.len() == 3 { Ok(ends.iter().map(|(received, _)| received).sum::<u64>()) } else { Err(ends.len()) }
     });
     assert!(received >= sent, "{received} of {sent}");
@@ -155,7 +155,7 @@ fn one_way_mode_reports_throughput_and_tcp_statistics() {
 }
 
 #[test]
-fn bench_reports_mode_mismatch_with_server() {
+fn benchmark_reports_error_if_server_is_in_wrong_mode() {
     let server = serving(&[]);
     bench(&server, &["--one-way"]).expect_stderr(&["the server sent a reply", "tcp-echo serve --discard"]);
     let mute = serving(&["--discard"]);
@@ -188,7 +188,7 @@ fn server_total(server: &Server, field: &str) -> u64 {
 }
 
 #[test]
-fn reverse_mode_counts_data_sent_by_server() {
+fn download_benchmark_counts_bytes_from_server() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["-R", "--json"]).expect(0).json();
     let received = summary["messages"].as_u64().unwrap() * (128 << 10);
@@ -198,7 +198,7 @@ fn reverse_mode_counts_data_sent_by_server() {
 }
 
 #[test]
-fn server_result_option_reports_bytes_that_arrived() {
+fn summary_can_show_how_many_bytes_server_received() {
     let server = serving(&["--discard"]);
     let summary = bench(&server, &["--one-way", "--server-result", "--json"]).expect(0).json();
     let reported = summary["server_bytes"].as_u64().unwrap();

@@ -40,7 +40,7 @@ fn lines(result: &ProcessResult) -> Vec<Value> {
 }
 
 #[test]
-fn arguments_are_joined_by_spaces_in_every_framing() {
+fn arguments_are_joined_into_one_message() {
     for framing in ["raw", "lines", "length"] {
         let server = serving(&["--frame", framing]);
         let reply = send(&server, &["--frame", framing, "--check", "hello", "world"]).expect(0);
@@ -123,7 +123,7 @@ fn client_prints_reason_if_server_rejects_frame() {
 }
 
 #[test]
-fn connection_limit_message_is_not_mistaken_for_echo() {
+fn rejection_by_server_is_not_mistaken_for_echo() {
     let server = serving(&["--max-conns", "1"]);
     let _held = dial(server.addr);
     server.process.out.event("connect");
@@ -157,7 +157,7 @@ fn unwritable_stderr_does_not_change_exit_code() {
 }
 
 #[test]
-fn connect_failures_have_distinct_error_kinds() {
+fn error_says_why_connection_attempt_failed() {
     let refused = echo(&["send", "127.0.0.1:1", "x", "--json"]).expect(3);
     let refused = refused.expect_stderr(&["cannot connect to 127.0.0.1:1: connection refused", "tcp-echo serve"]);
     assert_eq!(refused.json()["kind"], "refused");
@@ -180,7 +180,7 @@ fn connect_failures_have_distinct_error_kinds() {
 }
 
 #[test]
-fn send_times_out_if_server_never_replies() {
+fn client_times_out_if_server_never_replies() {
     let listener = TcpListener::bind("127.0.0.1:0").unwrap(); // never accepts a connection
     let addr = listener.local_addr().unwrap();
     let result = echo(&["send", &addr.to_string(), "hello", "--timeout", "100ms", "--json"]).expect(124);
@@ -215,7 +215,7 @@ fn client_reports_byte_count_if_server_disconnects_early() {
 }
 
 #[test]
-fn send_fails_if_server_closes_before_stdin_is_sent() {
+fn client_fails_if_server_closes_before_input_is_sent() {
     let (addr, server) = fake_server(drop);
     let mut command = tcp_echo();
     command.args(["send", &addr.to_string(), "--json"]);
@@ -236,7 +236,7 @@ fn client_succeeds_if_server_closes_after_greeting() {
 }
 
 #[test]
-fn check_option_fails_if_reply_differs() {
+fn echo_check_fails_if_reply_differs() {
     let other = |stream: TcpStream| {
         read_bytes(&stream, 5);
         let mut stream = stream;
@@ -290,7 +290,7 @@ fn client_prints_summary_when_stopped_by_signal() {
 }
 
 #[test]
-fn client_reports_stdio_errors_except_closed_streams() {
+fn client_reports_io_errors_on_stdin_and_stdout() {
     let server = serving(&["--frame", "lines"]);
     let mut command = tcp_echo();
     command.args(["send", &server.addr.to_string(), "--frame", "lines", "-n", "1000000", "hello"]);

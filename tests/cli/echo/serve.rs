@@ -35,7 +35,7 @@ fn round_trip(server: &Server, stream: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn large_stream_is_echoed_exactly_in_every_framing() {
+fn large_stream_is_echoed_unchanged() {
     let mut rng = ChaCha8Rng::seed_from_u64(7);
     let sizes = [5_000; 200].into_iter().chain([60_000; 200]).map(|most| (rng.next_u32() % most) as usize);
     let frames: Vec<_> = sizes.chain([0, 1 << 20]).zip(1..).map(|(len, seed)| random_bytes(seed, len)).collect();
@@ -112,7 +112,7 @@ fn server_rejects_clients_while_at_connection_limit() {
         assert_echoes(&first, &hello);
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
-        third.write_all(&hello).unwrap(); // the server leaves this data unread, but must still deliver its rejection instead of a TCP reset
+        third.write_all(&hello).unwrap(); // the server never reads this data; its rejection message must still arrive, not a TCP reset
         assert_eq!(read_until_closed(&third).unwrap(), refusal);
         let reject = server.process.out.event("reject");
         assert_eq!(
@@ -165,7 +165,7 @@ fn only_idle_or_stalled_connections_are_closed() {
 }
 
 #[test]
-fn slow_reader_gets_backpressure_and_loses_no_data() {
+fn slow_reader_loses_no_data() {
     for framing in ["raw", "lines"] {
         let server = serving(&["--frame", framing]);
         let connection = dial(server.addr);
@@ -294,7 +294,7 @@ fn greeting_arrives_even_if_server_closes_immediately() {
     let greeting = "Hello from server. ".repeat(5_000);
     let server = serving(&["--greet", &greeting, "--hangup"]);
     let mut eager = dial(server.addr);
-    let _ = eager.write_all(&[0; 50_000]); // if the server closed with this data unread, the reset would discard the greeting
+    let _ = eager.write_all(&[0; 50_000]); // unread data makes a close send a TCP reset, which must not destroy the greeting
     assert_eq!(read_text_until_closed(&eager), greeting);
     let end = server.process.out.event("disconnect");
     assert_eq!((&end["reason"], &end["bytes"]), (&"hangup".into(), &greeting.len().into()), "{end}");
@@ -374,7 +374,7 @@ fn server_writes_ready_file_and_notifies_systemd() {
 }
 
 #[test]
-fn server_prints_totals_on_sigusr1_and_at_exit() {
+fn server_prints_totals_on_sigusr1() {
     let mut command = tcp_echo();
     command.args(["serve", "--listen", "127.0.0.1:0"]);
     let mut server = Process::start(command);
@@ -422,7 +422,7 @@ fn idle_server_exits_when_stdout_is_closed() {
 }
 
 #[test]
-fn shutdown_loses_no_echoed_bytes_if_client_keeps_sending() {
+fn echo_stays_intact_if_client_sends_during_shutdown() {
     let mut server = serving(&[]);
     let connection = dial(server.addr);
     let numbers = || (0u32..).flat_map(u32::to_be_bytes);

@@ -7,7 +7,7 @@ use super::{dial, echo, serving};
 use crate::common::{Process, eventually, tcp_echo};
 
 #[test]
-fn bind_option_sets_source_address_and_port() {
+fn client_can_choose_its_source_address() {
     let server = serving(&[]);
     let addr = server.addr.to_string();
     let free = TcpListener::bind("127.0.0.3:0").unwrap().local_addr().unwrap();
@@ -54,7 +54,7 @@ fn has_keepalive_timers(port: u16) -> (bool, bool) {
 }
 
 #[test]
-fn keepalive_time_option_enables_tcp_keepalive() {
+fn tcp_keepalive_can_be_enabled() {
     for (of_server, of_client) in
         [(&[] as &[&str], &["--keepalive-time", "30s"] as &[&str]), (&["--keepalive-time", "30s"], &[])]
     {

@@ -116,7 +116,7 @@ fn server_removes_only_its_own_socket_file() {
 }
 
 #[test]
-fn exactly_one_server_wins_race_for_stale_socket() {
+fn only_one_of_competing_servers_takes_over_stale_socket() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("echo.sock");
     serving_at(&path, &[]).kill();

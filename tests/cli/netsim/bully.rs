@@ -39,7 +39,7 @@ fn simulation_injects_every_kind_of_fault() {
 }
 
 #[test]
-fn split_brain_is_allowed_without_quorum_option() {
+fn split_brain_is_allowed_if_quorum_is_disabled() {
     let result =
         sim(&["bully", "--seeds", "0..10", "--until", "10s", "--quorum=off", "--faults", "partition", "--json"])
             .expect(0);
@@ -47,7 +47,7 @@ fn split_brain_is_allowed_without_quorum_option() {
 }
 
 #[test]
-fn options_override_settings_chosen_by_seed() {
+fn explicit_options_override_random_settings() {
     let first = sim(&["bully", "--seed", "5", "--until", "2s", "--sticky=off", "--nodes", "3"]).expect(0).stdout;
     assert!(first.starts_with("seed 5, 3 nodes: rule ") && first.contains("sticky off"), "{first}");
     sim(&["bully", "--seed", "1", "--rule", "best"]).expect(2).expect_stderr(&["'best'", "highest and lowest"]);
@@ -57,7 +57,7 @@ fn options_override_settings_chosen_by_seed() {
 }
 
 #[test]
-fn state_command_prints_every_field() {
+fn script_can_print_full_state_of_node() {
     let all = json_lines(&script("nodes 3 quorum=on\nelapse 500 3\ndeliver all\nstate 3\nstate 1\n").expect(0));
     assert_eq!(
         all[3],
@@ -70,7 +70,7 @@ fn state_command_prints_every_field() {
 }
 
 #[test]
-fn successor_is_elected_after_old_leader_stops_its_command() {
+fn leader_hands_over_only_after_its_child_process_exits() {
     let all = script(
         "nodes 3 quorum=on\ndeliver all\nelapse 500\ndeliver all\nexpect 3 state=leader\nresign 2\nended 3\nresign 3\n\
          expect 3 state=leaving\nended 3\ndeliver all\nexpect 1 leader=n2\nexpect 2 state=leader term=2\ncrash 2\nresign 2\n",
@@ -98,7 +98,7 @@ fn vote_is_not_sent_before_it_is_on_disk() {
 }
 
 #[test]
-fn simulator_detects_two_leaders_if_wiped_node_votes_again() {
+fn simulator_detects_split_brain_after_node_loses_its_disk() {
     let text = "nodes 3 quorum=on\nelapse 500 3\ndeliver 3 1 election\ndeliver 1 3 willing\ndeliver 3 1 claim\ndeliver 1 3 promise\n\
         expect 3 state=leader term=1\nwipe 1\nelapse 500 2\ndeliver 2 1 election\ndeliver 1 2 willing\nfire 2 silence\n\
         deliver 2 1 claim\ndeliver 1 2 promise\n";

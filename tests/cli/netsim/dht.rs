@@ -12,7 +12,7 @@ fn script(text: &str) -> ProcessResult {
 }
 
 #[test]
-fn network_measurement_is_deterministic() {
+fn simulated_lookups_give_same_figures_on_every_run() {
     let measure = || {
         let result = sim(&["dht", "--nodes", "60", "--dead", "0.3", "--lookups", "20", "--json"]).expect(0);
         let mut figures: Value = serde_json::from_str(&result.stdout).unwrap();
@@ -49,7 +49,7 @@ fn unusable_node_count_is_rejected() {
 }
 
 #[test]
-fn get_returns_latest_value_after_writer_crashes() {
+fn lookup_returns_latest_value_after_writer_crashes() {
     let text = "nodes 5 5:manner=read-only\nrun 5000\nput 2 fruit apple\nrun 2000\nput 3 fruit pear\nrun 2000\ncrash 3\n\
         get 5 fruit\nget 4 nothing\nrun 12000\nexpect 5 got=pear state=joined\nexpect 4 got=nothing keeps=fruit\nstate 3\n";
     let all = json_lines(&script(text).expect(0));

@@ -46,7 +46,7 @@ fn picture_can_start_at_given_script_line() {
 }
 
 #[test]
-fn picture_has_notice_if_trace_is_truncated() {
+fn picture_says_if_part_of_trace_is_left_out() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().join("run.jsonl").to_str().unwrap().to_owned();
     sim(&["raft", "--seed", "5", "--until", "30s", "--trace", &path]).expect(0);
@@ -108,7 +108,7 @@ fn wiped_node_is_drawn_as_follower_in_term_0() {
 }
 
 #[test]
-fn legend_explains_numbers_and_counts_messages() {
+fn legend_explains_symbols_in_picture() {
     let svg = picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\n", &[]);
     for part in [
         "votes it has, with its own",
@@ -160,7 +160,7 @@ fn colour_theme_follows_browser_setting_by_default() {
 }
 
 #[test]
-fn one_box_surrounds_group_of_isolated_nodes() {
+fn isolated_nodes_are_drawn_in_one_box() {
     let svg = picture("nodes 5\nisolate 1 2\nfire 1 election\nheal\nisolate 4\nelapse 1\n", &[]);
     for part in ["cut off: n1, n2<", "cut off: n4<"] {
         assert!(svg.contains(part), "no {part} in:\n{svg}");
@@ -183,7 +183,7 @@ fn picture_shows_busiest_period_if_trace_has_no_faults() {
 }
 
 #[test]
-fn names_from_unknown_protocol_are_drawn_unchanged() {
+fn picture_uses_names_from_trace_if_protocol_is_unknown() {
     let svg = picture_of_trace(
         r#"{"event":"start","id":1,"time_us":0}
 {"event":"start","id":2,"time_us":0}
@@ -305,7 +305,7 @@ fn invalid_trace_file_is_rejected() {
 }
 
 #[test]
-fn heartbeats_without_effect_are_hidden_by_default() {
+fn routine_heartbeats_are_hidden_by_default() {
     let beats = "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\nfire 1 heartbeat\ndeliver all\n\
         fire 1 heartbeat\ndeliver all\n";
     let (few, all) = (picture(beats, &[]), picture(beats, &["--heartbeats"]));
@@ -326,7 +326,7 @@ fn only_committed_write_is_drawn_as_acknowledged() {
 }
 
 #[test]
-fn pictures_fit_a_page_of_900_pixels() {
+fn example_picture_is_at_most_900_pixels_wide() {
     let script = |name: &str| fs::read_to_string(format!("{}/docs/{name}.netsim", env!("CARGO_MANIFEST_DIR"))).unwrap();
     let svg = picture(&script("raft-repair"), &[]);
     let width = svg.split(" width=\"").nth(1).and_then(|rest| rest.split('"').next()).unwrap();
@@ -334,7 +334,7 @@ fn pictures_fit_a_page_of_900_pixels() {
 }
 
 #[test]
-fn html_page_contains_picture_and_events_of_each_step() {
+fn html_output_lists_events_of_each_step() {
     let page =
         picture("nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 </script>\ndeliver all\n", &["--html"]);
     assert!(page.starts_with("<!doctype html>") && page.contains("<svg ") && !page.contains("{data}"), "{page}");
@@ -353,7 +353,7 @@ fn html_page_contains_picture_and_events_of_each_step() {
 }
 
 #[test]
-fn entry_is_drawn_as_committed_if_commit_precedes_picture() {
+fn picture_shows_commits_from_before_its_time_range() {
     let script =
         "nodes 3 prevote=off\nfire 1 election\ndeliver all\npropose 1 x\ndeliver all\ncrash 1\nfire 2 election\n";
     let svg = picture(script, &["--from", "6"]);
