@@ -75,7 +75,7 @@ impl State {
         self.look_up(directory, path.name())?.ok_or(Errno::NOENT)
     }
 
-    /// Returns true if each component of `path` has exactly this spelling on the disk.
+    /// Returns true if `path` matches the names on the disk byte for byte, including their case.
     pub(super) fn has_spelling(&self, path: &RelPath) -> bool {
         let Some(parent) = path.parent() else { return true };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);
@@ -85,7 +85,7 @@ impl State {
         names.is_ok_and(is_listed) && self.has_spelling(&parent)
     }
 
-    /// Returns `path` with each existing component spelled as on the disk.
+    /// Returns `path` with the case and Unicode form that its existing components have on the disk.
     pub(super) fn spelled(&self, path: &RelPath) -> RelPath {
         let Some(parent) = path.parent() else { return path.clone() };
         let names = self.find(&parent).map(|directory| &self.node(directory).names);

@@ -1,7 +1,7 @@
 //! A storm is a simulated run in which users make random changes while connections break, peers are killed or lose power, and disks fail.
 //!
-//! After the faults end, all peers must have the same files and become idle. A saved content may be missing only if a user had it on the
-//! disk and replaced or deleted it. No file may have a content that no user saved.
+//! After the faults end, all peers must have the same files and become idle. Data that a user saved may be missing only if a user overwrote
+//! or deleted it. No file may contain data that no user saved.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -40,7 +40,7 @@ const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FUL
 
 /// The paths that users change. Some of them collide on a disk that ignores case.
 const NAMES: [&str; 10] = ["a", "b", "d", "d/a", "d/b", "d/e/a", "d/e", "A", "D/b", "ä"];
-/// The mount point of a second file system on the first peer. Only the user of that peer changes the files on it.
+/// The mount point of a second file system on the first peer. The other peers' users never change files below it.
 const MOUNTED: &str = "m";
 const ON_MOUNTED: [&str; 2] = ["m/a", "m/b"];
 /// The paths in `.sync` at which errors can be injected.
@@ -58,7 +58,7 @@ const DAY: i64 = 86_400_000_000_000;
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
-    /// Number of contents that users saved.
+    /// Number of times that users saved a file.
     pub saved: u64,
     /// Number of saves that happened between two disk calls of a peer.
     pub between: u64,
@@ -110,7 +110,7 @@ pub struct Storm {
     /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
-    /// A device that reused an event sequence number although no backup was restored. Such a device fails the test.
+    /// A device that reused an event sequence number in a run without any backup restore. If set, the test fails.
     forked_device: Option<DeviceId>,
     last_incarnation: u64,
 }
@@ -314,8 +314,8 @@ impl Storm {
         true
     }
 
-    /// Kills a peer repeatedly, each time just after it has published a change, so its index may be out of date. The user edits files
-    /// between the kills.
+    /// Repeatedly kills a peer just after it has published a change, when its index may still be out of date. The user edits files between
+    /// the kills.
     fn crash_loop(&mut self, peer: usize) {
         for _ in 0..2 + self.random_below(3) {
             self.collect_notices_and_saves(); // record the completed saves first, because the next edits may delete their files
@@ -325,7 +325,7 @@ impl Storm {
             if self.random_below(2) == 0 {
                 self.net.connect_all();
             }
-            self.collect_notices_and_saves(); // clears the notices, so that only new changes end the wait below
+            self.collect_notices_and_saves(); // drop old notices, so that `run_until` waits for a newly published change
             self.net.run_until(Duration::from_secs(3), |net| net.has_published(peer));
             for _ in 0..self.random_below(4) {
                 self.net.step();
@@ -346,7 +346,8 @@ impl Storm {
         }
     }
 
-    /// Restores the directory of a peer from a backup. Contents that only this disk had may be lost, because the user chose to restore.
+    /// Restores the directory of a peer from a backup. Losing data that existed only on this disk is allowed, because the user chose to
+    /// restore.
     fn restore(&mut self, peer: usize, backup: &Backup, had_lost_power: bool) {
         self.net.stop(peer, false);
         let others: BTreeSet<_> = (0..self.net.peers.len())
@@ -354,9 +355,9 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // Only contents that exist solely on other disks must survive. If this disk has a content too, its other copies may be obsolete.
+        // The restore may destroy any file content on this disk, even if other disks have it too, because their copies may be obsolete.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
-        // Make the other disks durable, or else a later power failure could destroy the only remaining copy of a content.
+        // Flush all disks, so that a later power failure cannot destroy the only remaining copy of a file.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
         let is_elsewhere = self.random_below(2) == 0;
         let lost_power = self.random_below(2) == 0;
@@ -558,13 +559,13 @@ impl Storm {
             }
         }
         let trees: Vec<_> = self.net.peers.iter().map(|peer| peer.tree(&RelPath::root())).collect();
-        // A peer may legitimately wait forever for a content. This happens if a user deleted the only copy and a power failure lost the
-        // delete event.
+        // A peer may legitimately wait forever for a file's data. This happens if a user deleted the only copy, and a power failure then
+        // lost the record of that deletion.
         let waiting_paths =
             |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // Peers never write remote changes to a file system mounted inside their directory. Only restoring a backup causes such changes.
+        // Peers never apply remote changes inside a mount point. Such changes occur only after a backup has been restored.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
         // A peer may legitimately lack a path for two reasons. Its disk ignores case and has a colliding name, or its disk would normalise

@@ -19,7 +19,7 @@ const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
-    /// True if the disk is full. The clean-up then removes the oldest versions until the version store has half its size.
+    /// True if the disk is full. The clean-up then removes the oldest file versions until it has freed half of the version store.
     is_disk_full: bool,
     phase: Phase,
     removed: usize,

@@ -1,8 +1,8 @@
-//! Copies of the current files, which become old versions when the user changes or deletes the files.
+//! Tracks backup copies of the current files. When the user changes or deletes a file, its backup copy is kept as the old version.
 //!
-//! Without a copy, only other peers would have the old version of a locally changed file. The copies are stored in `.sync/copies`, named by
-//! content id, and move to the version store when no file has their content any more. They are flushed to disk, because a copy damaged by a
-//! power failure would be mistaken for a file that a program had modified.
+//! Without a backup copy, only other peers would have the old version of a locally changed file. The copies are stored in `.sync/copies`
+//! and named by content id. A copy moves to the version store once no file has its content. Copies are flushed to disk, because damage from
+//! a power failure would look like a program's write to the file.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -11,7 +11,7 @@ use super::index::Index;
 use crate::folder::{FileSystem, copied};
 use crate::merge::ContentId;
 
-/// Selects which files the engine copies in advance, so that local edits can be undone.
+/// Policy for making backup copies of the current files, so that later local edits can be undone.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Copies {
     /// Keep the existing copies, but make no new copies.
@@ -29,15 +29,15 @@ pub enum Copies {
 pub(super) struct OwnCopies {
     pub(super) policy: Copies,
     pub(super) contents: BTreeSet<ContentId>,
-    /// Contents that could not be copied.
+    /// Ids of the file contents for which making a backup copy failed.
     pub(super) skipped: BTreeSet<ContentId>,
-    /// Version of the index when copying last finished. No file needs a copy until the index changes.
+    /// Version of the index when the last round of backup copies finished. No new copies are needed until the index changes.
     pub(super) complete_at_version: Option<u64>,
     /// True if at least one file has been copied since the engine started.
     pub(super) has_copied: bool,
     /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
-    /// Total size of the copies that became old versions since the version store was last cleaned.
+    /// Total size of the backup copies that have moved to the version store since its last clean-up.
     pub(super) retired_bytes: u64,
 }
 

@@ -1,7 +1,7 @@
 //! Protects against accidental mass deletion.
 //!
-//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. The deletion is then held until the user
-//! confirms it. A held local deletion is not published, and a held deletion by a peer is not installed.
+//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. Until the user confirms such a deletion,
+//! the engine neither sends it to peers nor, if it came from a peer, applies it locally.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -32,8 +32,8 @@ pub(super) struct Deletes {
     pub(super) confirmed: BTreeSet<RelPath>,
     /// Number of files that may still be deleted without confirmation.
     ///
-    /// The allowance is a count and not a flag, because a permanent flag (in a service file, for example) would also permit every later
-    /// mistake.
+    /// This is a count because a simple flag could be left on permanently (in a service file, for example), and would then permit every
+    /// later accidental deletion.
     allowance: usize,
 }
 
@@ -47,8 +47,9 @@ impl Deletes {
         self.confirmed.extend(self.held.iter().cloned());
     }
 
-    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion. If
-    /// `was_held` is true, the deletion was held before and stays held, even if many files were added since.
+    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion.
+    /// `was_held` is true if the deletion already awaits confirmation. It then still needs confirmation, even if many files were added
+    /// since.
     ///
     /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
     pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {
@@ -60,7 +61,7 @@ impl Deletes {
         if !is_mass || unconfirmed == 0 || mutant!("sync_deletes_everything_unasked") {
             return Verdict::Delete;
         }
-        // Local and remote deletions both reduce `allowance`, although they are checked separately.
+        // Local and remote deletions share one budget of files that may be deleted without confirmation.
         if let Some(left) = self.allowance.checked_sub(unconfirmed) {
             self.allowance = left;
             self.confirmed.extend(deleted.iter().cloned());
@@ -99,7 +100,7 @@ mod tests {
     }
 
     #[test]
-    fn deletions_within_a_minute_count_together() {
+    fn deletions_add_up_within_one_minute() {
         let mut deletes = Deletes::default();
         deletes.record(Time::ZERO, 20);
         let later = Time::ZERO + (WINDOW - Duration::from_millis(1));
@@ -108,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn deletion_needs_confirmation_if_it_exceeds_the_allowed_count() {
+    fn deletion_above_user_limit_needs_confirmation() {
         let mut deletes = Deletes::default();
         deletes.allow(25);
         assert_eq!(deletes.judge(Time::ZERO, &files(0..20), 20, false), Verdict::Delete);

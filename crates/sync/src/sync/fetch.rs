@@ -1,7 +1,7 @@
 //! Obtains file contents from other local files, from the store of old versions, or from peers.
 //!
-//! A small content arrives in one message. A large content is assembled from chunks in a temporary file. Chunks are copied from the
-//! previous version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
+//! A small file arrives in one message. A large file is assembled from chunks in a temporary file. Chunks are copied from the previous
+//! version or from the store where possible, and only the rest is downloaded. Downloaded chunks survive a disconnect or a crash.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -19,9 +19,9 @@ use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
-/// Number of bytes of a large file that the engine looks up in local data before it does other work.
+/// Number of bytes of a large file that the engine tries to copy from local files before it yields to other work.
 const BYTES_PER_STEP: u64 = 16 << 20;
-/// Maximum number of requested bytes in flight per peer. The peer must have enough to send until the next request arrives.
+/// Maximum number of requested bytes in flight per peer. It is large enough to keep the peer busy until the next request arrives.
 const WINDOW: u64 = 8 << 20;
 /// Maximum number of small files that are buffered in memory. Beyond this limit, unrequested files from peers are dropped.
 const MAX_BUFFERED: usize = 4096;
@@ -45,7 +45,7 @@ pub(super) struct Fetches<F: FileSystem> {
     /// Paths whose content no connected peer could provide in two consecutive attempts.
     pub(super) unavailable: BTreeSet<RelPath>,
     large: BTreeMap<ContentId, Assembly<F>>,
-    /// The temporary file of each large content whose download is complete.
+    /// The temporary file of each completed large download.
     complete: BTreeMap<ContentId, RelPath>,
 }
 
@@ -58,17 +58,17 @@ impl<F: FileSystem> Fetches<F> {
         self.waiting.contains_key(&content)
     }
 
-    /// Drops a failed request for a content that no path needs any more.
+    /// Drops a failed request for file content that is no longer needed.
     pub(super) fn drop_request(&mut self, content: ContentId) {
         self.in_flight.remove(&content);
     }
 
-    /// Returns true if the content was fetched but is not installed yet.
+    /// Returns true if the content has been downloaded but has not reached its final path yet.
     pub(super) fn has(&self, content: ContentId) -> bool {
         self.buffered.contains_key(&content) || self.complete.contains_key(&content)
     }
 
-    /// Returns the number of bytes of a large content that are still missing, or `None` if its download has not started.
+    /// Returns the number of bytes that a large download still lacks, or `None` if the download has not started.
     pub(super) fn remaining_bytes(&self, content: ContentId) -> Option<u64> {
         let assembly = self.large.get(&content)?;
         assembly.manifest.as_ref()?;
@@ -124,7 +124,7 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Requests a small file from one peer. Does nothing if the request is in flight, or if a peer is sending files unrequested.
+    /// Requests a small file from one peer. Does nothing if the file is already requested, or while a peer is pushing files on its own.
     fn request_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
         if self.in_flight.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
@@ -189,7 +189,7 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Drops the unused file contents from the receive buffer, unless a peer is still sending such contents.
+    /// Clears the receive buffer, unless a peer is still pushing files without a request.
     pub(super) fn clear_buffer(&mut self, shared: &mut Shared<F>) {
         if shared.peers.values().all(|peer| !peer.contents_follow) {
             self.buffered.clear();
@@ -215,7 +215,7 @@ impl<F: FileSystem> Fetches<F> {
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
-            // The peer sent a difference from a manifest that has since been removed locally, so request the full manifest.
+            // The peer sent a delta against a chunk list that this node has since removed, so request the full chunk list.
             if let Some(assembly) = self.large.get_mut(&content) {
                 (assembly.basis, assembly.manifest_from) = (None, None);
             }
@@ -323,7 +323,8 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, 0)?;
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
-                // A second write in the same clock tick leaves the timestamp unchanged, so verify a recently written file by its hash.
+                // The source file may have been written again without a change of its timestamp. If it was written recently, verify the
+                // copy by its hash.
                 if is_same(&file) && (!is_racy || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
@@ -450,11 +451,12 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // If the source file was indexed just after a write, its timestamp may hide a second write. Verify the chunk by its hash.
+                // If the source file was indexed just after a write, it may have changed again with the same timestamp. Verify the chunk by
+                // its hash.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
                     assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next
-                    assembly.dirty_len = assembly.size; // the range holds bad data, so later chunks of zeros cannot be left as holes
+                    assembly.dirty_len = assembly.size; // the file contains bad data, so all-zero chunks must be written explicitly
                     continue;
                 }
                 copied.push((chunk, range));
@@ -476,7 +478,7 @@ impl<F: FileSystem> Fetches<F> {
             copied.into_iter().for_each(|(chunk, range)| assembly.want(chunk, range));
             assembly.basis_ranges.clear();
             assembly.basis = None;
-            assembly.dirty_len = assembly.size; // the file holds bad data, so chunks of zeros cannot be left as holes
+            assembly.dirty_len = assembly.size; // the file contains bad data, so all-zero chunks must be written explicitly
             shared.touch(path);
         }
         self.flush_if_due(shared, assembly)
@@ -552,7 +554,7 @@ impl<F: FileSystem> Fetches<F> {
                     assembly.manifest.as_ref().filter(|_| assembly.unchecked.is_empty() && assembly.wanted.is_empty());
                 if let Some(manifest) = complete {
                     shared.disk.sync(&assembly.file)?;
-                    shared.store.put_manifest(&shared.disk, manifest)?; // store the manifest only now, because the chunks have confirmed it
+                    shared.store.put_manifest(&shared.disk, manifest)?; // store the chunk list only after the download has proved it correct
                 }
                 Ok((did_something, complete.is_some()))
             });
@@ -587,13 +589,13 @@ impl<F: FileSystem> Fetches<F> {
     ) -> io::Result<Option<RelPath>> {
         let Entry::File { content, size, mtime, mode } = entry else { return Ok(None) };
         if let Some(complete) = self.complete.remove(content) {
-            let temp = shared.new_temp(); // free the name for another download of the same content
+            let temp = shared.new_temp(); // rename the file, so that another download of the same content can use its name
             shared.disk.rename_new(&complete, &temp)?;
             shared.disk.set_mtime(&temp, *mtime)?;
             return Ok(Some(temp));
         }
         if *size > WHOLE && is_staged {
-            self.wait_for(path, *content); // wait until the other path is installed, and then copy its file
+            self.wait_for(path, *content); // another path is about to get the same content, so wait and copy that file
             return Ok(None);
         }
         let bytes = match self.buffered.get(content) {

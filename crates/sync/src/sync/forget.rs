@@ -46,8 +46,8 @@ impl<F: FileSystem> Engine<F> {
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
-    /// Removes the contents covered by `forget` from the version store and from the downloads. If an existing file still has such a
-    /// content, the content is kept until that file is deleted.
+    /// Removes file contents that a user erased with the `forget` command from the version store and the downloads. Content that an
+    /// existing file still has is kept until that file is deleted.
     pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());

@@ -32,8 +32,8 @@ pub(super) struct Installer {
     pub(super) available: Vec<Available>,
     /// Old files that could not be moved to the version store, as (temporary path, original path, index entry, new content).
     unstored: Vec<(RelPath, RelPath, IndexEntry, Option<ContentId>)>,
-    /// Directories whose names this file system would alter. Creating them is not retried, because each attempt would cause a file change
-    /// notification, and thus another attempt.
+    /// Directories that cannot be created because this file system would alter their names. The engine does not retry, because each attempt
+    /// triggers a file change notification and so would start an endless loop.
     unstorable: BTreeSet<RelPath>,
     /// Time at which the engine renamed a file to each path. It distinguishes the engine's own renames from the user's changes.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
@@ -106,7 +106,7 @@ impl Installer {
                 if moved.on_disk.entry != *entry
                     && let Err(error) = self.set_attributes(shared, &temp, entry)
                 {
-                    self.rename(shared, &temp, from)?; // undo the move; another user may own the file
+                    self.rename(shared, &temp, from)?; // undo the move; setting attributes fails if another user owns the file
                     return Err(error);
                 }
                 shared.index.remove(from);
@@ -256,8 +256,8 @@ impl Installer {
         done
     }
 
-    /// Moves a new file back to `temp` after its installation was undone. If a program has opened the file for writing in the meantime,
-    /// moves the file to the version store instead, so that the write is not lost.
+    /// Moves a downloaded file back to `temp` after the swap with the old file was undone. If a program has meanwhile opened the downloaded
+    /// file for writing, moves it to the version store instead, so that the write is not lost.
     fn restage<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -342,7 +342,7 @@ impl Installer {
             path.join(name).is_ok_and(|path| !shared.rules.is_ignored(&path, is_directory))
         };
         if names.iter().any(is_synchronised) {
-            shared.todo.listings.insert(path.clone()); // the directory itself is checked shortly afterwards
+            shared.todo.listings.insert(path.clone()); // scan the new files first; the deletion is retried later
             return Ok(StepOutcome::Deferred);
         }
         if shared.history.tree().at(path).is_some() {
@@ -371,8 +371,8 @@ impl Installer {
         }
     }
 
-    /// Adds a newly installed entry to the index, and notifies the user. `ready` is the file's metadata before the rename. If the metadata
-    /// has changed since, a program has already written to the file.
+    /// Adds a newly installed entry to the index, and notifies the user. `ready` is the file's metadata before it was renamed into place.
+    /// It is used to detect whether a program has written to the file since.
     fn record_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,

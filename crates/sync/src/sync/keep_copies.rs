@@ -1,4 +1,4 @@
-//! Makes copies of the current files. When a file is changed or deleted, its copy is kept as the old version.
+//! Makes backup copies of the current files. When a file is changed or deleted, its copy is kept as the old version.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -19,7 +19,7 @@ const MAX_FULL_COPY_SIZE: u64 = 1 << 30;
 /// After this many failed copies without any success, the file system is assumed not to support reflinks.
 const MAX_FAILURES: usize = 10;
 
-/// Moves the copies of changed and deleted files to the version store. Returns their content ids.
+/// Moves the backup copies of changed and deleted files to the version store. Returns their content ids.
 pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
     let mut stored = Vec::new();
     for content in shared.index.take_replaced() {
@@ -30,7 +30,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
                 shared.copies.retired_bytes += bytes;
-                shared.has_to_forget = true; // `forget` may require this content to be erased
+                shared.has_to_forget = true; // an earlier `forget` command may require this content to be erased
                 stored.push(content);
             }
             Err(error) => {
@@ -54,7 +54,7 @@ fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::
     Ok(stat.size)
 }
 
-/// Copies some files. Returns false if there is nothing left to copy.
+/// Makes backup copies of a limited number of files. Returns false if there is nothing left to copy.
 pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool> {
     let (wanted, version) = (shared.copies.policy, shared.index.version());
     if wanted == Copies::Never {
@@ -102,7 +102,7 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
     Ok(true)
 }
 
-/// Returns the next files that need a copy, and true if no more files remain.
+/// Returns the next files that need a backup copy. The flag is true if these are the last such files.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let takes_space = shared.copies.policy == Copies::Always;
@@ -172,7 +172,7 @@ fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
-/// Frees space on a full disk by removing the copies of unchanged files, unless they are reflinks. Returns true if any was removed.
+/// Frees space on a full disk by removing the backup copies of unchanged files, except reflinks. Returns true if it removed a copy.
 pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let has_removed = shared.copies.uses_space() && remove_unneeded(shared);
     if has_removed {
@@ -181,7 +181,7 @@ pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     has_removed
 }
 
-/// Removes the copies of unchanged files. Other copies are kept, because they may be the only source of an old version.
+/// Removes the backup copies of unchanged files. The copy of a changed file is kept, because it may be the only source of the old version.
 fn remove_unneeded<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let is_there = |path| matches!(shared.entry_if_unchanged(path), Ok(Some(_)));
     let is_unneeded = |content: &&ContentId| shared.index.with_content(**content).any(is_there);

@@ -6,7 +6,7 @@ use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Returns the state to record in the index if a crash caused the scanned entry. Returns `None` if the user made the change.
+/// Returns the state to record in the index if the scanned entry is the result of a crash. Returns `None` if it is a change by the user.
 pub(super) fn crash_leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,

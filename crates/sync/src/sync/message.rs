@@ -14,13 +14,14 @@ const MIN_COMPRESSED_BATCH: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Summary of the sender's events, sent after connecting or after a gap. The receiver responds with the events that the sender lacks.
+    /// Summary of the events that the sender has. Sent after connecting, or when the sender detects missing events. The receiver responds
+    /// with the events that the sender lacks.
     Known(Known),
     /// A batch of events, in the same format as in the event log on disk.
     Batch {
         /// The event lines and their signature.
         text: Bytes,
-        /// True if the small files of these events follow without a request. [`Message::Followed`] marks their end.
+        /// True if the contents of the small files in this batch are sent next, without a request. [`Message::Followed`] marks their end.
         contents_follow: bool,
     },
     /// Marks the end of the unrequested file contents that follow a `Batch` message.
@@ -29,20 +30,20 @@ pub enum Message {
     GetContent(ContentId),
     /// The content of a small file.
     Content(Bytes),
-    /// Requests the manifest (the list of chunks) of a large content.
+    /// Requests the manifest (the list of chunks) of a large file.
     GetManifest {
         content: ContentId,
         /// An older version that the requester has. The response then contains only the difference from this version.
         like: Option<ContentId>,
     },
-    /// The manifest (the list of chunks) of a large content.
+    /// The manifest (the list of chunks) of a large file.
     Manifest {
         content: ContentId,
         /// The version on which `difference` is based. `None` means an empty manifest.
         like: Option<ContentId>,
         difference: Difference,
     },
-    /// Requests one chunk of a large content.
+    /// Requests one chunk of a large file.
     GetChunk {
         /// The content that contains the chunk. The receiver uses it to find the file.
         content: ContentId,
@@ -55,7 +56,7 @@ pub enum Message {
     /// Error response: the sender does not have the requested content.
     Lacking(ContentId),
     /// Reports that the sender is idle. The value is a digest of the sender's events, so peers with the same events send the same value. A
-    /// sender that could not apply all events to its disk hashes the digest once more.
+    /// sender that could not apply all events to its disk sends a deliberately different digest.
     Settled(EventId),
 }
 

@@ -113,7 +113,7 @@ pub struct Engine<F: FileSystem> {
     replaced_check_at: Time,
     /// When to remove expired entries from the maps of recently changed files.
     prune_at: Time,
-    /// True if the user's confirmation of deletions expires when the current scan ends.
+    /// True if the user's permission to delete many files applies only to the current scan.
     allowance_ends_with_scan: bool,
     is_idle: bool,
     /// The index version and the number of event batches at the last [`Notice::Idle`].
@@ -233,12 +233,12 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Sets how long old versions are kept. If the limits are low, the local user must also confirm mass deletions made by peers.
+    /// Sets how long old file versions are kept. With a short retention or little space, mass deletions by peers need local confirmation.
     pub const fn keep_old_versions(&mut self, keep: Keep) {
         self.shared.keep = keep;
     }
 
-    /// Selects which files the engine copies in advance. A copy becomes the old version when the user changes or deletes the file.
+    /// Sets the policy for making backup copies of the current files, so that later local edits and deletions can be undone.
     pub const fn keep_copies(&mut self, wanted: Copies) {
         self.shared.copies.policy = wanted;
     }
@@ -304,7 +304,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(has_published)
     }
 
-    /// Moves the copies of changed and deleted files to the version store, and retries the paths that need their content.
+    /// Moves the backup copies of changed and deleted files to the version store, and retries the updates that need their content.
     pub(super) fn retire_copies(&mut self) {
         let stored = keep_copies::retire(&mut self.shared);
         self.installer.available.extend(stored.into_iter().map(Available::Stored));
@@ -316,8 +316,8 @@ impl<F: FileSystem> Engine<F> {
         self.shared.has_new_rules = true;
     }
 
-    /// Reloads the ignore rules and starts a full scan. Ignored files stay unchanged on all peers. If a file stops being ignored and is
-    /// missing locally, the engine fetches the file and does not treat it as deleted.
+    /// Reloads the ignore rules and starts a full scan. Ignored files stay unchanged on all peers. A missing file that is no longer ignored
+    /// is downloaded instead of being treated as deleted.
     fn read_rules(&mut self) -> io::Result<()> {
         match IgnoreRules::read(&self.shared.disk) {
             Ok((rules, bad)) => {
@@ -424,7 +424,7 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // Merge permission changes only while in sync with a peer. Otherwise, the merge could miss a later change of the same files.
+        // Merge permission changes only while in sync with a peer, because a later change of the same files may not have arrived yet.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
@@ -432,8 +432,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes index entries for paths that have been unreadable since a power failure, because they may have lost data. Once such a path
-    /// is readable again, its state neither deletes nor overwrites the file on other peers.
+    /// Removes paths from the index if they have been unreadable since a power failure. Such files may be damaged or lost, and must not
+    /// overwrite or delete the peers' copies when they become readable again.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -574,7 +574,7 @@ impl<F: FileSystem> Engine<F> {
 }
 
 /// Returns true if this device has written events, but none under its current directory id (`author.incarnation`). This happens if the
-/// directory was copied or restored, or if another copy had more events.
+/// directory was copied or restored, or if it switched ids because another copy used the same id.
 fn has_only_other_incarnations(history: &History, author: Author) -> bool {
     history.tip(author).is_none() && history.events().any(|event| event.author.device == author.device)
 }

@@ -16,7 +16,8 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of rejected event sequences per peer. A correct device has one sequence, plus one each time it is copied or restored.
+/// Maximum number of rejected event chains that are tracked per peer. A well-behaved device starts a new chain only when its directory is
+/// copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
 /// Time to wait for a response from a peer, which may be suspended. Afterwards, the open requests go to other peers.
@@ -45,7 +46,7 @@ pub(super) struct Peer {
     in_flight: BTreeSet<ContentId>,
     /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
     chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
-    /// Time from which `RESPONSE_TIMEOUT` is measured. It is reset by each message from the peer, and by a request if none was open.
+    /// Start of the current response timeout: the time of the peer's last message, or of the first request after an idle period.
     last_activity: Time,
     /// Digest from the peer's last `Message::Settled`.
     pub(super) settled: Option<EventId>,
@@ -55,7 +56,7 @@ pub(super) struct Peer {
     pub(super) last_sent_digest: Option<(EventId, u64)>,
 }
 
-/// An item in the ordered queue of data that is pushed to a peer.
+/// An item in the queue of data that is sent to a peer in order and without a request.
 pub(super) enum Push {
     Batch {
         number: usize,
@@ -78,7 +79,7 @@ impl Peer {
         // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
             self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
-            self.rejected_chains.clear(); // the peer responds by sending the rejected events again
+            self.rejected_chains.clear(); // the peer will resend the rejected events in response to this message
         }
         self.priority_queue.push_back(message);
     }
@@ -122,8 +123,8 @@ impl Peer {
         self.in_flight.remove(&content);
     }
 
-    /// Records that a chunk has arrived. If the chunk has the wrong hash, returns the content id of the file, because the peer's copy is
-    /// damaged.
+    /// Records that a chunk has arrived. If the chunk has the wrong hash, the peer's copy of the file is damaged, and the method returns
+    /// that file's content id.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }

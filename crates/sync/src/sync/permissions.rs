@@ -9,8 +9,8 @@ use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Event, RelPath};
 
-/// Returns changes that merge a `chmod` with a concurrent edit, where this device made one of the two. The caller must first have received
-/// all later changes of these files, or the merge could bring back a deleted file.
+/// Returns changes that merge a `chmod` with a concurrent edit, if this device made one of the two. Call this only after all later changes
+/// of these files have arrived, because the merge could otherwise bring back a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
     paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
@@ -47,8 +47,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // Search the earlier versions, because the editing peer may have saved several times. Stop at an edit that replaced versions with
-    // different contents. The edit derives from only one of these versions, and the others must stay as conflict copies.
+    // Search the history of the edit for the version that the `chmod` changed, because the file may have been saved several times. Give up
+    // at an edit that resolved a conflict, because the losing versions must stay as conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

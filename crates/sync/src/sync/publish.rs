@@ -65,7 +65,7 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
         // Skip events that the event log lacks. An index restored from a backup can refer to such events.
         Some(known) => {
             let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
-            // If peers have meanwhile saved the same content or only changed the permissions, the edit replaces their versions too.
+            // The local edit also supersedes newer versions from peers if they have the same content as the file before the edit.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
@@ -109,7 +109,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
-            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // applying remote changes would rescan these paths at once
+            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay remote changes, because applying them would rescan the failed paths at once
             return Ok(true);
         }
     };

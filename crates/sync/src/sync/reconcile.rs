@@ -22,7 +22,7 @@ const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Maximum number of staged files that are flushed individually. For more files, flushing the whole file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 16;
 
-/// The steps that make the disk match the merged tree. Changes that arrive after planning go into the next plan.
+/// The steps that bring the disk up to date with the changes of all peers. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
 pub(super) struct Plan {
     steps: VecDeque<Step>,
@@ -138,7 +138,7 @@ impl<F: FileSystem> Engine<F> {
                 let is_hopeless = self.shared.deletes.held.contains(&path)
                     || self.shared.path_errors.get(&path).is_some_and(|failure| !failure.is_retrying);
                 if self.shared.todo.checks.contains_key(&path) || is_hopeless {
-                    self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // wait for the scheduled check
+                    self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // retry after the path has been scanned again
                 } else {
                     self.shared.recheck(path);
                 }
@@ -147,8 +147,8 @@ impl<F: FileSystem> Engine<F> {
             }
             Err(error) => {
                 if is_absent(&error) {
-                    // A parent directory is missing, so rescan the ancestors. Do not reschedule pending scans, or each retry would postpone
-                    // them.
+                    // A parent directory is missing, so rescan the ancestors. Skip those with a pending scan, because rescheduling would
+                    // postpone it.
                     let ancestors =
                         path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
@@ -169,7 +169,7 @@ impl<F: FileSystem> Engine<F> {
     /// Plans the next steps. Returns false if no path is ready.
     fn make_plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
-            self.shared.judge_held_again(); // only directories remain, which need no confirmation
+            self.shared.judge_held_again(); // no file awaits confirmation, and deleting directories needs none
         }
         self.recreate_held_directories();
         // Allow permission changes on a directory that cannot be listed, because they may make it readable.
@@ -291,8 +291,8 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // Another path has a temporary file with the same content, so take over that file. Waiting for the other path could take
-            // forever, for example after a case conflict.
+            // Take over the temporary file of another path with the same content. That path may never be installed, for example after a
+            // case conflict, so waiting for it is not safe.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -330,8 +330,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Decides whether deletions by peers need local confirmation. They need none if old versions are kept long enough, because the user
-/// already confirmed them on the deleting peer. Deletions that needed confirmation before a restart still need it.
+/// Decides whether deletions by peers need local confirmation. The user has already confirmed them on the deleting peer, so this is enough
+/// if old versions are kept for long. Deletions that awaited confirmation before a restart still need it.
 fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });

@@ -79,8 +79,8 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
                 && (is_in_store(shared, path, &known).unwrap_or(true)
                     || is_moved(shared, path, &known, &unfinished, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
-                // Either the engine did not replace this file, or the user edited it just before the engine replaced it. In the second
-                // case, the user has seen both versions.
+                // The user's file was not replaced, or the replacement was undone because the user had just edited it. If it was briefly
+                // replaced, the next edit supersedes both the old and the new version.
                 let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
                 let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
                 let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
@@ -98,14 +98,14 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             // The new version reached the disk before the crash, so any later local change is based on that version.
             shared.index.put(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
-            shared.recheck(path.clone()); // a directory scan misses the deletion if the parent is not in the index
+            shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
             continue;
         }
         shared.recovery.old_paths.entry(path.clone()).or_insert(base);
     }
 }
 
-/// Adds this device's latest events to the index, which may have missed them in the crash. These events describe the local files.
+/// Replays this device's latest events into the index, because the crash may have happened before the index was saved.
 fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     let indexed_events = shared
         .index
@@ -119,17 +119,17 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         }
         shared.todo.wanted.insert(path.clone());
         shared.index.unfinished.remove(&path);
-        let Some(entry) = entry else { continue }; // after a deletion, any file at the path is new
+        let Some(entry) = entry else { continue }; // the event is a deletion, so the path gets no index entry
         let on_disk = OnDisk { entry, base: vec![id] };
         shared
             .index
             .put(path.clone(), IndexEntry { on_disk, stamp: None, is_racy: true, is_unflushed: true, is_held: false });
-        shared.recheck(path); // a directory scan misses the deletion if the parent is not in the index
+        shared.recheck(path); // check the path directly, because a scan misses deletions in unindexed directories
     }
 }
 
-/// Returns true if the indexed version of a file is in the version store, which shows that the engine replaced or deleted the file. For a
-/// large file, only the chunks that newer versions lack have to be stored.
+/// Returns true if the indexed version of a file is in the version store, which proves that the engine replaced or deleted the file. For a
+/// large file, ignores the chunks that it shares with newer versions.
 fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;

@@ -1,4 +1,4 @@
-//! Restores old versions of files. Also publishes writes that programs make to open files after the engine has replaced them.
+//! Restores old versions of files. Also publishes late writes, which a program makes to an open file that the engine has already replaced.
 //!
 //! A restore is published as an ordinary change, which all peers apply. The engine therefore first obtains the old content, either from the
 //! local version store or from a peer.
@@ -114,8 +114,8 @@ impl<F: FileSystem> Engine<F> {
         self.shared.late.suspects.insert(content);
     }
 
-    /// Publishes writes to files that were already replaced or deleted. Each write becomes a change of the version that the program had
-    /// open, as if another device had made it. Returns false if there are no such writes.
+    /// Publishes writes to open files that the engine had already replaced or deleted. Each write is treated like a concurrent edit by
+    /// another device. Returns false if there are no such writes.
     pub(super) fn publish_late_writes(&mut self) -> io::Result<bool> {
         let mut some = std::mem::take(&mut self.shared.late.suspects);
         if let Some(next) = some.iter().nth(LATE_CHECKS_PER_STEP).copied() {

@@ -25,7 +25,7 @@ const NO_DISK: &str = "it is on another file system than before, and its files a
                                  back. To delete them everywhere, remove the directory";
 /// Maximum time to wait for more files to disappear, so that related deletions are evaluated together.
 const DELETE_WINDOW: Duration = Duration::from_secs(2);
-/// Replaces `DELETE_WINDOW` once `MANY_MISSING` files are missing, because a mass deletion may be in progress.
+/// Maximum time to wait for more files to disappear when many are already missing, because a mass deletion may be in progress.
 const MASS_DELETE_WINDOW: Duration = Duration::from_secs(60);
 const MANY_MISSING: usize = 10;
 /// Maximum time to wait for a program to finish writing a file, because some programs never stop.
@@ -81,8 +81,8 @@ impl<F: FileSystem> Scanner<F> {
         !self.unlisted.is_empty() && path.ancestors().any(|at| self.unlisted.contains(&at))
     }
 
-    /// Detects a rename by inode. Returns the old path, the entry, and whether the content is certainly unchanged. The content is uncertain
-    /// if the file was indexed so soon after a write that a second write could have the same timestamp.
+    /// Detects a rename by inode. Returns the old path, the entry, and a flag that is true if the content is certainly unchanged. The flag
+    /// is false if the file was indexed so soon after a write that the timestamp could hide a second write.
     fn detect_rename(&self, shared: &Shared<F>, path: &RelPath, stamp: &Stamp) -> Option<(RelPath, Entry, bool)> {
         shared.index.with_inode(stamp.inode).filter(|from| *from != path).find_map(|from| {
             let known = shared.index.get(from)?;
@@ -179,7 +179,8 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // Skip a file that a program is still writing, or each directory scan would restart the wait for that program.
+                    // Skip a file that a program is still writing. Its check is already scheduled, and checking it now would reset that
+                    // deadline.
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
@@ -330,8 +331,8 @@ impl<F: FileSystem> Scanner<F> {
         self.finish_hashing(shared, hashing)
     }
 
-    /// Determines whether a scanned entry is a change by the user, and queues it for publishing if so. Other entries are only indexed:
-    /// unchanged files, files that peers already have, and leftovers from a crash.
+    /// Queues a scanned entry for publishing if the user changed it. Unchanged files, files that peers already have, and leftovers from a
+    /// crash are only added to the index.
     fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
             self.clear_path_error(shared, path);
@@ -365,15 +366,16 @@ impl<F: FileSystem> Scanner<F> {
                 );
                 return;
             }
-            // After a crash, do not publish different permissions or mtime if a power failure may have reverted them, or if they match the
-            // latest published version.
+            // During crash recovery, a changed mode or mtime is not published in two cases: a power failure may have caused the change, or
+            // the new values match the latest published version.
             if shared.is_recovering && (shared.lost_power || wanted == Some(&entry)) {
                 let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
                 self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
         } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
-            // The user overwrote a version that peers still have. Publish the change, or that version would come back as a conflict copy.
+            // The user overwrote a version that peers still have. The change must be published, so that peers do not keep that version as a
+            // conflict copy.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let on_disk = OnDisk { entry, base: tree.heads(path) };
@@ -394,8 +396,8 @@ impl<F: FileSystem> Scanner<F> {
         }
         let is_apart = shared.may_have_lost_writes();
         if !entry.is_directory() {
-            // If a file replaced a directory, the paths below it were deleted. After a power failure, those paths may instead have been
-            // lost.
+            // If a file replaced a directory, treat the directory's children as deleted. After a power failure, download them again
+            // instead, because they may have been lost.
             let below = shared.with_all_below(path).split_off(1);
             if is_apart {
                 for below in below {
@@ -552,7 +554,7 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        // An unflushed file may have been lost in the power failure and not deleted with its directory. Download such files again.
+        // After a power failure, a missing file that was never flushed may be lost rather than deleted, so download it again.
         let is_lost = |path: &RelPath| {
             shared.may_have_lost_writes()
                 && shared.index.get(path).is_some_and(|known| known.is_unflushed)

@@ -19,8 +19,8 @@ pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
     /// Rejected events of read-only devices, with their authors and sequence numbers.
     rejected: BTreeMap<EventId, (Author, u64)>,
-    /// For each read-only author, the last sequence number that is accepted as an exception. The exception applies when a device with write
-    /// access has based a change on that author's events.
+    /// For each read-only author, the sequence number up to which its events are accepted anyway, because a device with write access has
+    /// built on them.
     adopted: BTreeMap<Author, u64>,
 }
 
@@ -51,7 +51,7 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.send(Message::Settled(access_mark(access)));
-                peer.last_sent_digest = None; // resend the `Settled` digest, because old peers overwrite it with `access_mark`
+                peer.last_sent_digest = None; // peers of the first release mistake the access notice for a digest, so resend the real digest
             }
         }
         if !self.rejected.is_empty() {
@@ -192,7 +192,7 @@ impl<F: FileSystem> Engine<F> {
             && self.shared.peers.get(&peer).is_some_and(|peer| is_settled_on_same_events(&self.shared, peer))
     }
 
-    /// Returns true if the peer is idle and has the same events, but one side has changes that it could not apply or must confirm.
+    /// Returns true if the peer is idle and has the same events, but either side still has unapplied changes or unconfirmed deletions.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
         let cannot = |peer: &Peer| {
             peer.settled == Some(incomplete_digest(self.shared.history.digest_with(&peer.rejected_chains)))
@@ -227,7 +227,8 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
-                // Keep a queued `Followed` message when clearing the queue, or the peer would keep waiting for the cancelled file contents.
+                // Keep the end marker (`Followed`) when clearing the queue. Without it, the peer would keep waiting for the cancelled
+                // files.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
@@ -299,8 +300,8 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Returns a special value for `Message::Settled` that notifies a peer of its access rights. A new message type would be rejected by peers
-/// of the first release. Those peers treat the value as a digest mismatch until the next real digest arrives.
+/// Returns a special digest for `Message::Settled` that notifies a peer of its access rights. This avoids a new message type, which peers
+/// of the first release would reject. Those peers see only a digest mismatch until the next real digest arrives.
 fn access_mark(access: Access) -> EventId {
     let text = match access {
         Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
@@ -454,8 +455,8 @@ pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Sends `Settled` to each peer, but only if the local state has changed. Each `Settled` makes the receiver retry its failed requests, so
-/// repeating it would make two peers that lack the same file loop forever.
+/// Notifies each peer that this engine is idle (`Settled`), but only if the local state has changed. The receiver then retries its failed
+/// requests, so repeated notices would cause an endless loop if both peers lack a file.
 pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

@@ -51,7 +51,8 @@ pub struct Clock {
 /// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// Paths that may hold a version that the engine wrote before the crash. The value lists the events of the version before it, if known.
+    /// Paths where the engine may have written a new version just before the crash. Each maps to the events of the previous version, if
+    /// known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unreadable: BTreeSet<RelPath>,
@@ -109,8 +110,8 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // Removing old versions helps only if the OS reported a full disk, and not if the engine found a download too large to fit.
-        // Removing the copies of current files helps in both cases.
+        // If the OS reported a full disk, free space. If the engine only found that a download would not fit, free space only if there are
+        // backup copies of current files to remove.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
@@ -204,7 +205,7 @@ impl<F: FileSystem> Shared<F> {
             self.disk.find(path).is_ok_and(|stat| stat.is_some_and(is_it))
         };
         let is_missing = |(path, _): (&RelPath, &IndexEntry)| !matches!(self.disk.find(path), Ok(Some(_)));
-        // Require a missing file, because the user may instead have copied all files to a new disk.
+        // Check that a file is missing, because the device also changes if the user copies all files to a new disk.
         let known = || self.index.range(directory).filter(is_in_it);
         known().any(is_missing) && !known().any(is_same)
     }
@@ -260,8 +261,8 @@ impl<F: FileSystem> Shared<F> {
         self.todo.recheck(self.clock.now, path);
     }
 
-    /// Schedules a scan of a path that a program may be writing. Does not reschedule a pending scan, because repeated calls would otherwise
-    /// postpone the scan forever.
+    /// Schedules a scan of a path that a program may be writing. Keeps the time of a pending scan, so that repeated calls cannot postpone
+    /// it.
     pub(super) fn touch(&mut self, path: RelPath) {
         if !self.todo.checks.contains_key(&path) {
             self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
@@ -385,7 +386,7 @@ impl<F: FileSystem> Shared<F> {
         verdict
     }
 
-    /// Re-evaluates all unconfirmed deletions together, because a subset could fall below the threshold for a mass deletion.
+    /// Checks again whether the unconfirmed deletions form a mass deletion. Counts them together, because each part alone may be too small.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
             self.recheck(path.clone());

@@ -25,7 +25,8 @@ use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, p
 const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
-/// Maximum number of replaced files whose event is remembered. For older files, the engine looks up the event by content.
+/// Maximum number of replaced files for which the index remembers the event that created them. For older files, the engine finds that event
+/// by the file's content.
 const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";
@@ -56,9 +57,9 @@ pub(super) struct Index<F: FileSystem> {
     pub(super) unfinished: BTreeSet<RelPath>,
     /// Files that the engine renamed to their final paths, but had not yet indexed when it last stopped.
     pub(super) unindexed_installs: BTreeMap<RelPath, IndexEntry>,
-    /// Offset in the index file of the last `Placement` record's frame.
+    /// Offset in the index file of the frame that holds the last `Placement` record.
     placement_at: u64,
-    /// Number of events that the index included at start-up, or `None` if the index file did not record the number.
+    /// Number of events from the event log that the index reflected at start-up, or `None` if the index file did not record it.
     pub(super) indexed_events: Option<u64>,
     /// True if the event count in the index file is out of date.
     is_count_stale: bool,
@@ -66,7 +67,7 @@ pub(super) struct Index<F: FileSystem> {
     log_inode: u64,
     /// Inode of the event log according to the index file. It is updated only after the first full scan.
     recorded_log_inode: Option<u64>,
-    /// Device number of the file system that holds the event log. Flushing this file system does not flush files on other devices.
+    /// Device number of the event log's file system. Files with another device number must be flushed separately.
     device: u64,
 }
 
@@ -122,7 +123,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // drop the record, or the next start would assume that the rename had happened
+                index.len = last_frame; // the rename never happened, so drop its record before it misleads a later start
             }
         }
         if index.len == 0 {
@@ -246,7 +247,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Records that the engine has replaced or deleted the file `was` at this path.
     pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &IndexEntry) {
-        // Find the event that produced the file. `base` may also contain a deletion that lost a conflict.
+        // Find the event that wrote this file. Match by content, because the candidates in `base` may include a deletion.
         let has_content = |event: &&EventId| {
             history
                 .get(event)
@@ -269,7 +270,7 @@ impl<F: FileSystem> Index<F> {
         self.origins.push_back(origin);
     }
 
-    /// Returns the event and the path of the replaced or deleted file with this inode.
+    /// Looks up a replaced or deleted file by inode. Returns its former path and the event that created it.
     pub(super) fn origin(&self, inode: u64) -> Option<&Origin> {
         self.origins.iter().rev().find(|origin| origin.inode == inode)
     }
@@ -279,7 +280,7 @@ impl<F: FileSystem> Index<F> {
         std::mem::take(&mut self.replaced)
     }
 
-    /// Adds `contents` to the list that `take_replaced` returns. Skips each content that an indexed file still has.
+    /// Adds `contents` to the list of replaced file contents, except those that an indexed file still has.
     pub(super) fn add_replaced(&mut self, contents: &BTreeSet<ContentId>) {
         let is_replaced = |content: &ContentId| self.with_content(*content).next().is_none();
         let replaced: Vec<_> = contents.iter().copied().filter(is_replaced).collect();
@@ -361,13 +362,13 @@ impl<F: FileSystem> Index<F> {
         let written = self.append(disk, indexed_events, false);
         self.unfinished.retain(|path| !paths.contains(path));
         written?;
-        // Queue the current entries for the next save, because they stay valid if the paths end up unchanged.
+        // Queue the current entries of these paths for the next save. The entries are still valid if the planned change does not happen.
         paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
         Ok(())
     }
 
     /// Records in the index file that an entry is about to be renamed to `path`. After a crash, this record shows which version the user
-    /// could have seen. Other unsaved records are not written, because they would override the records from `begin_install`.
+    /// could have seen. Writes only this record, because other unsaved records would override those from `begin_install`.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.

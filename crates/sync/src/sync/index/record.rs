@@ -16,11 +16,11 @@ pub(super) enum Record {
     InstallStarted,
     /// The engine was about to rename a temporary file to the path.
     Placement(Placement),
-    /// Number of events that the index includes.
+    /// Number of events from the event log that the index reflects.
     IndexedEvents(u64),
     /// Inode of the event log file. The inode changes when the synchronised directory is copied or restored from a backup.
     LogInode(u64),
-    /// Inode and event of a file that the engine replaced or deleted.
+    /// A file that the engine replaced or deleted: its inode, and the event that created it.
     Origin(u64, EventId),
 }
 const REMOVED: u8 = 0;
@@ -98,10 +98,10 @@ impl Placement {
     }
 }
 
-/// Records the event and the path of a replaced or deleted file, because a program may still write to the open file.
+/// Identifies the version of a replaced or deleted file, in case a program that still has the file open writes to it.
 ///
-/// The content id is not enough, because several files can have the same content. The event is not enough, because a conflict copy has a
-/// different path than its event.
+/// Both the creating event and the path are stored. Several files can have the same content id, and a conflict copy has a different path
+/// than its event.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,

@@ -11,7 +11,8 @@ use crate::sim::net::{Net, path};
 
 use super::{LONG, SHORT, files};
 
-/// Creates a conflict that peer 0 loses. Returns just after peer 0 has installed the winning version, before it saves its index.
+/// Creates a conflict in which the version of peer 0 loses. Returns after peer 0 has written the winning version, but before it saves its
+/// index.
 fn lost_a_conflict() -> Net {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
@@ -25,10 +26,10 @@ fn lost_a_conflict() -> Net {
     net
 }
 
-/// Regression: a peer wrote events to its event log although earlier events were missing. If it was killed at that moment, it could never
-/// restart.
+/// Regression: a peer logged received events although their predecessors were missing. After a kill at that moment, it could not start
+/// again.
 #[test]
-fn peer_restarts_after_crash_with_missing_events() {
+fn crashed_peer_can_restart_even_if_it_missed_events() {
     for calls in 0..20 {
         let mut net = Net::new(2);
         net.run(SHORT);
@@ -63,7 +64,7 @@ fn file_is_downloaded_again_if_power_failure_empties_it() {
 }
 
 #[test]
-fn edit_after_power_failure_does_not_delete_remote_directory() {
+fn stale_file_does_not_replace_directory_after_power_failure() {
     let mut undone = 0;
     for seed in 0..20 {
         let mut net = Net::new(2);
@@ -90,7 +91,7 @@ fn edit_after_power_failure_does_not_delete_remote_directory() {
 
 /// Regression: if a peer was killed after replacing a file but before saving its index, the next edit was based on the wrong version.
 #[test]
-fn edit_after_crash_does_not_discard_conflict_copy() {
+fn conflict_copy_survives_if_file_is_edited_after_crash() {
     let mut net = lost_a_conflict();
     net.stop(0, false);
     net.save(0, "a", "two");
@@ -104,7 +105,7 @@ fn edit_after_crash_does_not_discard_conflict_copy() {
 /// Regression: a conflict copy was renamed to the original path and back, and the peer was killed before it indexed the rename. After the
 /// restart, the peer published the copy as deleted.
 #[test]
-fn conflict_copy_survives_crash_after_its_rename() {
+fn renamed_conflict_copy_survives_crash() {
     for connect_after in (0..30).map(|number| 20 * number) {
         let mut net = Net::new(3);
         (1..3).for_each(|other| net.cut(0, other));
@@ -214,8 +215,8 @@ fn user_can_revert_file_while_peer_is_stopped() {
     assert!(all.values().any(|text| text == "old"), "{all:?}");
 }
 
-/// Regression: a peer published one version after each of two restarts, and then took the wrong one as the latest. The deletion of the
-/// latest version was never published, so all peers waited for its content.
+/// Regression: after two crashes with an edit between them, a peer mistook the older version of a file for the latest. It then never
+/// published the deletion of the latest version, so all peers waited for that version.
 #[test]
 fn peer_publishes_deletion_after_repeated_crashes() {
     for number in 0..8 {
@@ -237,8 +238,8 @@ fn peer_publishes_deletion_after_repeated_crashes() {
     }
 }
 
-/// Regression: an old version of a large file is stored only as the chunks that the new version lacks. Crash recovery overlooked these
-/// chunks, and assumed that the user had overwritten the losing version.
+/// Regression: the version store keeps only the changed chunks of a large file's old version. Crash recovery overlooked these chunks, and
+/// wrongly concluded that the user had overwritten the version that lost a conflict.
 #[test]
 fn conflict_copy_of_large_file_survives_crash() {
     let mut net = Net::new(2);
@@ -260,8 +261,8 @@ fn conflict_copy_of_large_file_survives_crash() {
     assert_eq!(net.tree(1).len(), 2);
 }
 
-/// Regression: if the peer had never fetched the concurrent version, recovery missed the deletion of the local version. The deleted version
-/// became a conflict copy that no peer could fetch.
+/// Regression: two peers wrote a large file concurrently, and a user deleted one version after a crash. Recovery missed the deletion, so
+/// that version became a conflict copy that no peer could download.
 #[test]
 fn peer_detects_deletion_of_large_file_after_crash() {
     let mut net = Net::new(2);
@@ -281,7 +282,7 @@ fn peer_detects_deletion_of_large_file_after_crash() {
 /// A directory from another peer turns a local file into a conflict copy. The engine is killed before it saves its index, and the user then
 /// saves the copy again.
 #[test]
-fn conflict_copy_is_kept_if_user_saves_it_after_crash() {
+fn user_can_save_conflict_copy_again_after_crash() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     net.save(0, "a", "mine");
@@ -355,7 +356,7 @@ fn file_restore_completes_after_crash() {
     }
 }
 
-/// Regression: the recreated file was mistaken for an obsolete version and deleted again.
+/// Regression: a file that the user recreated while the peer was stopped was mistaken for an obsolete version and deleted again.
 #[test]
 fn user_can_recreate_deleted_file_while_peer_is_stopped() {
     for is_noted in [true, false] {
@@ -393,7 +394,8 @@ fn published_change_survives_power_failure() {
     }
 }
 
-/// Regression: each request for a lost chunk list made the peer rehash the file and send `Settled`, which triggered the next request.
+/// Regression: each request for a lost chunk list made the peer rehash the file and announce that it was idle. That announcement triggered
+/// the next request.
 #[test]
 fn peers_do_not_loop_if_chunk_list_is_lost() {
     let mut net = Net::new(2);
@@ -433,8 +435,8 @@ fn power_failure_recovery_resumes_after_restart() {
     assert!(!net.peers[1].lost_power);
 }
 
-/// Regression: after a crash, the user's directory was mistaken for a peer's directory. The deletion of the replaced file was never
-/// published, so all peers waited for its content.
+/// Regression: after a crash, a directory that the user created in place of a file was mistaken for one from a peer. The file's deletion
+/// was never published, so all peers waited for the file.
 #[test]
 fn user_can_replace_file_with_directory_after_crash() {
     let mut net = Net::new(2);

@@ -34,7 +34,7 @@ fn old_file_version_can_be_restored_from_a_peer() {
 }
 
 #[test]
-fn peer_downloads_missing_files_after_incomplete_restore() {
+fn peer_downloads_files_that_its_restored_backup_lacks() {
     let mut net = Net::new(2);
     (0..20).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
@@ -50,7 +50,7 @@ fn peer_downloads_missing_files_after_incomplete_restore() {
     assert_eq!(net.agreed().len(), 20);
 }
 
-/// Regression: the restore did nothing, because the index listed the damaged file as intact.
+/// Regression: restoring a corrupt file did nothing, because the index listed the file as intact.
 #[test]
 fn corrupt_file_is_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
@@ -80,7 +80,7 @@ fn corrupt_file_is_restored_from_a_peer() {
 
 /// Regression: a listing of the files at an earlier time omitted the files that other peers had written.
 #[test]
-fn past_file_listing_includes_changes_from_all_peers() {
+fn historical_listing_shows_files_from_all_peers() {
     let mut net = Net::new(2);
     net.save(0, "report", "draft");
     net.run(SHORT);
@@ -101,7 +101,7 @@ fn past_file_listing_includes_changes_from_all_peers() {
 
 /// Regression: after two failures to store an old version, the engine stopped retrying and lost that version.
 #[test]
-fn old_version_is_stored_once_the_disk_error_clears() {
+fn storing_old_version_is_retried_after_disk_error() {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
     net.run(SHORT);
@@ -190,9 +190,10 @@ fn forget_command_erases_file_on_all_peers() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// Regression: the open file had moved to the version store, so the write corrupted the old version and was later lost.
+/// Regression: a program wrote to an open file that had already moved to the version store. The write corrupted the old version and was
+/// later lost.
 #[test]
-fn write_to_open_file_is_kept_after_peer_replaces_the_file() {
+fn write_is_not_lost_if_open_file_was_replaced() {
     let long = |text: &str| text.repeat(20_000);
     for (old, new, late) in
         [("old", Some("new"), "late"), ("old", None, "late"), (&long("old"), Some("new"), &long("late"))]
@@ -228,7 +229,7 @@ fn write_to_open_file_is_kept_after_peer_replaces_the_file() {
 
 /// Regression: two open files with the same content overwrote each other in the version store, so the write to one of them was lost.
 #[test]
-fn writes_to_replaced_files_are_kept_if_files_were_identical() {
+fn no_write_is_lost_if_identical_open_files_are_replaced() {
     for is_replaced in [false, true] {
         let mut net = Net::new(2);
         ["a", "b", "c"].iter().for_each(|name| net.save(0, name, "template"));
@@ -251,7 +252,7 @@ fn writes_to_replaced_files_are_kept_if_files_were_identical() {
     }
 }
 
-/// Regression: the write overwrote another file that originally had the same content.
+/// Regression: a write to a deleted but still open file overwrote another file that once had the same content.
 #[test]
 fn write_to_deleted_file_changes_no_other_file() {
     let mut net = Net::new(2);
@@ -291,7 +292,7 @@ fn peer_detects_write_to_replaced_file_after_restart() {
     assert_eq!(texts, ["late", "new"].map(str::to_owned).into());
 }
 
-/// Regression: the write to the conflict copy overwrote the original file.
+/// Regression: a write to a deleted but still open conflict copy overwrote the original file.
 #[test]
 fn write_to_deleted_conflict_copy_does_not_change_original() {
     let mut net = Net::new(2);
@@ -332,9 +333,9 @@ fn three_files_with_one_text() -> (Net, [String; 3]) {
     (net, [copy, "one".to_owned(), "two".to_owned()])
 }
 
-/// Regression: after a restart, the write was applied to another file with the same content.
+/// Regression: after a restart, a write to a deleted but still open file was applied to another file with the same content.
 #[test]
-fn write_to_deleted_file_changes_no_other_file_after_restart() {
+fn write_to_deleted_file_is_recovered_after_restart() {
     for (written, in_order) in (0..3).flat_map(|written| [(written, true), (written, false)]) {
         let (mut net, names) = three_files_with_one_text();
         let disk = net.peers[1].disk.peer();

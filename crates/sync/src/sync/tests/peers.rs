@@ -12,7 +12,7 @@ use crate::sync::{Access, Message};
 use super::rules::net_with_held_deletion;
 use super::{LONG, SHORT, files};
 
-/// A read-only peer could otherwise bypass its restriction by signing with a new key.
+/// If unknown authors were accepted, a read-only peer could bypass its restriction by signing with a new key.
 #[test]
 fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     let mut net = Net::new(3);
@@ -36,7 +36,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
 
 /// Regression: the other peers waited forever for the read-only peer to have the same files.
 #[test]
-fn peers_finish_syncing_despite_edits_on_read_only_peer() {
+fn sync_completes_even_if_read_only_peer_has_edits() {
     let mut net = Net::new(3);
     let access = [(1, Access::ReadOnly), (2, Access::ReadWrite)];
     let access = access.into_iter().map(|(peer, access)| (id(peer), access)).collect();
@@ -106,7 +106,7 @@ fn read_write_peer_can_edit_file_from_read_only_peer() {
     assert_eq!(net.agreed().len(), 4);
 }
 
-/// Regression: the download waited forever for the first peer that received the request.
+/// Regression: a download waited forever if the first peer that was asked never responded.
 #[test]
 fn download_uses_another_peer_if_first_peer_fails() {
     let text: String = (0..100_000).map(|number| format!("{number} ")).collect();
@@ -158,7 +158,7 @@ fn peer_reports_error_if_file_content_is_unavailable() {
 
 /// Regression: a peer that requested events again never received the `Followed` message, and kept waiting for file contents.
 #[test]
-fn end_marker_is_still_sent_if_peer_requests_events_again() {
+fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
     let mut net = Net::new(2);
     (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);

@@ -30,7 +30,7 @@ fn chmod_is_merged_with_concurrent_edit() {
 
 /// Both peers publish the same file independently, so the later edit replaces two versions.
 #[test]
-fn chmod_is_merged_with_edit_if_both_peers_created_the_file() {
+fn chmod_is_kept_even_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
     net.cut(0, 1);
     (0..2).for_each(|peer| net.save(peer, "run.sh", "old"));
@@ -66,7 +66,7 @@ fn offline_edit_does_not_revert_remote_chmod() {
     }
 }
 
-/// Regression: the peers merged the new permissions into the other version, and deleted the conflict copy.
+/// Regression: peers applied a `chmod` of one conflicting version to the other version, and then deleted the conflict copy.
 #[test]
 fn chmod_does_not_discard_conflict_copy() {
     let mut net = Net::new(3);

@@ -71,8 +71,8 @@ struct Outcome {
     has_replaced: bool,
 }
 
-/// Kills peer 1 after `calls` disk operations, and then overwrites the file as the user of peer 1. If `again` is set, kills the restarted
-/// peer after `again` disk operations and overwrites the file a second time.
+/// Kills peer 1 after it has made `calls` disk operations, and then overwrites the file as its user. If `again` is set, repeats both steps
+/// on the restarted peer, with `again` as the number of disk operations.
 fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
     let mut net = edit_while_disconnected(edit, quirks);
     let new = net.tree(0)["a"].clone();
@@ -133,12 +133,12 @@ fn edit_after_crash_creates_no_conflict_copy() {
 }
 
 #[test]
-fn edit_creates_no_conflict_copy_after_interrupted_rename() {
+fn interrupted_rename_causes_no_false_conflict() {
     kill_at_every_moment(&[Edit::Rename, Edit::RenameOver], Quirks::default());
 }
 
 #[test]
-fn edit_creates_no_conflict_copy_after_interrupted_chmod() {
+fn interrupted_chmod_causes_no_false_conflict() {
     kill_at_every_moment(&[Edit::SetMode, Edit::SaveTheSame], Quirks::default());
 }
 
@@ -148,7 +148,7 @@ fn crash_during_conflict_resolution_loses_no_data() {
 }
 
 #[test]
-fn crash_creates_no_extra_copy_if_disk_lacks_atomic_swap() {
+fn crash_causes_no_false_conflict_if_atomic_swap_is_unsupported() {
     let quirks = Quirks { lacks_exchange: true, ..Quirks::default() };
     kill_at_every_moment(&[Edit::Replace, Edit::RenameOver, Edit::Conflict], quirks);
 }
