@@ -74,8 +74,7 @@ pub const MAX_REQUEST_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum number of concurrent requests per node. Further requests are rejected, so that they do not pile up in a stalled cluster.
 pub const MAX_REQUESTS: usize = 10_000;
 
-/// Maximum total size of uncommitted Raft entries. Above it, the leader rejects writes, so that stalled followers cannot exhaust its
-/// memory.
+/// Maximum size of all uncommitted Raft entries. Above it, the leader rejects writes, so that stalled followers cannot exhaust its memory.
 pub const MAX_UNCOMMITTED_BYTES: u64 = 256 << 20;
 
 /// Range of the exponential backoff for reconnecting to a peer. The maximum is about one election timeout.

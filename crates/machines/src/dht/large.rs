@@ -32,8 +32,7 @@ pub struct Stored {
     /// The DHT items that hold the chunks and the lists of chunk ids, without duplicates. Empty if the value fits into one item. Store
     /// these items in order and before `value`, so that a reader never finds an incomplete value.
     pub parts: Vec<Item>,
-    /// The bencoded string to store under the value's name. For a small value, this is the value itself. For a large value, it is the index
-    /// of the chunks.
+    /// The bencoded string to store under the value's name. It holds a small value directly, or the chunk index of a large value.
     pub value: Bytes,
 }
 

@@ -94,8 +94,7 @@ impl Handovers {
         offers
     }
 
-    /// Returns the next query of the transfer of item `target` to node `to`. Returns `None` if the transfer has ended or the item has
-    /// expired.
+    /// Returns the next query of the transfer of item `target` to node `to`, or `None` if the transfer has ended or the item has expired.
     pub(super) fn method(&self, now: Time, items: &Items, to: Endpoint, target: Id) -> Option<Method> {
         let stored = items.stored(target)?;
         let seconds = u32::try_from(stored.expires.since(now).as_secs()).ok().filter(|seconds| *seconds > 0)?;

@@ -37,8 +37,7 @@ pub(super) struct Lookup {
     max_in_flight: usize,
     /// Number of closest nodes that must respond.
     width: usize,
-    /// Nodes within this distance ([`Distance::high`]) of the target may belong to an attacker, so the lookup also queries nodes beyond
-    /// them. Usually 0.
+    /// Nodes within this distance ([`Distance::high`]) of the target may be attackers, so the lookup searches beyond them. Usually 0.
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
