@@ -346,8 +346,7 @@ impl Storm {
         }
     }
 
-    /// Restores the directory of a peer from a backup. Losing data that existed only on this disk is allowed, because the user chose to
-    /// restore.
+    /// Restores a peer's directory from a backup. Data that existed only on this disk may be lost, because the user chose to restore.
     fn restore(&mut self, peer: usize, backup: &Backup, had_lost_power: bool) {
         self.net.stop(peer, false);
         let others: BTreeSet<_> = (0..self.net.peers.len())

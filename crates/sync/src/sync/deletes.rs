@@ -47,9 +47,8 @@ impl Deletes {
         self.confirmed.extend(self.held.iter().cloned());
     }
 
-    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion.
-    /// `was_held` is true if the deletion already awaits confirmation. It then still needs confirmation, even if many files were added
-    /// since.
+    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion. A
+    /// deletion that already awaits confirmation (`was_held`) still needs it, even if many files were added since.
     ///
     /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
     pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {

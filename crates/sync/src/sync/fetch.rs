@@ -323,8 +323,7 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, 0)?;
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
-                // The source file may have been written again without a change of its timestamp. If it was written recently, verify the
-                // copy by its hash.
+                // A recently written file can change again without getting a new timestamp, so verify its copy by the hash.
                 if is_same(&file) && (!is_racy || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
@@ -451,8 +450,7 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // If the source file was indexed just after a write, it may have changed again with the same timestamp. Verify the chunk by
-                // its hash.
+                // A file that was indexed just after a write can change again without a new timestamp, so verify the chunk's hash.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
                     assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next

@@ -14,8 +14,7 @@ const MIN_COMPRESSED_BATCH: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Summary of the events that the sender has. Sent after connecting, or when the sender detects missing events. The receiver responds
-    /// with the events that the sender lacks.
+    /// Summary of the sender's events, sent on connecting or if events are missing. The receiver responds with the missing events.
     Known(Known),
     /// A batch of events, in the same format as in the event log on disk.
     Batch {

@@ -55,8 +55,7 @@ pub enum Notice {
         /// The invalid line and the reason.
         why: String,
     },
-    /// The directory got a new id, because it was restored or copied. The engine detects this when peers have unknown events under the old
-    /// id.
+    /// The directory got a new id, because it was restored or copied. This is detected when peers have unknown events under the old id.
     Reborn { incarnation: u64 },
     /// The full scan after a power failure is complete. If the engine stops before this notice, it must recover again at its next start.
     Recovered,

@@ -16,8 +16,7 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of rejected event chains that are tracked per peer. A well-behaved device starts a new chain only when its directory is
-/// copied or restored.
+/// Maximum number of rejected event chains per peer. An honest device starts a new chain only when its directory is copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
 /// Time to wait for a response from a peer, which may be suspended. Afterwards, the open requests go to other peers.

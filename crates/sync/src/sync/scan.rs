@@ -179,8 +179,7 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // Skip a file that a program is still writing. Its check is already scheduled, and checking it now would reset that
-                    // deadline.
+                    // Skip a file that a program is still writing. Checking it now would postpone the check that is already scheduled.
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
@@ -374,8 +373,7 @@ impl<F: FileSystem> Scanner<F> {
                 return;
             }
         } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
-            // The user overwrote a version that peers still have. The change must be published, so that peers do not keep that version as a
-            // conflict copy.
+            // The user overwrote a version that peers still have. Publish the change, so that the old version causes no conflict.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let on_disk = OnDisk { entry, base: tree.heads(path) };

@@ -227,8 +227,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
-                // Keep the end marker (`Followed`) when clearing the queue. Without it, the peer would keep waiting for the cancelled
-                // files.
+                // Keep the end marker (`Followed`) when clearing the queue, so that the peer stops waiting for the cancelled files.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));

@@ -51,8 +51,7 @@ pub struct Clock {
 /// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// Paths where the engine may have written a new version just before the crash. Each maps to the events of the previous version, if
-    /// known.
+    /// Paths that the engine may have overwritten just before the crash. Each maps to the events of the previous version, if known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unreadable: BTreeSet<RelPath>,

@@ -25,8 +25,7 @@ use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, p
 const FRAME_BYTES: usize = 1 << 20;
 /// The index file is rewritten when it exceeds its estimated minimum size by this factor.
 const COMPACTION_FACTOR: u64 = 3;
-/// Maximum number of replaced files for which the index remembers the event that created them. For older files, the engine finds that event
-/// by the file's content.
+/// Maximum number of replaced files that can be looked up by inode. Older replaced files are identified by their content instead.
 const MAX_ORIGINS: usize = 10_000;
 /// First bytes of the index file, which identify its format.
 const MAGIC: &[u8; 8] = b"nbindex1";

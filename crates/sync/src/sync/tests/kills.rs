@@ -11,8 +11,7 @@ use crate::sim::net::{Net, path};
 
 use super::{LONG, SHORT, files};
 
-/// Creates a conflict in which the version of peer 0 loses. Returns after peer 0 has written the winning version, but before it saves its
-/// index.
+/// Creates a conflict that peer 0 loses. Returns after peer 0 has written the winning version, but before it saves its index.
 fn lost_a_conflict() -> Net {
     let mut net = Net::new(2);
     net.save(0, "a", "old");
@@ -394,8 +393,7 @@ fn published_change_survives_power_failure() {
     }
 }
 
-/// Regression: each request for a lost chunk list made the peer rehash the file and announce that it was idle. That announcement triggered
-/// the next request.
+/// Regression: a request for a lost chunk list made the peer rehash the file and report itself idle, which triggered the next request.
 #[test]
 fn peers_do_not_loop_if_chunk_list_is_lost() {
     let mut net = Net::new(2);

@@ -190,8 +190,7 @@ fn forget_command_erases_file_on_all_peers() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// Regression: a program wrote to an open file that had already moved to the version store. The write corrupted the old version and was
-/// later lost.
+/// Regression: a program wrote to an open file that had moved to the version store. The write corrupted the old version and was lost.
 #[test]
 fn write_is_not_lost_if_open_file_was_replaced() {
     let long = |text: &str| text.repeat(20_000);
