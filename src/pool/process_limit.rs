@@ -8,9 +8,9 @@ use std::num::NonZeroUsize;
 
 use rustix::process::{Resource, getrlimit, getuid};
 
-/// Number of processes reserved per job. The pool starts more than one worker thread only if the limit is higher than this reserve.
+/// Number of processes reserved for each job. Extra worker threads may use only the part of the process limit that is not reserved.
 const PROCESSES_PER_JOB: usize = 8;
-/// Allowance for the user's other processes. The pool ignores a process limit that has space for all jobs and for this allowance.
+/// Number of processes that the user's other programs may need. A process limit is ignored if it is high enough for these and all jobs.
 const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
@@ -35,11 +35,11 @@ impl Share {
         Some(Self::divide(workers, limit.saturating_sub(used.saturating_sub(own)), own + helpers))
     }
 
-    /// Divides `capacity` between jobs and worker threads, after subtracting the `fixed` non-worker threads of this process.
+    /// Divides the `capacity` available processes between jobs and worker threads. `fixed` is the number of other threads in this process.
     fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
         let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
         let capacity = capacity.saturating_sub(fixed + 1);
-        // If the limit allows at most one process per job, do not reduce the number of jobs. A job then waits until its process can start.
+        // If the limit allows at most one process per job, keep the requested number of jobs. Each job then waits until it can be started.
         let jobs = if per_job < 2 {
             workers
         } else {
@@ -69,7 +69,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn each_job_gets_as_many_processes_as_under_xargs() {
+    fn pool_leaves_enough_processes_for_each_job() {
         for (workers, room) in (1..20).flat_map(|workers| (20..200).map(move |room| (workers, room))) {
             let Share { jobs, threads } = Share::divide(NonZeroUsize::new(workers).unwrap(), room, 4);
             let under_xargs = ((room - 1) / workers).min(PROCESSES_PER_JOB);

@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn normalising_removes_only_differences_in_quoting() {
+    fn normalisation_ignores_only_quoting_style() {
         let same = |one: &str, other: &str| normalise(one.as_bytes()) == normalise(other.as_bytes());
         assert!(same("get  http://h/'a b'.png x\\,y ", r#"get 'http://h/a b.png' "x,y""#));
         for (one, other) in [("a b", "'a b'"), ("a|b", "'a|b'"), ("\"$a\"", "'$a'"), ("a ''", "a"), ("a '' b", "a b")] {
@@ -171,7 +171,7 @@ mod tests {
         }
 
         #[test]
-        fn normalising_quoted_command_restores_its_words(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
+        fn normalisation_undoes_quoting(words in prop::collection::vec(word(), 1..6), noise: Vec<u8>) {
             let wanted = words.join(&b"\0 "[..]);
             let words: Vec<_> = words.into_iter().map(OsString::from_vec).collect();
             prop_assert_eq!(&normalise(line(&words).as_bytes()), &wanted);

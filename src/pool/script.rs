@@ -1,4 +1,4 @@
-//! Determines how a shell reads each placeholder of a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
+//! Finds the shell quoting context of each placeholder in a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
 //!
 //! A placeholder such as `{}` becomes a parameter such as `${1}`. With wrong quoting, the shell would split the value or add quotes to it.
 

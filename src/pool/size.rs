@@ -8,7 +8,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub struct Size(Arc<watch::Sender<usize>>);
 
-/// Special pool size for the shutdown. It wakes all inactive workers so that they can exit, and it cannot be changed again.
+/// Special pool size that signals a shutdown. It wakes all inactive workers so that they can exit. The size cannot change afterwards.
 const ALL: usize = usize::MAX;
 
 impl Size {
@@ -27,7 +27,7 @@ impl Size {
     }
 }
 
-/// Blocks a worker while the worker is inactive. When one worker exits and drops its gate, all inactive workers wake up and can exit too.
+/// Blocks a worker while it is inactive. If any worker exits, its `WorkerGate` wakes all inactive workers, so that they can exit too.
 pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,

@@ -39,7 +39,7 @@ enum Piece {
 pub struct Places {
     /// The placeholder for the whole job, `{}` by default.
     pub job: OsString,
-    /// Highest N for which `{N}` is a placeholder. Higher numbers stay literal text, as in the regular expression `a{3}`.
+    /// Highest N for which `{N}` is a placeholder. Higher numbers are left unchanged, because they may belong to a regex such as `a{3}`.
     pub numbered: usize,
 }
 
@@ -145,7 +145,7 @@ impl Template {
         self.fill(job, number, worker.to_string().as_bytes())
     }
 
-    /// Returns a job's command in a form that is the same each time the program runs. The worker number varies, so `{%}` is not replaced.
+    /// Returns a job's command in a form that identifies the job across runs. `{%}` is not replaced, because the worker number varies.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
         self.fill(job, number, b"{%}")
     }
@@ -191,7 +191,7 @@ impl Substitution<'_> {
         OsString::from_vec(filled.collect::<Vec<_>>().concat())
     }
 
-    /// Builds the `sh -c` command. Its parameters are the job's values, followed by any path parts that the script uses.
+    /// Builds the `sh -c` command. Its parameters are the job's values, followed by the results of path placeholders such as `{/}`.
     fn script(&self, pieces: &[(Piece, Context)]) -> Result<Vec<OsString>, Error> {
         let mut parameters: Vec<_> = self.job.to_vec();
         let mut script = Vec::new();
@@ -381,7 +381,7 @@ mod tests {
     }
 
     #[test]
-    fn template_rejects_empty_command_or_nul_byte() {
+    fn template_rejects_invalid_command() {
         assert_eq!(Template::words(&[], &Places::default()), Err(Error::NoCommand));
         let echo = Template::words(&os(&["echo"]), &Places::default()).unwrap();
         assert_eq!(echo.command(&values(&["a", "a\0b"]), 1, 1), Err(Error::Nul));
