@@ -37,7 +37,7 @@ pub(super) fn open(
             "{option} {name} already contains {bytes}: choose another file, or append to it with --append"
         )));
     }
-    // Each writing process holds a shared lock. If there is another writer, keep an incomplete last record: that writer may complete it.
+    // Each writer holds a shared lock. Remove an incomplete last record only if there is no other writer, which might still complete it.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
         let complete_length = complete_length(&file, length)
@@ -54,8 +54,8 @@ pub(super) fn open(
     Ok(file)
 }
 
-/// Returns how many bytes of a text file to keep. An incomplete last line is dropped if `is_ours` recognises it as this tool's output.
-/// Otherwise this function ends the line with a newline.
+/// Returns how many bytes of a text file to keep. An incomplete last line is dropped if `is_ours` recognises it as this tool's output. Any
+/// other incomplete line is kept, and a newline is appended.
 pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u8]) -> bool) -> io::Result<u64> {
     let from = length.saturating_sub(LONGEST_LINE);
     let mut end = vec![0; (length - from) as usize];

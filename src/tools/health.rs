@@ -1,4 +1,4 @@
-//! `raft-node health HOST:PORT` and `replica-node health HOST:PORT`: for scripts, and for containers without curl.
+//! The `health` subcommand of `raft-node` and `replica-node`. It checks a node from a script, or in a container that has no curl.
 
 use clap::{Args as _, Command};
 use hyper::body::Bytes;

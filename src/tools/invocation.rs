@@ -1,4 +1,4 @@
-//! The command line of a tool that runs a node unless a subcommand is given.
+//! Command-line parsing for tools that start a node by default, but also have subcommands.
 
 /// Implements clap's `Parser` for a tool's `Invocation` type. This is a macro, because each tool has its own public `Invocation`.
 /// The type needs two functions: `definition` returns the clap command, and `read` converts the parsed arguments.

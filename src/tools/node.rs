@@ -21,7 +21,7 @@ use crate::net::{disk, tcp};
 use crate::node_id::NodeId;
 use crate::wire::Wire;
 
-/// How often a node logs why it is still waiting to join. The value is a compromise between prompt and excessive logging.
+/// How often a node logs why it is still waiting to join. A shorter interval would flood the log.
 const JOIN_REMINDER: Duration = Duration::from_secs(10);
 
 /// The options that determine a node's listen address.
@@ -41,8 +41,8 @@ pub(super) struct Listen<'a> {
 }
 
 impl Listen<'_> {
-    /// Removes a stale `--ready-file`, and binds the listen address. `may_be_exposed` can reject a non-loopback address. If the address
-    /// came from an environment variable, errors name that variable.
+    /// Removes a stale `--ready-file`, and binds the listen address. The callback `may_be_exposed` decides whether a non-loopback address
+    /// is allowed. If the address came from an environment variable, errors name that variable.
     pub(super) async fn start(
         &self,
         may_be_exposed: impl FnOnce(SocketAddr) -> Result<(), Failure>,
@@ -127,7 +127,7 @@ pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<Str
     }
 }
 
-/// Returns the reason if none of the peers in `others` can reach this node. Returns `None` if some peer can, or if reachability is unknown.
+/// If none of the peers in `others` can reach this node, returns the reason. Returns `None` if a peer can, or if this is unknown.
 pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Option<OutOfReach> {
     let mut results = others.iter().filter_map(|at| Some(place.toward(local_toward(*at).ok()?, *at)));
     let first = results.next()?.err()?;
@@ -158,8 +158,8 @@ pub(super) async fn wait_for_founding(known: &KnownPeers) {
     }
 }
 
-/// Returns the number of this process's first request: the wall-clock time in nanoseconds. A restart reuses no number, because a request
-/// takes over a nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
+/// Returns the first request id for this process: the current time in nanoseconds. Ids are not reused after a restart, because each request
+/// takes more than a nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
 pub(super) fn first_request() -> Result<u64, Failure> {
     #[expect(clippy::disallowed_methods, reason = "names requests; nothing is decided by it")]
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -210,7 +210,7 @@ pub(super) fn replay<R: Wire>(
     Ok(())
 }
 
-/// Starts the thread that writes `log` to the disk. The disk metrics are returned, and also given to `known` to detect a stalled disk.
+/// Starts the thread that writes `log` to the disk, and returns its metrics. `known` also gets the metrics, to detect a stalled disk.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
     log: disk::Log,
     known: Option<&KnownPeers>,
@@ -260,7 +260,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn wildcard_address_is_advertised_as_a_local_address() {
+    fn node_advertises_real_address_instead_of_wildcard() {
         let own = own_addresses().unwrap();
         for every in ["0.0.0.0:7001", "[::]:7001"] {
             let likely = guess_advertised_addr(every.parse().unwrap());
@@ -270,7 +270,7 @@ mod tests {
     }
 
     #[test]
-    fn error_for_copied_data_directory_suggests_remedy() {
+    fn error_suggests_remedy_if_data_directory_was_copied() {
         let copied = DataDirError::Copied { path: "n1.raft".into(), id: "n1".to_owned() };
         let message = data_dir_failure(&copied).to_string();
         assert!(message.starts_with(&copied.to_string()) && message.contains("--moved"), "{message}");

@@ -1,4 +1,4 @@
-//! The guard: a child process of a `bully-elect` node (the elector). It runs the user's command, and stops it if the node hangs or dies.
+//! The guard is a child process of a `bully-elect` node (the elector). It runs the user's command, and stops it if the node hangs or dies.
 //!
 //! ```text
 //! bully-elect ── socket ──▶ bully-elect guard ── starts ──▶ bully-elect launch, which becomes CMD: a process group of its own
@@ -47,7 +47,7 @@ use crate::tools::at;
 pub(super) const MAX_GUARD_LINE: u64 = 256;
 /// Name of the hidden subcommand that runs the guard.
 pub(super) const GUARD: &str = "guard";
-/// Name of the hidden subcommand that the guard process starts, and that replaces itself with the user's command.
+/// Name of the hidden subcommand that calls `exec` on the user's command. The guard process starts this subcommand.
 pub(super) const LAUNCH: &str = "launch";
 
 /// Run a command, and end it when its node stops being the leader.
@@ -82,11 +82,11 @@ pub(super) fn this_program(name: &str) -> Command {
     command
 }
 
-/// Runs the guard until the command has exited and the elector has disconnected.
+/// Main function of the guard process. Returns when the user's command has exited and the parent node has disconnected.
 pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     let local = |what: &str, error: &dyn std::fmt::Display| Failure::local(format!("the guard cannot {what}: {error}"));
     set_child_subreaper(Some(getpid())).map_err(|error| local("adopt orphaned processes", &error))?;
-    // Ignore stop signals, because the parent process controls the shutdown. A signal to the whole service also reaches the parent.
+    // Ignore stop signals, because the parent process controls the shutdown. If a service manager signals all processes, the parent reacts.
     for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
         drop(signal(kind).map_err(|error| local("handle signals", &error))?); // the handler stays installed
     }
@@ -153,7 +153,7 @@ struct Guard {
 }
 
 impl Guard {
-    /// Reads the elector's next message. Returns `None` after a disconnect or an invalid line. Cancel safe.
+    /// Reads the next message from the parent node. Returns `None` after a disconnect or an invalid line. Cancel safe.
     async fn next(&mut self) -> Option<LeaseEnd> {
         let limit = MAX_GUARD_LINE as usize;
         while !self.line.ends_with(b"\n") {
@@ -166,7 +166,7 @@ impl Guard {
         std::str::from_utf8(&line).ok()?.trim_end().parse().ok()
     }
 
-    /// Sends a message to the elector. The write has a short timeout, because the elector may be dead or suspended.
+    /// Sends a message to the parent node. The write has a short timeout, because the parent may be dead or suspended.
     async fn send(&mut self, message: GuardMessage) {
         let Some(elector) = &mut self.elector else { return };
         let line = message.line();
@@ -176,8 +176,8 @@ impl Guard {
         }
     }
 
-    /// Supervises the command until it has exited and the elector has disconnected. Terminates the command when the lease expires or the
-    /// elector disconnects.
+    /// Supervises the user's command until it has exited and the parent node has disconnected. Terminates the command when the leader's
+    /// lease expires or the parent disconnects.
     async fn watch(&mut self, child: &Child, launcher: Receiver, mut children: tokio::signal::unix::Signal) {
         let command = Pid::from_child(child);
         self.family.group = Some(command);
@@ -196,7 +196,7 @@ impl Guard {
                 biased;
                 failure = &mut launched, if !is_launched => {
                     is_launched = true;
-                    has_exited = failure.is_some(); // if `exec` failed, the command never ran, so report no exit
+                    has_exited = failure.is_some(); // if `exec` failed, the command never ran, so do not report an exit
                     self.send(failure.map_or(GuardMessage::Started(command.as_raw_pid()), GuardMessage::ExecFailed)).await;
                     continue;
                 }
@@ -265,7 +265,7 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
     if getppid().map(Pid::as_raw_pid) != Some(options.parent) {
         return Failure::new(Kind::Interrupted { signal: 15 }, ""); // the guard has already exited
     }
-    // Stdin is the pipe to the guard. A successful `exec` closes this copy of the pipe.
+    // Stdin is the pipe for reporting an `exec` error to the parent. This duplicate of it closes automatically if `exec` succeeds.
     let copied = io::stdin().as_fd().try_clone_to_owned();
     let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());

@@ -69,7 +69,7 @@ impl FromStr for LeaseEnd {
 pub(super) enum GuardMessage {
     /// The command has started with this process ID.
     Started(i32),
-    /// Acknowledges the lease that ends at this time.
+    /// Acknowledges a `LeaseEnd` message, and repeats its time.
     LeaseAck(Moment),
     /// The command has exited. Its descendants may still be running.
     Exited(CommandExit),

@@ -24,7 +24,7 @@ use super::termination::Family;
 use super::termination::GUARD_TIMEOUT;
 use crate::tools::at;
 
-/// How long a guard may take to start. This allows for a heavily loaded computer.
+/// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
 const GUARD_START: Duration = Duration::from_secs(5);
 
 /// The command to run, and how to supervise it.
@@ -38,7 +38,7 @@ pub(super) struct CommandSpec {
     pub(super) ack_timeout: Duration,
     /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
     pub(super) prints_on_stderr: bool,
-    /// True if this process adopts orphans and started without children. Every child except the guard process then comes from the command.
+    /// True if this process adopts orphans and had no children at startup. All its children except the guard then belong to the command.
     pub(super) adopts_orphans: bool,
 }
 
@@ -51,9 +51,9 @@ pub(super) struct GuardedCommand {
     line: Vec<u8>,
     write: OwnedWriteHalf,
     family: Family,
-    /// The latest lease end that was sent to the guard.
+    /// End time of the latest lease that was sent to the guard process.
     lease_end: Moment,
-    /// The oldest lease end that the guard has not acknowledged, and the time when it was sent.
+    /// End time and send time of the oldest lease that the guard process has not acknowledged.
     unacknowledged: Option<(Moment, Instant)>,
     exit: Option<CommandExit>,
 }
@@ -107,7 +107,7 @@ impl GuardedCommand {
         Ok(Self { spec, guard, guard_pidfd, lines, line, write, family, lease_end, unacknowledged, exit: None })
     }
 
-    /// Sends the new lease end to the guard, if it has changed.
+    /// Sends the lease's new end time to the guard process, if that time has changed.
     pub(super) fn renew_lease(&mut self, until: Moment) {
         if until != self.lease_end {
             self.send_lease(until);

@@ -40,7 +40,7 @@ pub(super) enum EndedBy {
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
     pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
-        // A closed stdout cancels this token. Use a new token, so that the server keeps running in that case.
+        // Pass a separate token, because it is cancelled when stdout is closed. The node must keep running in that case.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), id, rule })
     }

@@ -44,7 +44,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
     let (listener, addr) = bind(&args).await?;
     let has_command = !args.command.is_empty();
-    // If there is a command, it owns stdout, so events go to stderr. With `--json`, events always go to stdout.
+    // If a command is given, stdout is reserved for it, and events go to stderr. With `--json`, events always go to stdout.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
     let reporter = Reporter::start(output, args.id, args.rule)
         .map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
@@ -102,7 +102,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         async move {
             let why = run_until_rejected(&roster, known.as_deref(), &handle, timeout).await;
             ready::forget(ready_file.as_deref());
-            let _ = rejection_sender.send(why); // the enclosing function reads it before returning
+            let _ = rejection_sender.send(why); // the receiver is still open: it is read after the shutdown
             stop.cancel();
         }
     };
@@ -120,7 +120,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         async move {
             let code = supervisor.run().await;
             ending.cancel();
-            let _ = exit_sender.send(code); // the enclosing function reads it before returning
+            let _ = exit_sender.send(code); // the receiver is still open: it is read after the shutdown
         }
     };
     let supervised = tokio::spawn(supervised);
@@ -152,7 +152,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
 }
 
-/// Starts the election state machine once the peers accept this node. Returns only if the peers reject this node, and gives the reason.
+/// Starts the election state machine once the peers accept this node. Returns only if they reject it, with the reason for the rejection.
 async fn run_until_rejected(
     roster: &Arc<Roster<BullyProtocol>>,
     known: Option<&KnownPeers>,
@@ -170,7 +170,7 @@ async fn run_until_rejected(
         let _ = handle.start().await; // fails only if the driver has stopped
         future::pending().await
     };
-    // If two nodes start together with the same ID, the first check may miss the duplicate. Keep checking, to prevent two leaders.
+    // Keep checking for another node with the same ID, to prevent two leaders. A single check can miss a node that starts at the same time.
     tokio::select! {
         biased;
         why = roster.until_duplicate() => why,
@@ -236,11 +236,11 @@ impl Args {
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
             .with_membership(Membership::Fixed);
-        // A stored vote shows that the node has taken part in the cluster, unless `--first-term` stored the vote during the first start.
+        // A stored vote proves that the node has been active in the cluster, except for the vote that `--first-term` stores at setup.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);
         self.check_members(&mut dir, &members, has_begun, newest)?;
-        // Store a vote for this node in the term `--first-term`. The node can then be leader only in higher terms, even after a restart.
+        // Store a vote for the term given by `--first-term`. This node can then be the leader only in higher terms, even after a restart.
         if Term(self.first_term) > newest {
             let first = Promise { term: Term(self.first_term), to: self.id };
             writer::write_now(&mut log, &first).map_err(|error| disk_failure(&error))?;
@@ -263,7 +263,7 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// Fails if the member list has changed after this node took part in the cluster. The old and the new majority might not overlap.
+    /// Fails if the member list has changed since this node became active, because an old and a new majority might not overlap.
     fn check_members(
         &self,
         dir: &mut DataDir,

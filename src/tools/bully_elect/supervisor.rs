@@ -26,8 +26,8 @@ use crate::tools::entropy;
 
 /// Range of the exponential backoff before bully-elect restarts a leader's command that has exited.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
-/// A leader steps down if its command fails to start this many times in a row, so that another node can take over. The old leader then
-/// starts no election until the maximum restart delay has passed.
+/// A leader steps down if its command fails to start this many times in a row, so that another node can take over. The node then waits for
+/// the maximum restart delay before it starts an election.
 const MAX_FAILED_STARTS: u32 = 3;
 /// A command that has run this long counts as healthy, which resets the restart backoff.
 const STABLE_RUN_TIME: Duration = Duration::from_secs(10);
@@ -70,14 +70,14 @@ enum EndReason {
     Stopped,
 }
 
-/// Restart backoff: the time at which the command starts, and the delay after its next exit.
+/// Backoff state for restarts of the command. `start_at` is the time of the next or current start, and `delay` is the next backoff.
 struct Restarts {
     start_at: Instant,
     delay: Duration,
 }
 
 impl Restarts {
-    /// Schedules the restart of a command that exited at `now`. The delay doubles each time, but is reset if the command ran for long.
+    /// Schedules the restart of a command that exited at `now`. The delay doubles each time, and is reset after a run of `STABLE_RUN_TIME`.
     fn plan(&mut self, now: Instant) {
         if now.saturating_duration_since(self.start_at) >= STABLE_RUN_TIME {
             self.delay = *RESTART_PAUSE.start();
@@ -115,7 +115,7 @@ impl Supervisor {
         let SupervisorContext { handle, epoch, events, reporter, command_state, stop } = context;
         let (lease_sender, lease_receiver) = watch::channel(Lease(None));
         let watch_handle = handle.clone();
-        // Publish the lease after every step of the state machine, so that the guard process receives each renewal promptly.
+        // Publish the end time of the leader's lease after every state machine step, so that the guard process learns of renewals promptly.
         tokio::spawn(async move {
             let publish_lease = move |machine: &Bully| {
                 let leads = machine.role() == RoleName::Leader;
@@ -183,7 +183,7 @@ impl Supervisor {
             loop {
                 match self.run_command(&spec, term, restarts.start_at).await {
                     EndReason::Stopped => return None,
-                    // A stop signal to the whole service also reaches the command, so this exit is part of the shutdown.
+                    // The node is shutting down, and the same stop signal has probably ended the command.
                     EndReason::Exited(_) if self.stop.is_cancelled() => return None,
                     EndReason::SteppedDown => {
                         self.notify_command_ended().await;
@@ -344,7 +344,7 @@ async fn interrupted(
     }
 }
 
-/// Waits until the lease of `term` is renewed or lost. Election events can report a loss much later, because disk writes delay them.
+/// Waits until the leader's lease for `term` is renewed or lost. This is faster than waiting for election events, which disk writes delay.
 async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, EndReason> {
     if lease.changed().await.is_err() {
         return Err(EndReason::Stopped);
@@ -373,9 +373,9 @@ fn shell_exit_code(exit: CommandExit) -> u8 {
 mod tests {
     use super::*;
 
-    /// The delay before a start must not count as running time of the command.
+    /// The backoff delay must not count as running time of the command.
     #[test]
-    fn restart_delay_doubles_until_command_runs_stably() {
+    fn restart_delay_doubles_if_command_keeps_exiting() {
         let mut now = Instant::now();
         let mut restarts = Restarts { start_at: now, delay: *RESTART_PAUSE.start() };
         let mut exits_after = |ran: Duration| {

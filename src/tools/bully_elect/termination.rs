@@ -13,7 +13,7 @@ use tokio::time::Instant;
 use crate::defaults::GROUP_PAUSE;
 use crate::pool::family::{self, Process};
 
-/// Maximum interval between checks whether a terminated command has exited. It is short, because the next leader waits for the exit.
+/// Maximum polling interval while waiting for a terminated command to exit. It is short, because the next leader waits for that exit.
 const MAX_LEADER_PAUSE: Duration = Duration::from_millis(40);
 /// How long the guard may take to exit after its command has exited.
 pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(1);
@@ -21,7 +21,7 @@ pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(1);
 /// Identifies the processes of a command.
 #[derive(Clone, Debug)]
 pub(super) struct Family {
-    /// Mark that the processes inherit in their environment.
+    /// A marker in an environment variable, which all processes of the command inherit.
     pub(super) mark: String,
     /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
     pub(super) group: Option<Pid>,
@@ -89,8 +89,8 @@ impl Family {
         Some(processes.iter().filter(is_ours).cloned().collect())
     }
 
-    /// Sends SIGKILL to all processes in `seen` if `is_killed` is true. Otherwise sends SIGTERM once to each process outside the process
-    /// group, because the group has received SIGTERM already.
+    /// If `is_killed` is true, sends SIGKILL to all processes in `seen`. Otherwise sends SIGTERM once to each process that has left the
+    /// command's process group. The group itself has already received SIGTERM.
     fn signal_processes(&self, seen: &[Process], is_killed: bool, signalled: &mut HashSet<Pid>) {
         for process in seen {
             if is_killed {

@@ -45,7 +45,7 @@ impl BootstrapOptions {
 /// Returns the address families for a node that listens on `addr`.
 /// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
 pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
-    // The first global unicast address (RFC 4291, 2.4). It only serves to check for a route, and no packet is sent.
+    // A global unicast address (RFC 4291, 2.4), used only to check whether the host has an IPv6 route. No packet is sent.
     let global_addr = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
     match addr {
         SocketAddr::V4(_) => vec![Family::V4],

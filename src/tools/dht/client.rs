@@ -56,7 +56,7 @@ pub(in crate::tools) struct Client {
 }
 
 impl Client {
-    /// Starts the node. If a search is traced, each queried node is printed to `output`.
+    /// Starts the node. With `--trace`, each queried node is printed to `output`.
     pub(in crate::tools) async fn start(options: &NetworkOptions, output: &Output) -> Result<Self, Failure> {
         let bootstrap_names = options.entrance.names();
         let started = Instant::now();
@@ -95,7 +95,7 @@ impl Client {
         Ok(Self { node, bootstrap_names, started, timeout: options.timeout })
     }
 
-    /// Caches the responding nodes for later commands. Logs a warning if this command reached the network only through cached nodes.
+    /// Caches the addresses of the nodes that responded, for later runs. Logs a warning if cached nodes responded but no bootstrap node.
     pub(in crate::tools) async fn finish(&self) {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;
@@ -127,7 +127,7 @@ impl Client {
         }
     }
 
-    /// Stores `what` on the nodes in `places`, which a search has found.
+    /// Stores the value `what` on the nodes `places`, which come from an earlier search.
     pub(in crate::tools) async fn store(&self, what: Store, places: Vec<Place>) -> Result<Stored, Failure> {
         self.node.store(what, places, self.step_timeout()?).await
     }

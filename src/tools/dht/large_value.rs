@@ -17,7 +17,7 @@ pub(in crate::tools) struct LargeValue {
     pub(in crate::tools) parts: Vec<Item>,
 }
 
-/// Fetches the chunks that `index` lists, using `search` for each, and joins them.
+/// Fetches the chunks that are listed in `index`, and concatenates them. Calls `search` once for each chunk.
 pub(in crate::tools) async fn get<S, F>(search: S, index: &Index, show_progress: bool) -> Result<LargeValue, Failure>
 where
     S: Fn(Search) -> F + Clone + Send + 'static,

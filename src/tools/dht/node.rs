@@ -11,7 +11,7 @@ use crate::cli::Failure;
 use crate::kademlia::{Command, Endpoint, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
 use crate::net::driver::{Handle, Stopped};
 
-/// Passes each result of the Kademlia state machine to the waiting request, and tracks the bootstrap state. Cheap to clone.
+/// Passes each result of the Kademlia state machine to the caller that awaits it, and tracks the bootstrap state. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(in crate::tools) struct Dispatcher(Arc<Shared>);
 
@@ -63,7 +63,7 @@ impl Dispatcher {
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
-    /// Passes the result of a search or store to the waiting request. Returns any other event, except a repeated `Event::Alone`.
+    /// Passes the result of a search or a store to the caller that awaits it. Other events are returned, but `Event::Alone` only once.
     pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
@@ -127,7 +127,7 @@ impl NodeHandle {
         receiver.await.map_err(|_| stopped_error())
     }
 
-    /// Stores `what` on the nodes in `places`, within `timeout`.
+    /// Stores the value `what` on the nodes `places`. Takes at most `timeout`.
     pub(in crate::tools) async fn store(
         &self,
         what: Store,

@@ -35,7 +35,7 @@ pub(super) fn nodes(bootstrap: &[String]) -> Vec<SocketAddr> {
 /// Adds the nodes `new` to the cache entry for these bootstrap nodes.
 pub(super) fn add(bootstrap: &[String], new: &[SocketAddr]) {
     let (mut all, bootstrap) = (read(), bootstrap.iter().cloned().collect());
-    // Keep the nodes that are already cached, because `new` may be short: a search for an immutable value can end after one response.
+    // Also keep the nodes from earlier runs, because this run may have found very few: some searches end after the first response.
     let earlier = all.extract_if(.., |network| network.bootstrap == bootstrap).flat_map(|network| network.nodes);
     let earlier: Vec<_> = earlier.filter(|(node, _)| !new.contains(node)).collect();
     let nodes = new.iter().map(|node| (*node, now())).chain(earlier).take(MAX_ENTRIES).collect();

@@ -81,8 +81,8 @@ pub(super) enum SearchTarget {
 }
 
 impl Args {
-    /// If the argument looks like a link, returns the target of the user's own value with that name. A link is also a valid name, so this
-    /// target is searched before the link's target.
+    /// An argument that looks like a link may also be the name of one of the user's own values. Returns the search target for that name, or
+    /// `None` if the argument is no link. This target is searched before the link's target.
     pub(super) fn own_value(&self) -> Option<SearchTarget> {
         let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
         (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?

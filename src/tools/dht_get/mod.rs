@@ -45,8 +45,8 @@ impl Tool for Args {
     }
 }
 
-/// Returns the item that the search has found, or an error that explains why there is none.
-/// `is_bare` is true if the user gave only an id. An id alone cannot verify a mutable item.
+/// Returns the item that the search has found, or an error that explains why there is none. `is_bare` is true if the user gave only an id,
+/// which is not enough to verify a mutable item.
 fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failure> {
     if let Some(item) = &found.item {
         return Ok(item.clone());

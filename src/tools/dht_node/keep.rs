@@ -38,7 +38,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
         let mut state = node.bootstrap_state().subscribe();
         let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue without other nodes
     }
-    // Newer versions from the network that could not be added to the file.
+    // Newer versions of values that were found in the network, but could not be saved to the file.
     let mut unsaved = Vec::new();
     loop {
         let next_round = Instant::now() + DHT_RENEWAL;
@@ -104,7 +104,7 @@ async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     new
 }
 
-/// Stores the chunks of a value, and then the item that refers to them. Returns false if all nodes failed to store one of these items.
+/// Stores the chunks of a value, and then the item that refers to them. Returns false if any of these items is stored on no node.
 async fn store(value: &Value, node: &NodeHandle, reporter: &Reporter) -> bool {
     let put = |item: Item| {
         let (node, reporter) = (node.clone(), reporter.clone());

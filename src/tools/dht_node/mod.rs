@@ -66,7 +66,7 @@ impl Tool for Args {
         }
         let values = self.state.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
 
-        // With `--quiet` and without `--json`, print no events. The line that reports that the node is ready is still printed.
+        // `--quiet` suppresses events, unless `--json` is given. The "ready" line is printed in any case.
         let events = if self.common.quiet { output.beside(true) } else { output.clone() };
         let reporter = Reporter::start(&events, self.common.verbose > 0);
         let reporter =

@@ -31,7 +31,7 @@ pub(super) struct Reporter {
 impl Reporter {
     /// Starts the thread that prints events to `output`.
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // A closed output cancels this token. Use a new token, so that the node keeps running in that case.
+        // Pass a separate token, because it is cancelled when the output is closed. The node must keep running in that case.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }
@@ -76,7 +76,7 @@ impl Reporter {
                     || json!({ "event": "stored", "target": target.to_string(), "from": from.to_string(), "seq": seq });
                 match seq {
                     Some(seq) => self.put(json, || format!("stored {target}, seq {seq}, from {from}")),
-                    None => self.detail(json, || format!("stored {target} from {from}")), // needs `--verbose` or `--json`, because a large value can have a thousand chunks
+                    None => self.detail(json, || format!("stored {target} from {from}")), // too frequent for normal output: a large value can have a thousand chunks
                 }
             }
             Event::Expired { target } => {
@@ -93,7 +93,7 @@ impl Reporter {
         }
     }
 
-    /// Reports that an item from `--keep` was republished.
+    /// Reports that an item from the `--keep` file was stored in the DHT again.
     pub(super) fn renewed(&self, target: Id, copies: usize) {
         let json = || json!({ "event": "renewed", "target": target.to_string(), "copies": copies });
         self.put(json, || format!("stored {target} again on {}", counted(copies as u64, "node")));

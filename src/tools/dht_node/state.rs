@@ -30,8 +30,8 @@ struct StateJson {
 }
 
 const FORMAT: u32 = 1;
-/// While the state file has fewer contacts than this, changes are saved every `SHORT_PAUSE`. To rejoin after a crash, the node needs at
-/// least one saved contact that is still online.
+/// The state is saved more often while the file has fewer contacts than this. To rejoin after a crash, the node needs at least one saved
+/// contact that is still online.
 const ENOUGH_CONTACTS: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
 

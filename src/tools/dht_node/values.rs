@@ -25,7 +25,7 @@ use crate::protocol::Time;
 use crate::threads;
 
 const MAX_LINE_BYTES: u64 = 4096;
-/// The file is compacted when its number of lines exceeds twice the number of items plus this value.
+/// The file is compacted when it has more than `2 * items + SPARE_LINES` lines.
 const SPARE_LINES: usize = 1000;
 /// Delay before a failed write to the file is retried.
 const RETRY: Duration = Duration::from_secs(5);
@@ -90,7 +90,7 @@ impl ValuesFile {
     pub(super) async fn keep(self, node: Handle<Kademlia>, stop: CancellationToken) {
         let file = Shared(Arc::new(Mutex::new(self)));
         let appender = file.clone();
-        // The driver calls this closure after each batch of queries, before it sends the responses.
+        // This closure runs after each batch of queries and before the responses are sent, so items are saved before they are acknowledged.
         let append = node.until(move |node| {
             appender.lock().append(node);
             None::<()>
@@ -111,7 +111,7 @@ impl ValuesFile {
         let _ = node.inspect(close).await; // fails only if the node has stopped, and then there are no new items
     }
 
-    /// Appends the items that the node has written since the last call.
+    /// Appends the items that the node has stored since the last call.
     fn append(&mut self, node: &Kademlia) {
         if self.writes == node.counts().writes || self.retry_at.is_some_and(|at| Instant::now() < at) {
             return;
@@ -135,7 +135,7 @@ impl ValuesFile {
         (self.lines, self.writes, self.retry_at) = (self.lines + lines, node.counts().writes, None);
     }
 
-    /// Returns the Unix time at which the node's clock was zero.
+    /// Returns the Unix time that corresponds to time zero of the node's clock.
     fn unix_epoch(&self) -> Duration {
         unix_time().saturating_sub(self.epoch.elapsed())
     }

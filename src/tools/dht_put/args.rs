@@ -94,7 +94,7 @@ pub struct Args {
 #[derive(Debug)]
 pub(super) enum Action {
     Value(Destination, Vec<u8>),
-    /// Announce that this host serves a torrent. Without a port, the source port of the query is announced.
+    /// Announce that this host serves a torrent. If no port is given, the nodes record the query's source port.
     Announce(Id, Option<u16>),
 }
 

@@ -29,10 +29,10 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
-        let what = self.action()?; // runs before the signal handlers are installed, so that a signal can interrupt a blocked read
+        let what = self.action()?; // do this before installing signal handlers, so that Ctrl-C can interrupt a blocked read
         signals::interruptible(async {
             if let (Action::Value(..), Some(file)) = (&what, &self.save) {
-                files::save(file, &[])?; // fail before anything is stored if the file is not writable
+                files::save(file, &[])?; // if the `--save` file is not writable, fail before anything is stored
             }
             let client = Client::start(&self.reach, output).await?;
             let result = match what {

@@ -1,11 +1,11 @@
-//! Summarises the responses of the nodes to a put.
+//! Summarises how the nodes responded to a request to store a value.
 
 use serde_json::{Map, Value, json};
 
 use crate::kademlia::{Refusal, Stored};
 use crate::tools::counted;
 
-/// Returns the number of nodes per outcome, as JSON. An outcome is `stored`, an error code, `missing` or `silent`.
+/// Returns, as JSON, how many nodes had each outcome. An outcome is `stored`, an error code, `missing` or `silent`.
 pub(super) fn outcomes(stored: &Stored) -> Value {
     let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
     let all = [("stored".to_owned(), stored.copies)]
@@ -15,7 +15,7 @@ pub(super) fn outcomes(stored: &Stored) -> Value {
     Value::Object(all.filter(|(_, count)| *count > 0).map(|(what, count)| (what, json!(count))).collect::<Map<_, _>>())
 }
 
-/// Returns the number of nodes per outcome, as text.
+/// Returns, as text, how many nodes had each outcome.
 pub(super) fn text(stored: &Stored) -> String {
     let mut text = format!("stored on {}", counted(stored.copies as u64, "node"));
     for (code, count) in &stored.refused {

@@ -13,7 +13,7 @@ use crate::tools::counted;
 use crate::tools::dht::client::Client;
 use crate::tools::dht::concurrent::run_all;
 
-/// Default number of copies that a put needs to succeed. If the network has fewer nodes, one copy per node is enough.
+/// By default, `dht-put` succeeds if this many nodes store the value. In a smaller network, all nodes must store it.
 pub(super) const DHT_MIN_COPIES: usize = 3;
 
 /// An item that was stored in the DHT, with the responses to the search and to the write.
@@ -43,7 +43,7 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    // If the closest nodes reject the item and keep an older version, searches would never reach copies on more distant nodes.
+    // If the closest nodes reject the item and keep an older version, searches end there. Copies on more distant nodes would be useless.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
@@ -86,7 +86,7 @@ pub(super) async fn parts(
     })
 }
 
-/// Returns the required number of copies: `min_copies` if given, and otherwise the default, limited to the number of nodes in `places`.
+/// Returns the required number of copies. Unless `min_copies` is given, this is the default or the number of nodes in `places`, if lower.
 pub(super) fn required_copies(min_copies: Option<usize>, places: &[Place]) -> usize {
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }

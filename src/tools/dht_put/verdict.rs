@@ -1,4 +1,4 @@
-//! Decides whether a put has succeeded.
+//! Decides whether `dht-put` has stored a value successfully.
 
 use std::collections::BTreeMap;
 
@@ -31,7 +31,7 @@ pub(super) async fn check(
     Ok(())
 }
 
-/// Fails if fewer than `enough` nodes have a copy.
+/// Fails if the number of nodes that stored the item is less than `enough`.
 pub(super) fn check_copies(stored: &Stored, enough: usize) -> Result<(), Failure> {
     if stored.copies >= enough {
         Ok(())

@@ -33,7 +33,7 @@ const SHARED: &[(&str, &str)] = &[
     ("expect N FIELD=VALUE..", "End the script with exit code 1 unless N has these values. `none` means no value"),
 ];
 
-/// Returns the end of a protocol's `--help`: the examples, the protocol's `own` script commands, and the shared commands.
+/// Returns the last part of a protocol's `--help`: the examples, the protocol's specific script commands (`own`), and the shared ones.
 pub(super) fn help<S: Scripted>(examples: &[&str], own: &[(&str, &str)]) -> String {
     let examples: String = examples.iter().map(|example| format!("  {example}\n")).collect();
     let fields: Vec<_> = S::FIELDS.iter().map(|field| field.name).collect();

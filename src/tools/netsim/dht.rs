@@ -22,7 +22,7 @@ use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
 const MAX_NODES_WITH_FAULTS: usize = 99;
-/// Upper limit of `--lookups`. The malicious nodes of `--liars` need one port per lookup, and more lookups would not change the results.
+/// Upper limit of `--lookups`. A simulated malicious node needs one port per lookup, and more lookups would not change the results.
 const MAX_LOOKUPS: usize = 50_000;
 /// Default number of nodes in a performance measurement.
 const DEFAULT_NODES: usize = 1000;
@@ -194,7 +194,7 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
     })
 }
 
-/// Formats a hop as a JSON line, in the format of `dht-get --trace`.
+/// Formats one query of a lookup as a JSON line, in the format of `dht-get --trace`.
 fn hop_line(hop: &Hop) -> String {
     json!({
         "event": "hop",
@@ -252,7 +252,7 @@ fn describe(figures: &Figures) -> String {
     text
 }
 
-/// Formats a number with one decimal place below 10, and with none otherwise.
+/// Formats a number with one decimal place if it is below 10, and as an integer otherwise.
 fn short(value: f64) -> String {
     if value < 10.0 { format!("{value:.1}") } else { format!("{value:.0}") }
 }

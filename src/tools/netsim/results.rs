@@ -37,7 +37,7 @@ impl<'a> Results<'a> {
         if self.trace == Some(STDOUT) { Ok(()) } else { self.output.line(line) }
     }
 
-    /// Reports a problem that a script has revealed. JSON goes to stdout. Text goes to stderr, because stdout is reserved for JSON lines.
+    /// Reports a problem that a script has revealed. With `--json`, it is printed to stdout, and otherwise as text to stderr.
     pub(super) fn finding(&self, json: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.is_json() { self.line(&json.to_string()) } else { self.output.beside(self.quiet).line(&text()) }
     }

@@ -1,4 +1,4 @@
-//! `netsim PROTOCOL`: runs the scenario of a protocol with one seed or a range of seeds.
+//! `netsim PROTOCOL`: simulates a protocol with one random seed, or with a range of seeds.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -77,8 +77,8 @@ fn names<S: Experiment>(separator: &str) -> String {
     S::faults().into_iter().map(Fault::as_str).collect::<Vec<_>>().join(separator)
 }
 
-/// Runs the scenario for `--seed` or `--seeds`, and fails with the message `usage` if neither is given.
-/// `choices` holds the settings that the user has fixed, by option name. The seed selects the other settings.
+/// Runs the simulation for `--seed` or `--seeds`, and fails with the message `usage` if neither is given. `choices` holds the settings from
+/// the command line, by option name. All other settings are derived from the seed.
 pub(super) async fn run<S: Experiment>(
     command: &str,
     usage: &'static str,
@@ -199,7 +199,7 @@ impl<S: Experiment> Job<'_, S> {
         }
     }
 
-    /// Returns an error with the violated property and the command that reproduces it. With `--json`, also prints both.
+    /// Returns an error that names the violated property and the command that reproduces the violation. With `--json`, also prints both.
     fn failed(&self, seed: u64, violation: &Violation) -> Failure {
         let Self { command, options, plan, results } = self;
         let kinds = options.faults.name::<S>();

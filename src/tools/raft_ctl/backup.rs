@@ -1,4 +1,4 @@
-//! `raft-ctl snapshot`, and the reader of backup files.
+//! The `raft-ctl snapshot` command, and a reader for backup files.
 
 use std::cell::Cell;
 use std::collections::VecDeque;
@@ -116,7 +116,7 @@ struct Summary {
     last: u64,
 }
 
-/// Downloads a backup to `out`, and keeps the number of received bytes in `bytes`.
+/// Downloads a backup to `out`. Updates `bytes` with the number of bytes received so far.
 async fn write(
     cluster: &Cluster,
     out: &Path,
@@ -131,7 +131,7 @@ async fn write(
     Ok(summary)
 }
 
-/// Opens the backup stream of the first node that provides one. If `stale` is true, tries the node with the newest entry first.
+/// Starts to download a backup from the first node that provides one. If `stale` is true, tries the most up-to-date node first.
 async fn open(cluster: &Cluster, stale: bool) -> Result<Stream, Failure> {
     let mut last = None;
     let consistency = if stale { "&consistency=stale" } else { "" };
@@ -205,7 +205,7 @@ struct Checker {
 }
 
 impl Checker {
-    /// Parses more bytes, and calls `take` for each complete key. Returns the header if these bytes completed it.
+    /// Parses more bytes, and calls `take` for each complete key. Returns the backup's header if this call has finished parsing it.
     fn push(&mut self, bytes: &[u8], mut take: impl FnMut(Bytes, Versioned)) -> Result<Option<Header>, InvalidBackup> {
         self.file.push(bytes);
         let mut found = None;

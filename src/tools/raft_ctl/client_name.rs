@@ -4,9 +4,9 @@
 //! stores each name in a file under `$XDG_STATE_HOME` or `~/.local/state`, and locks the file while the name is in use. Consecutive runs
 //! share a name, and concurrent runs use different names. If no file is available, a run uses a new name.
 //!
-//! The number is the current time in nanoseconds, or the previous number plus one if the clock was set back. A number therefore never
-//! repeats, even after a crash or after the file was copied or restored, and a name works with any cluster. Because each number is new, a
-//! node that has forgotten the name cannot have applied the write before.
+//! NUMBER is the current time in nanoseconds, or the previous number plus one if the clock was set back. It therefore never repeats, even
+//! after a crash or after the file was copied or restored, and a name works with any cluster. A write with a new number cannot have been
+//! applied before, even if the cluster has forgotten the name.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Read;
@@ -24,16 +24,16 @@ use crate::defaults::MAX_CLIENT_BYTES;
 use crate::http::client::Response;
 use crate::tools::entropy;
 
-/// Maximum number of client names that raft-ctl stores for reuse. Each running raft-ctl needs one, but `restore` needs `RESTORE_WRITERS`.
+/// Maximum number of client names that raft-ctl stores for reuse. A run uses one name, except that `restore` uses one per writer.
 const MAX_KEPT_NAMES: usize = 256;
 /// Timeout for fetching the version of the key-value store. After a timeout, a new client name is created without the version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
 const PREFIX: &str = "raft-ctl-";
 
-/// Precedes the last part of a client name, which is the version that the key-value store had when the name was created.
+/// Separator in a client name. It is followed by the version that the key-value store had when the name was created.
 const SINCE: &str = ";since=";
 
-/// A client name that no other process uses while this value exists.
+/// A client name that is reserved for this process until the value is dropped.
 #[derive(Debug)]
 pub(super) struct ClientName {
     name: String,
@@ -59,7 +59,7 @@ impl ClientName {
     /// Replaces the name with a new random name.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
-        // The cluster evicts old client names. The store's version in the name lets the cluster tell an evicted name from a new one.
+        // The cluster forgets old client names. A store version in each name lets the cluster tell new names from forgotten ones.
         let since = store_version(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (self.name, self.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
@@ -72,7 +72,7 @@ impl ClientName {
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_number = now.max(self.last_number.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last_number);
-        // Save the name for reuse only if it has the store's version. Otherwise the cluster could mistake an evicted name for a new one.
+        // Save the name for reuse only if it includes a store version. Otherwise the cluster could treat a forgotten name as new.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
             // Failing to save the number is harmless, because the next number comes from the clock and is higher anyway.
             let line = format!("{named}\n");
@@ -122,8 +122,8 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
-/// Returns the version of the key-value store from the first node that responds. A stale version is safe: at worst, the cluster treats the
-/// client name as evicted too early.
+/// Returns the version of the key-value store from the first node that responds. A stale version is safe: at worst, the cluster rejects a
+/// client name with that version as too old.
 async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {

@@ -68,7 +68,7 @@ impl Request {
 
 impl Cluster {
     /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
-    /// no leader, or leaves the outcome unknown. The idempotency key ensures that a retried write is applied only once.
+    /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
     pub(super) async fn send(&self, request: Request) -> Result<Response, Failure> {
         let (mut last, mut unknown) = (None, None);
         let end = Instant::now() + self.timeout;
@@ -82,7 +82,7 @@ impl Cluster {
             match self.send_to_node(node, &request, share).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
-                // An earlier node may have applied the write, so report the outcome as unknown.
+                // A node that was tried earlier may have applied the write, so report the outcome as unknown.
                 Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
                 Ok(answer) => return Ok(answer),
                 Err(error @ ClientError::Connect { .. }) => {
@@ -124,7 +124,7 @@ pub(super) fn is_idempotency_key_rejected(answer: &Response) -> bool {
     matches!(answer.status, StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY)
 }
 
-/// Like [`expect_ok`], for a write. If the node had no leader or no capacity, the error adds that the write was not applied.
+/// Like [`expect_ok`], but for a write. If the node had no leader or was overloaded, the error adds that the write was not applied.
 pub(super) fn expect_done(answer: &Response, key: &str) -> Result<Value, Failure> {
     expect_ok(answer, key).map_err(|failure| match failure.kind {
         Kind::NoLeader => Failure::new(failure.kind, format!("{failure}; nothing was done")),

@@ -103,7 +103,7 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
     }
 }
 
-/// Makes the nodes accept the copied or restored data directory of member `id`. This is not replicated, so each node gets a request.
+/// Makes the nodes accept the copied or restored data directory of member `id`. Contacts each node, because Raft does not replicate this.
 async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Failure> {
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };

@@ -238,7 +238,7 @@ impl Writer {
     async fn write(&mut self, write: &Write) -> Result<(), Failure> {
         let end = Instant::now() + self.cluster.timeout;
         let mut pause = *RECONNECT.start();
-        // The first failure after which the write may have been applied. If all attempts fail, this failure is the one to report.
+        // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
         let mut unknown = None;
         let mut name = self.name.next_key();
         loop {

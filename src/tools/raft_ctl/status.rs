@@ -185,7 +185,7 @@ fn is_long(reason: &Value) -> bool {
     reason.as_str().is_some_and(|reason| reason.chars().count() > HEALTH_WIDTH)
 }
 
-/// Returns the lines below the table: one per warning or long health message, with the nodes that report it.
+/// Returns the lines to print below the status table. Each line has a warning or a long health message, and the nodes that report it.
 fn warnings(nodes: &Nodes) -> Vec<String> {
     let mut all: Vec<(&Value, bool, Vec<Cow<'_, str>>)> = Vec::new();
     for status in nodes.values().flatten() {
@@ -210,7 +210,7 @@ fn warnings(nodes: &Nodes) -> Vec<String> {
     all.into_iter().map(line).chain(survivor_hint(nodes)).collect()
 }
 
-/// If the cluster has lost its majority and has no leader, returns a hint that names the responding node with the newest data.
+/// If the cluster has lost its majority and has no leader, returns a hint that names the reachable node with the newest data.
 fn survivor_hint(nodes: &Nodes) -> Option<String> {
     let answers: Vec<_> = nodes.values().flatten().collect();
     let members = answers.iter().filter_map(|status| status["members"].as_array().map(Vec::len)).max()?;
@@ -229,7 +229,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
     nodes.values().flatten().filter_map(|status| status["members"].as_array()).flatten()
 }
 
-/// Returns the leader with the highest term among the leaders that the nodes report.
+/// Asks the nodes for their leader. If they disagree, returns the leader with the highest term.
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
     let statuses = fetch_all(cluster, STATUS_TIMEOUT).await;
     if statuses.values().all(Result::is_err) {
@@ -313,7 +313,7 @@ mod tests {
     }
 
     #[test]
-    fn recovery_hint_recommends_node_with_newest_data() {
+    fn status_recommends_node_with_newest_data_for_recovery() {
         let status = |id: &str, term: u64, last_term: u64, last_index: u64| {
             let members = vec![json!({}); 5];
             json!({ "nodeId": id, "leaderId": null, "clusterId": "c", "health": "no leader", "members": members,

@@ -72,7 +72,7 @@ impl Line {
     }
 }
 
-/// Checks that a node number is in range. The picture has a row for every number up to the largest, so the number must be limited.
+/// Checks that a node number is not too large, because the picture has one row for every number up to the largest.
 fn lane(node: usize) -> Result<usize, String> {
     if (1..=MAX_LANES).contains(&node) {
         Ok(node)

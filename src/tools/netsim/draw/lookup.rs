@@ -9,7 +9,7 @@ use super::picture::escape;
 const WIDTH: f64 = 900.0;
 const LEFT: f64 = 84.0;
 const RIGHT: f64 = 28.0;
-/// Height of a row. Each row halves the distance to the target.
+/// Height of a row. The distance to the lookup's target halves from one row to the next.
 const ROW: f64 = 26.0;
 const HEAD: f64 = 84.0;
 /// Colours of queries by their depth in the lookup. All deeper queries use the last colour.

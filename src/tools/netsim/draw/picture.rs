@@ -10,7 +10,7 @@ const RIGHT: f64 = 30.0;
 const MAX_WIDTH: f64 = 900.0;
 /// The minimum width of the picture of a script, without its margins.
 const MIN_INNER_WIDTH: f64 = 480.0;
-/// Preferred width of a script step. Steps are narrower if the picture would be too wide.
+/// Preferred width of one step of a script. Steps are drawn narrower if the picture would otherwise be too wide.
 const STEP: f64 = 26.0;
 /// Height of the coloured bar that shows the role of a node.
 pub(super) const BAND: f64 = 26.0;
@@ -31,8 +31,8 @@ pub(super) struct Picture<'a> {
     pub(super) top: f64,
     /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// Whether arrows are labelled with the indices of the log entries that they carry. `label_answers` enables the yes/no labels of votes.
-    /// Each flag is true only if there are few such arrows.
+    /// True if arrows are labelled with the indices of their log entries. `label_answers` is the same for the yes/no labels of votes. Both
+    /// kinds of label are omitted if there would be too many.
     pub(super) label_entries: bool,
     pub(super) label_answers: bool,
     /// The arrow labels that are already placed, as (x, y, half width).
@@ -45,7 +45,7 @@ impl<'a> Picture<'a> {
         let inner = match window.axis {
             Axis::Time => most,
             Axis::Steps => {
-                // Limit the width so that each label, which extends to the right of its step, stays inside the picture.
+                // Script lines are drawn as labels that extend to the right. Limit the width so that each label stays inside the picture.
                 let room = |(at, _, text): &(f64, usize, String)| {
                     let part = (at - window.from) / (window.to - window.from);
                     (MAX_WIDTH - LEFT - width_beside_step(text)) / part.max(f64::MIN_POSITIVE)

@@ -62,7 +62,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
 #[derive(Default)]
 struct Reader {
     columns: Columns,
-    /// For each node, the coloured bar for its current role. The end of the bar is not known yet.
+    /// For each node, the coloured bar that shows its current role. The bar's end time is set when the role changes.
     open: BTreeMap<usize, Band>,
     in_flight: BTreeMap<u64, Arrow>,
     /// For each candidate, the nodes that have voted for it so far.
@@ -79,7 +79,7 @@ struct Reader {
     cut: BTreeSet<(usize, usize)>,
     /// The start time of each current partition. The key is the first and the last node number of the isolated group.
     isolated: BTreeMap<(usize, usize), f64>,
-    /// The distinct descriptions of unnamed node states so far. [`Role::Plain`] holds an index into this list.
+    /// The distinct texts of the node states that have no role name. [`Role::Plain`] holds an index into this list.
     plain: Vec<String>,
     /// True if the reported roles are those of Raft. Messages are then classified as Raft messages, and a node's default role is follower.
     is_raft: bool,

@@ -96,7 +96,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Draws each script line below its first step. Skips labels that would overlap.
+    /// Labels the horizontal axis with the lines of the script, each at its first step. Skips labels that would overlap.
     fn step_axis(&mut self) {
         let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
         let mut free = f64::MIN;
@@ -219,7 +219,7 @@ impl Picture<'_> {
         self.window.marks.iter().any(|mark| mark.at == at && mark.what == MarkKind::Start { node })
     }
 
-    /// Draws the log entries of `node` after each change or commit. Skips a drawing that would overlap a later one.
+    /// Draws the log of `node` at each point where it changes or entries are committed. If two drawings would overlap, keeps the later one.
     fn logs(&mut self, node: usize) {
         let mut changes: Vec<_> = self.window.logs.iter().filter(|log| log.node == node).cloned().collect();
         for (at, ..) in self.window.commits.iter().filter(|(at, of, _)| *of == node && *at >= self.window.from) {
@@ -285,8 +285,8 @@ impl Picture<'_> {
         let (y1, y2) = self.between(from, to);
         let x1 = self.x(sent);
         let end = ended.map_or(self.right(), |ended| self.x(ended));
-        // The arrow of a lost or in-flight message stops before the receiver. A message can be lost as soon as it is sent, so its arrow
-        // needs a minimum length.
+        // The arrow of a lost or in-flight message stops short of the receiver. Give it a minimum length, because a message can be lost at
+        // the moment it is sent.
         let (x2, y2) = match lost {
             None if ended.is_none() => (x1 + (end - x1).min(30.0), y1 + (y2 - y1) * 0.25),
             None | Some(Lost::AtReceiver) => (end, y2),
@@ -477,7 +477,7 @@ impl Picture<'_> {
     fn link_mark(&mut self, x: f64, from: usize, to: usize, colour: &str, what: &str) {
         let down = if to > from { 1.0 } else { -1.0 };
         let (y1, y2) = self.between(from, to);
-        let x = x + down * 2.0; // offset the two directions, so that both are visible
+        let x = x + down * 2.0; // shift the two directions apart, so that both are visible
         self.put(format_args!(
             "<path d=\"M{x:.1} {y1:.1}V{y2:.1}m-5 {:.0}l5 {:.0}l5 {:.0}\" fill=\"none\" class=\"s-{colour}\" stroke-width=\"1.6\" \
              stroke-dasharray=\"3 3\"><title>the link from n{from} to n{to} is {what}</title></path>",

@@ -31,23 +31,23 @@ pub(super) struct Timeline {
     pub(super) lines: Vec<(f64, usize, String)>,
     /// A copy of a node's log after each change.
     pub(super) logs: Vec<LogAt>,
-    /// Every advance of a commit index, including those before `from`, as (time, node, index).
+    /// Every increase of a node's commit index, as (time, node, index). Includes increases before the time range that is drawn.
     pub(super) commits: Vec<(f64, usize, u64)>,
     pub(super) words: Words,
     /// Notes below the legend that describe what the picture omits.
     pub(super) notes: Vec<String>,
 }
 
-/// The names of message types and states of protocols other than Raft. [`Kind::Other`] and [`Role::Other`] hold indices into these lists.
+/// The names of the message types and states in a non-Raft trace. [`Kind::Other`] and [`Role::Other`] hold indices into these lists.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Words {
-    /// True for a Raft trace. The legend then explains that candidates request votes.
+    /// True for a Raft trace. The legend then describes a candidate as a node that requests votes.
     pub(super) is_raft: bool,
     pub(super) types: Vec<String>,
     pub(super) states: Vec<String>,
 }
 
-/// The log of a node from position `at` until its next change.
+/// The contents of a node's log, valid from time `at` until the log next changes.
 #[derive(Clone, Debug, Default)]
 pub(super) struct LogAt {
     pub(super) node: usize,
@@ -96,7 +96,7 @@ pub(super) enum Role {
     Leader,
     /// A named state of a protocol other than Raft, as an index into `Words::states`.
     Other(usize),
-    /// A node state that has only field values and no name. The number selects the colour, and is assigned in order of appearance.
+    /// A node state that has field values but no name. These states are numbered as they appear, and the number selects the colour.
     Plain(usize),
     Down,
 }
@@ -124,7 +124,7 @@ pub(super) enum Lost {
     AtReceiver,
 }
 
-/// A category of messages with its own colour. The variants are sorted by importance, and a crowded picture omits the last ones first.
+/// A category of messages with its own colour. The most important come first. A crowded picture omits the least important categories.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Transfer,
@@ -162,7 +162,7 @@ pub(super) enum MarkKind {
         node: usize,
         index: u64,
     },
-    /// A candidate has received `votes` out of `of` possible votes. `pre` is true for pre-votes.
+    /// A candidate's vote count: `votes` were received, and `of` is the number of voters. `pre` is true for pre-votes.
     Votes {
         node: usize,
         votes: usize,
