@@ -13,7 +13,7 @@ fn main() -> ExitCode {
     // Compare only the prefix, because `worker-pool --bring` appends a version to the program name.
     match programs::ALL.iter().find(|(tool, _)| name.starts_with(tool)) {
         Some((_, run)) => run(),
-        // The name matches no tool, as with the container's default command. Choose by `PEERS`, which only `replica-node` uses.
+        // The program name matches no tool, for example in the container's default command. Only `replica-node` uses `PEERS`.
         None if env::var_os("PEERS").is_some() => programs::replica_node(),
         None => programs::raft_node(),
     }

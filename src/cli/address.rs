@@ -79,7 +79,7 @@ fn is_ipv6(host: &str) -> bool {
 
 fn checked_port(text: &str, port: &str) -> Result<String, String> {
     match port.parse::<u16>() {
-        // `str::parse` also accepts a leading `+`, which other parsers would reject.
+        // Check the digits, because `str::parse` accepts a leading `+` that other parsers would reject.
         Ok(_) if port.bytes().all(|byte| byte.is_ascii_digit()) => Ok(text.to_owned()),
         Ok(_) | Err(_) => Err(format!(
             "'{text}' has no valid port: write HOST:PORT, such as 127.0.0.1:7001; a port is a number from 0 to 65535"

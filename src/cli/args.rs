@@ -35,8 +35,8 @@ pub fn size(text: &str) -> Result<usize, String> {
     usize::try_from(size).map_err(|_| format!("'{text}' is more than this machine can address"))
 }
 
-/// Parses a flag that an environment variable can set. `1`, `yes`, `true` and `on` mean true. `0`, `no`, `false`, `off` and an empty text
-/// mean false.
+/// Parses a boolean flag, which may come from an environment variable. `1`, `yes`, `true` and `on` mean true. `0`, `no`, `false`, `off` and
+/// an empty text mean false.
 ///
 /// # Errors
 /// Fails for any other text.

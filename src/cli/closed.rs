@@ -1,4 +1,4 @@
-//! Detects that the reader of stdout has closed the pipe. A tool that prints nothing for hours cannot rely on a failed write for this.
+//! Detects that the reader of stdout has closed the pipe, even if the tool writes nothing for hours.
 
 use std::io::Stdout;
 
@@ -16,7 +16,7 @@ pub async fn stdout() {
             ready.clear_ready();
         }
     };
-    // A file or a terminal either cannot be polled or never reports an error.
+    // If stdout is a file or a terminal, it either cannot be polled or never reports an error.
     #[expect(deprecated, reason = "sound for a descriptor that stays open; its successor is unsafe for all")]
     let watched = AsyncFd::with_interest(std::io::stdout(), Interest::ERROR);
     let Ok(stdout) = watched else {

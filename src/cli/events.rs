@@ -16,12 +16,12 @@ use crate::threads;
 
 /// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;
-/// Number of events per write. A batch usually fits into 4,096 bytes, which a pipe writes atomically.
+/// Number of output lines per write. They usually fit into 4,096 bytes, which is the most that a pipe writes atomically.
 const BATCH_SIZE: usize = 16;
 /// Maximum time that an event is delayed in order to batch it with later events.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
 
-/// Handle for queuing events. Each producer has its own clone.
+/// A handle for queuing output lines. Each producer has its own clone.
 #[derive(Clone, Debug)]
 pub struct Events {
     queue: SyncSender<Item>,
@@ -31,7 +31,7 @@ pub struct Events {
 #[derive(Debug)]
 enum Item {
     Line(String),
-    /// A flush request. The writer thread signals it after writing all earlier lines.
+    /// A flush request. The writer thread notifies the requester after it has written all earlier lines.
     Flush(Arc<Notify>),
 }
 

@@ -63,14 +63,14 @@ fn with_each_arg(command: Command, change: fn(Arg) -> Arg) -> Command {
     command.mut_args(change).mut_subcommands(|subcommand| with_each_arg(subcommand, change))
 }
 
-/// Returns the value name that `--help` shows, or an empty string. The string is leaked, because clap accepts only static strings and the
-/// process exits soon.
+/// Returns the placeholder that `--help` shows for the value, or an empty string. The string is leaked, because clap accepts only static
+/// strings. The leak is harmless, because the process exits soon.
 fn value_name(arg: &Arg) -> &'static str {
     arg.get_value_names().and_then(<[_]>::first).map(ToString::to_string).unwrap_or_default().leak()
 }
 
-/// Adds a completion hint that depends on the value name: FILE, DIR, HOST:PORT, CMD, or a list of words such as `lowest|highest`. The hint
-/// does not affect how the tool parses its arguments.
+/// Adds a shell completion hint based on the argument's placeholder: FILE, DIR, HOST:PORT, CMD, or a list of words such as
+/// `lowest|highest`. The hint does not affect parsing.
 fn with_hint(arg: Arg) -> Arg {
     let name = value_name(&arg);
     if !arg.get_action().takes_values() || arg.get_value_parser().possible_values().is_some() {
@@ -90,10 +90,10 @@ fn with_hint(arg: Arg) -> Arg {
     })
 }
 
-/// Makes bash complete host names and commands by calling `compgen`, because clap_complete ignores these two hints for bash.
+/// Makes bash complete host names and commands with `compgen`. clap_complete generates no bash completion for these kinds of value.
 fn with_bash_words(arg: Arg) -> Arg {
     match arg.get_value_hint() {
-        // `ValueHint::Other` appends no space, so the user can type the port directly after the host.
+        // With `ValueHint::Other`, bash adds no space after the completed host, so the user can go on to type the port.
         ValueHint::Hostname if !arg.is_positional() => {
             arg.default_value(None).value_parser(["$(compgen -A hostname -S :)"]).value_hint(ValueHint::Other)
         }

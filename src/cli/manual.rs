@@ -7,13 +7,13 @@ use clap::{Arg, Command};
 use clap_mangen::Man;
 use clap_mangen::roff::{Roff, bold, roman};
 
-/// Environment variables that every tool reads and that belong to no option.
+/// Environment variables that every tool reads and that have no matching option.
 const COMMON_VARIABLES: [(&str, &str); 2] = [
     ("NO_COLOR", "If it is set and not empty, the output has no colours without --color always."),
     ("RUST_LOG", "Filter for the log on stderr, such as debug or netbelt=trace. It overrides -v and -q."),
 ];
 
-/// Writes a page for a tool and one for each of its subcommands.
+/// Writes one man page for the tool and one for each of its subcommands.
 pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
     // The `help` subcommand gets no man page, because it only prints what the other pages show.
     let mut command = command.disable_help_subcommand(true);
@@ -89,7 +89,7 @@ fn add_environment(page: &mut Roff, command: &Command) {
     }
 }
 
-/// Returns the man page text for an option's environment variable. Unless the option is hidden, the text just refers to the option.
+/// Returns the man page text for an option's environment variable. The text refers to the option, or is its help text if it is hidden.
 fn meaning(arg: &Arg) -> String {
     match arg.get_help() {
         Some(help) if arg.is_hide_set() => format!("{help}."),

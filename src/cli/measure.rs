@@ -60,8 +60,8 @@ impl Period {
         self.measure_in_rows(unit, output, start, done, None, |_| Ok(())).await
     }
 
-    /// Like `measure`, but also calls `row` periodically with the elapsed seconds. `every` is the period. `row` is not called for the last
-    /// period, so the caller must report that one.
+    /// Like `measure`, but also calls `row` with the elapsed seconds at the interval `every`. The caller must report the last interval
+    /// itself, because `row` is not called for it.
     pub async fn measure_in_rows(
         &self,
         unit: &str,
@@ -87,7 +87,7 @@ impl Period {
         }
         start();
         let started = Instant::now();
-        let end = tokio::time::sleep(self.duration); // `sleep` does not overflow for any duration
+        let end = tokio::time::sleep(self.duration); // unlike `Instant + Duration`, `sleep` cannot overflow
         tokio::pin!(end);
         let mut tick = tokio::time::interval_at(started + Duration::from_secs(1), Duration::from_secs(1));
         let year = Duration::from_secs(365 * 24 * 60 * 60); // a longer interval could overflow
@@ -100,7 +100,7 @@ impl Period {
                 () = &mut end => break None,
                 _ = rows.tick(), if every.is_some() => {
                     let elapsed = started.elapsed();
-                    if elapsed + row_interval / 10 < self.duration { // avoids a very short last row
+                    if elapsed + row_interval / 10 < self.duration { // skips a report just before the end
                         live.show("");
                         row(elapsed.as_secs_f64())?;
                     }
@@ -142,8 +142,8 @@ impl StatusLine {
 
 const QUANTILES: [(&str, f64); 4] = [("p50", 0.5), ("p90", 0.9), ("p99", 0.99), ("p999", 0.999)];
 
-/// Adds the keys `{prefix}p50_us` to `{prefix}p999_us` and `{prefix}max_us` to a JSON object. `latency` is in nanoseconds. The values are
-/// in microseconds with one decimal place, or null if the histogram is empty.
+/// Adds latency percentiles to a JSON object, under the keys `{prefix}p50_us` to `{prefix}p999_us` and `{prefix}max_us`. `latency` is in
+/// nanoseconds. The values are in microseconds with one decimal place, or null if the histogram is empty.
 pub fn quantiles(into: &mut Value, prefix: &str, latency: &Histogram<u64>) {
     // An empty histogram gives null, because 0 would look like a measured latency.
     let micros = |nanoseconds: u64| match latency.len() {
@@ -254,7 +254,7 @@ mod tests {
     }
 
     #[test]
-    fn empty_measurement_is_not_reported_as_zero() {
+    fn no_latency_is_shown_if_nothing_was_measured() {
         assert!(!quantiles_text(&histogram(&[])).contains('0'));
         assert_eq!((per_second(0.0, 0.0), per_second(0.0, 2.0), per_second(3.0, 2.0)), (None, Some(0.0), Some(1.5)));
     }

@@ -137,8 +137,8 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
             let output = output.clone();
-            // Spawn the tool as a task for speed. If it ran directly in `block_on`, tokio would poll the OS for events before each poll of
-            // the tool.
+            // Spawn the tool as a task, because that is faster. Directly inside `block_on`, tokio would check for I/O events each time
+            // before it polls the tool's future.
             let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
             runtime.shutdown_background(); // does not wait for a pending DNS lookup
             result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
@@ -159,8 +159,8 @@ fn parse<T: Tool>() -> Result<T, clap::Error> {
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists for programs that use `select`. With that limit, a
-/// thousand idle clients could prevent the peers of a server from connecting.
+/// Raises the limit of open files to the maximum. With the usual soft limit of 1024, which exists only for programs that use `select`, a
+/// thousand idle clients could use up all of a server's sockets.
 fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
@@ -188,7 +188,7 @@ fn usage(error: &clap::Error) -> ExitCode {
     drop(print_usage(error)); // a closed pipe is not reported
     if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {
         let message = error.render().to_string();
-        // Join all text before "Usage:" into one line, because clap names a missing argument only in the second line.
+        // Join all lines before "Usage:", because clap puts the name of a missing argument on the second line.
         let what = message.split("\n\nUsage:").next().unwrap_or_default().trim_start_matches("error: ");
         let words: Vec<_> = what.split_whitespace().collect();
         Output::new(true).error(Kind::Usage, &words.join(" "));
@@ -196,8 +196,8 @@ fn usage(error: &clap::Error) -> ExitCode {
     ExitCode::from(u8::try_from(error.exit_code()).unwrap_or(2))
 }
 
-/// Prints a usage error. Normally clap prints it and chooses the colours. A non-blocking pipe is written directly, because clap would not
-/// wait if the pipe is full.
+/// Prints a usage error, normally through clap. If the output is a non-blocking pipe, this function writes the text itself, because clap
+/// would not wait when the pipe is full.
 fn print_usage(error: &clap::Error) -> std::io::Result<()> {
     fn print<T: AsFd + Write>(error: &clap::Error, mut to: stdio::Blocking<T>) -> std::io::Result<()> {
         if to.0.as_fd().is_terminal() || !fcntl_getfl(&to.0)?.contains(OFlags::NONBLOCK) {
@@ -222,6 +222,6 @@ fn start_logging(common: &Common) {
         .with_writer(|| bar::Log)
         .with_ansi(common.colours(&std::io::stderr()))
         .with_target(false)
-        .log_internal_errors(false) // reporting an error would panic if stderr is not writable
+        .log_internal_errors(false) // printing a logging error would panic if stderr is not writable
         .init();
 }

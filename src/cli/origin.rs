@@ -10,7 +10,7 @@ pub fn name<'a>(option: &'a str, variable: &'a str) -> &'a str {
     if std::env::var_os(variable).is_some() && !is_on_command_line(option) { variable } else { option }
 }
 
-/// Names the environment variable instead of the option in `error`, if the invalid value came from the variable.
+/// Rewrites `error` to mention the environment variable instead of the option, if the invalid value came from that variable.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     command.build(); // arguments can be formatted only after `build`
     let Some(ContextValue::String(invalid_arg)) = error.get(ContextKind::InvalidArg) else { return };

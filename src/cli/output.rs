@@ -21,7 +21,7 @@ pub struct Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
     Stdout,
-    /// For text results while stdout is reserved for a child process.
+    /// Used for text results if a child process writes to stdout.
     Stderr,
     /// The results are discarded.
     Nowhere,
@@ -32,8 +32,8 @@ impl Output {
         Self { json, stream: Stream::Stdout }
     }
 
-    /// Returns an `Output` that leaves stdout to a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines still
-    /// go to stdout.
+    /// Returns an `Output` that keeps stdout free for a child process. Text goes to stderr, or is discarded if `quiet` is true. JSON lines
+    /// still go to stdout.
     #[must_use]
     pub const fn beside(&self, quiet: bool) -> Self {
         let stream = match (self.json, quiet) {

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{Failure, Output};
 
-/// The number of threads that are still starting (see `expect`), and whether at least one thread has reported that it is ready.
+/// The number of server threads that are still starting, and whether any thread has become ready.
 static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
 
 thread_local! {
@@ -30,7 +30,7 @@ struct Ready<'a, I, A> {
     pid: u32,
 }
 
-/// Removes a `--ready-file` left by an earlier process. Errors are ignored, because writing the new file would report them too.
+/// Removes the `--ready-file` of an earlier process. Errors are ignored here, because they recur when the new file is written.
 pub fn forget(ready_file: Option<&Path>) {
     let _ = ready_file.map(fs::remove_file);
 }
@@ -59,12 +59,12 @@ pub fn announce(
     Ok(())
 }
 
-/// Sets how many threads will each call `announce` or `fail`. systemd is notified after the last call, if at least one was `announce`.
+/// Sets how many server threads will call `announce` or `fail`. After the last call, systemd is notified if any thread is ready.
 pub fn expect(parts: usize) {
     lock_parts().0 = parts;
 }
 
-/// Records that the current thread failed to start, so that the readiness notification to systemd does not wait for it.
+/// Records that the current server thread failed to start, so that systemd can be notified without waiting for this thread.
 pub fn fail() {
     end_wait(false);
 }

@@ -17,7 +17,7 @@ pub enum Signal {
     Interval,
 }
 
-/// Maximum number of queued signals. SIGUSR1 is dropped if the queue is almost full.
+/// Maximum number of queued signals. SIGUSR1 is dropped if the queue is almost full, to leave space for SIGINT and SIGTERM.
 const QUEUE: usize = 16;
 
 /// A queue of the signals that this process receives.
@@ -39,8 +39,8 @@ impl Signals {
         let failed = |error| Failure::local(format!("cannot start the thread that receives signals: {error}"));
         let (queue, signals) = mpsc::channel(QUEUE);
         let (registered, result) = std::sync::mpsc::channel();
-        // A dedicated thread receives signals even if the other threads are blocked, for example on a full pipe. It counts each signal
-        // before forwarding it, so a signal sent after the tool has reacted is never mistaken for the first.
+        // Receive signals on a dedicated thread, because the other threads may be blocked, for example on a full pipe. The thread counts
+        // each signal before forwarding it, so the count is up to date when the tool reacts.
         let receive = move |runtime: &Runtime| {
             runtime.block_on(async {
                 let handlers = match Handlers::register() {
@@ -91,7 +91,7 @@ impl Handlers {
         })
     }
 
-    /// Forwards signals to `queue`. Ends the process once SIGINT and SIGTERM have arrived `last` times in total.
+    /// Forwards signals to `queue`. Ends the process when the number of SIGINT and SIGTERM signals reaches `last`.
     async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
         let mut stops = 0;
         loop {

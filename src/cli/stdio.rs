@@ -61,7 +61,7 @@ impl<T: AsFd + Read> Read for Blocking<T> {
 
 impl<T: AsFd + BufRead> BufRead for Blocking<T> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        // Skip the second `fill_buf` at the end of the input, because it would wait for more input from a terminal.
+        // At the end of the input, do not call `fill_buf` again, because a terminal would block until more is typed.
         let is_end = self.retry(PollFlags::IN, |stream| stream.fill_buf().map(<[u8]>::is_empty))?;
         if is_end { Ok(&[]) } else { self.0.fill_buf() }
     }

@@ -16,7 +16,7 @@ use tokio::time::error::Elapsed;
 use crate::defaults::ECHO_READ;
 use crate::wire::frame::{FrameError, Framing, Scanner};
 
-/// Maximum time to wait for the other side to finish before a connection is closed.
+/// Maximum time to wait for a connection to end cleanly before it is dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
 
 /// The reason why the server did not echo all data.
@@ -165,7 +165,7 @@ impl Client {
         };
         let read = async {
             let mut reply = BytesMut::new();
-            // Count only the data received after this request, so that the server's greeting is not mistaken for the reply.
+            // Count only data that arrives after this request. Earlier data, such as the server's greeting, is not the reply.
             while input.received.units(*framing) < expected {
                 let result = tokio::time::timeout(*timeout, input.next(*framing)).await;
                 reply.extend_from_slice(&payload_or_error(result, *framing, *timeout, input.received, *sent)?);
@@ -202,7 +202,7 @@ impl Client {
                 sent.set(sum);
                 progress.notify_one();
                 if output.write_all(&bytes).await.is_err() {
-                    break; // the reader also detects the closed connection
+                    break; // the `read` future reports the closed connection
                 }
             }
             ended.set(true);
@@ -215,11 +215,11 @@ impl Client {
                 let next = tokio::time::timeout(timeout, input.next(framing)).await;
                 let is_all_echoed = input.received.units(framing) >= sent.get().units(framing);
                 match next {
-                    Err(_) if is_all_echoed && ended.get() => return Ok(()), // the server keeps the connection open
-                    Err(_) if is_all_echoed => continue,                     // the user may be typing slowly
+                    Err(_) if is_all_echoed && ended.get() => return Ok(()), // all data was echoed, but the server has not closed
+                    Err(_) if is_all_echoed => continue, // no reply is pending, so wait for more input
                     Ok(Ok(None) | Err(ReadError::Io(_))) if is_all_echoed => {
-                        // The server has closed the connection after echoing everything. Wait briefly for more input from `messages`. More
-                        // input is an error, because it cannot be echoed.
+                        // The server has echoed everything and closed the connection. Wait briefly to see whether `messages` has more
+                        // input. That would be an error, because the input can no longer be echoed.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }

@@ -47,7 +47,7 @@ pub(super) enum Done {
 #[derive(Debug, Default)]
 pub(super) struct BufferedBytes(AtomicUsize);
 
-/// The bytes that one connection contributes to `BufferedBytes`. They are subtracted on drop.
+/// One connection's part of the `BufferedBytes` total. Dropping this value subtracts that part from the total.
 #[derive(Debug)]
 pub(super) struct Share<'a> {
     total: &'a BufferedBytes,
@@ -247,13 +247,13 @@ pub(super) async fn send(watched: &Watched, mut bytes: &[u8]) -> io::Result<()> 
     Ok(())
 }
 
-/// Sends `last`, shuts down the write half, and discards input until the client closes. Closing with unread input would reset the
-/// connection, and the client could lose `last`.
+/// Sends the final message `last`, shuts down the write half, and discards input until the client closes. Closing a socket with unread
+/// input would reset the connection, and the client could lose the message.
 pub(super) async fn close_gracefully(input: &mut OwnedReadHalf, watched: &Watched, last: &[u8]) {
     let close = async {
         send(watched, last).await?;
         SockRef::from(watched.stream()).shutdown(Shutdown::Write)?;
-        let mut unread = vec![0; 4096]; // on the heap to keep the task of every connection small
+        let mut unread = vec![0; 4096]; // a heap buffer keeps the future of every connection small
         while input.read(&mut unread).await? > 0 {}
         io::Result::Ok(())
     };

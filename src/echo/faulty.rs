@@ -61,7 +61,7 @@ struct DelayedReply {
 }
 
 impl DelayedReply {
-    /// Returns the memory usage including the struct itself, which matters if there are many small replies.
+    /// Returns the memory used by this reply. Includes the size of the struct, which is significant for small replies.
     fn size(&self) -> usize {
         size_of::<Self>() + self.bytes.capacity()
     }

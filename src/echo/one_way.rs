@@ -20,7 +20,7 @@ pub(super) const SEND: &[u8] = b"tcp-echo bench: send\n";
 pub(super) const COUNT: &[u8] = b"tcp-echo bench: sink\n";
 pub(super) const ACCEPTED: &[u8] = b"ok\n";
 
-/// Minimum time between two reports of the byte count. A short interval keeps the client's result accurate when a measurement ends.
+/// Minimum time between two reports of the received byte count to the client. A short interval keeps the client's result accurate.
 const REPORT_INTERVAL: Duration = Duration::from_millis(5);
 
 /// Serves one connection until the client closes it or the server stops.
@@ -35,7 +35,7 @@ pub(super) async fn serve(input: &mut OwnedReadHalf, watched: &Watched) -> Resul
                 return Ok(());
             }
         };
-        // At the end of a measurement, the client closes with unread data, which resets the connection.
+        // A reset is not an error, because the client ends a measurement by closing its socket with unread data.
         let is_reset = |error: &io::Error| matches!(error.kind(), ErrorKind::ConnectionReset | ErrorKind::BrokenPipe);
         result.or_else(|error| if is_reset(&error) { Ok(()) } else { Err(error) })
     };

@@ -28,7 +28,7 @@ pub struct Watched {
     idle: Mutex<IdleState>,
 }
 
-/// The activity of a connection at the last periodic check for idleness.
+/// The traffic counter and idle status of a connection, as of the last periodic check.
 #[derive(Debug)]
 struct IdleState {
     total_bytes: u64,
@@ -202,7 +202,7 @@ impl Registry {
         self.is_cut.load(Ordering::SeqCst)
     }
 
-    /// Waits until `count` connections have been registered in total, and no connection is open.
+    /// Waits until at least `count` connections have been registered, and all connections have ended.
     pub async fn wait_ended(&self, count: u64) {
         loop {
             let emptied = self.emptied.notified();

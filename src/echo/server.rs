@@ -24,7 +24,7 @@ use crate::defaults::{BACKLOG, DRAIN};
 use crate::net::tcp::{self, Acceptor};
 use crate::wire::frame::Framing;
 
-/// Maximum number of rejected clients to which an error message is being sent. Further clients are disconnected without a message.
+/// Maximum number of concurrent "too many connections" replies. Beyond this limit, clients are disconnected without a message.
 const MAX_REJECTIONS: usize = 64;
 
 #[derive(Clone, Debug)]
@@ -52,7 +52,7 @@ pub enum Answers {
     Echo,
     /// Echo with injected delays, drops and resets.
     Faulty(Faults),
-    /// Discard the data (RFC 863). Only `tcp-echo bench` can request data or byte counts.
+    /// Discard the data (RFC 863). The server sends something only if `tcp-echo bench` requests it.
     Nothing,
 }
 
@@ -199,7 +199,7 @@ impl Server {
             () = accept => {}
             () = self.registry.sweep(self.options.idle_timeout) => {}
         }
-        // Also serve the clients in the accept backlog, because they connected before the stop and may have sent data.
+        // Also serve the clients in the accept backlog, because they connected before the shutdown began and may have sent data.
         for _ in 0..BACKLOG {
             tokio::task::yield_now().await; // lets the runtime poll the listener
             let Ok((stream, peer)) = tokio::time::timeout(Duration::ZERO, acceptor.next()).await else { break };
@@ -207,7 +207,7 @@ impl Server {
         }
         drop(acceptor);
         let accepted = self.connections.load(Ordering::Relaxed);
-        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // after a timeout, `close_all` ends the rest
+        let _ = tokio::time::timeout(DRAIN, self.registry.wait_ended(accepted)).await; // connections that outlast the timeout are closed below
         let cut = self.registry.len();
         self.registry.close_all();
         let _ = tokio::time::timeout(LINGER, self.registry.wait_ended(accepted)).await; // lets each task report `Disconnected`
@@ -271,7 +271,7 @@ impl Server {
                 }
                 Answers::Faulty(faults) => {
                     let mut faulty = Faulty::new(&watched, framing, max_frame, faults, Share::of(&self.buffered));
-                    let result = Box::pin(faulty.run(&mut input)).await; // boxed to keep the task of every connection small
+                    let result = Box::pin(faulty.run(&mut input)).await; // boxing keeps the future of every connection small
                     frames = faulty.frames;
                     result
                 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 
 use crate::threads;
 
-/// A set of threads with one runtime each. The first worker is the thread that started the others.
+/// A set of worker threads with one runtime each. The thread that creates the set is the first worker.
 #[derive(Debug)]
 pub struct Workers(Vec<Worker>);
 

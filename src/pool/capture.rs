@@ -35,7 +35,7 @@ pub enum Error {
 /// Destination for the output lines of a running command.
 #[derive(Clone, Debug)]
 pub struct Live {
-    /// The job's input, which can be printed in front of each output line.
+    /// The input line of the job, which can be printed as a prefix of each output line.
     pub job: Arc<[u8]>,
     pub to: mpsc::Sender<Lines>,
 }
@@ -48,7 +48,7 @@ pub struct Lines {
     pub text: Vec<u8>,
 }
 
-/// The captured stdout or stderr of a command. If lines are forwarded as they arrive, holds only the incomplete last line.
+/// The captured stdout or stderr of a command. If output is forwarded line by line, only the incomplete last line is kept here.
 #[derive(Debug)]
 pub struct Capture {
     live: Option<(Live, bool)>,
@@ -74,7 +74,7 @@ impl Capture {
         Self { live: None, spill, head: Vec::new(), file: None, bytes: 0 }
     }
 
-    /// Creates a capture that forwards each complete line to `live`.
+    /// Creates a `Capture` that forwards each complete line to `live`.
     pub fn live(live: Live, is_stderr: bool) -> Self {
         Self { live: Some((live, is_stderr)), ..Self::new(Spill::Unnamed) }
     }

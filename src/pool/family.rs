@@ -14,10 +14,10 @@ use tokio::time::Instant;
 
 use super::files;
 
-/// Environment variable with a unique value (a mark) that identifies the job. Nested pools each append a mark, separated by commas.
+/// Environment variable that holds a unique id of the job. With nested pools, it holds one id per pool, separated by commas.
 pub const MARKS: &str = "WORKER_POOL_JOB";
 
-/// Maximum age of the cached process list. The cache lets jobs that are terminated together share one scan of `/proc`.
+/// Maximum age of the cached process list. With the cache, terminating many jobs at once needs only one scan of `/proc`.
 const MAX_CACHE_AGE: Duration = Duration::from_millis(20);
 
 /// A live process, as read from `/proc`.
@@ -31,7 +31,7 @@ pub struct Process {
     session: i32,
     /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
     start_time: u64,
-    /// The value of [`MARKS`].
+    /// The value of the environment variable [`MARKS`], which lists the jobs that this process belongs to.
     marks: Vec<u8>,
 }
 
@@ -106,8 +106,7 @@ impl Process {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Returns true if no shell could resume this process after a suspension. That is the case if every ancestor in the same session is
-    /// also in the same process group.
+    /// Returns true if no shell could resume this process after a suspension, because all its ancestors in this session share its group.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {
@@ -139,7 +138,7 @@ impl Process {
         self.group == group.as_raw_pid()
     }
 
-    /// Returns true if the process carries `mark` in its environment.
+    /// Returns true if the environment of the process contains the job id `mark`.
     pub fn has(&self, mark: &str) -> bool {
         self.marks.split(|byte| *byte == b',').any(|one| one == mark.as_bytes())
     }

@@ -16,7 +16,7 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The original limit of open files, which commands inherit. Set only if the pool has raised the limit.
 static ORIGINAL: OnceLock<Rlimit> = OnceLock::new();
-/// Prevents files from being opened (read lock) while the limit of open files is lowered to spawn a command (write lock).
+/// Opening a file takes the read lock. Spawning a command takes the write lock, because it temporarily lowers the limit of open files.
 static OPENING: RwLock<()> = RwLock::new(());
 
 /// Returns how many more files this process can open.
@@ -43,7 +43,7 @@ pub fn raise(more: u64) {
     }
 }
 
-/// Renumbers a file descriptor to lie above the original limit of open files, so that the low numbers stay free for commands.
+/// Moves a file descriptor to a number above the original limit of open files, so that the low numbers stay free for commands.
 pub fn keep(file: OwnedFd) -> OwnedFd {
     let Some(limit) = ORIGINAL.get().and_then(|original| original.current) else { return file };
     fcntl_dupfd_cloexec(&file, i32::try_from(limit).unwrap_or(i32::MAX)).unwrap_or(file) // on failure, keep the old number

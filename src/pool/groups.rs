@@ -14,7 +14,7 @@ use tokio::sync::watch;
 
 #[derive(Debug, Default)]
 pub struct Groups {
-    /// Prevents commands from being spawned (read lock) while all commands are being paused (write lock), so that none is missed.
+    /// Spawning a command takes the read lock, and pausing all commands takes the write lock. A pause therefore cannot miss a new command.
     starting: RwLock<()>,
     running: Mutex<HashSet<Pid>>,
     pause: watch::Sender<Pause>,

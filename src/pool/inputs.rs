@@ -20,7 +20,7 @@ use crate::defaults::MAX_JOB_BYTES;
 /// Maximum total size of the input lines passed to one command, including a few bytes of overhead per line. This matches the `xargs` limit
 /// for one command, and the Linux limit for one argument.
 const MAX_LINES_BYTES: usize = 128 << 10;
-/// Maximum size of each input source after the first. These sources are held in memory.
+/// Maximum size of the second and each later input source. These sources are held in memory.
 const MAX_SOURCE_BYTES: usize = 64 << 20;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -46,14 +46,14 @@ pub struct Shape {
 pub enum Error {
     #[error("cannot read jobs from {from}: {error}")]
     Read { from: String, error: io::Error },
-    /// An input source other than the first has an overlong line. This is fatal, because the line would be part of many jobs.
+    /// A line in the second or a later input source is too long. This is fatal, because the line would be part of many jobs.
     #[error("line {line} of {from} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
     TooLong {
         from: String,
         /// Line number, starting at 1.
         line: usize,
     },
-    /// A source other than the first is too large to hold in memory.
+    /// The second or a later input source is too large to hold in memory.
     #[error("{from} has more than {MAX_SOURCE_BYTES} bytes: make it the first source, which can have any size")]
     TooMuch { from: String },
 }
@@ -81,7 +81,7 @@ pub struct Inputs {
 
 type Row = Vec<Vec<u8>>;
 
-/// The number of lines in the first source, or a way to count them in advance.
+/// The number of lines in the first input source, or the file in which they can be counted.
 #[derive(Debug)]
 enum LineCount {
     Lines(u64),
@@ -148,7 +148,7 @@ impl Inputs {
         &self.names
     }
 
-    /// Returns a `Count`, which computes the total number of jobs. Only the first call returns a usable `Count`.
+    /// Returns an object that computes the total number of jobs. Only the object from the first call can do so.
     pub fn counter(&mut self) -> Count {
         Count {
             lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),
@@ -211,7 +211,7 @@ impl Iterator for Inputs {
     }
 }
 
-/// Estimates the size of `values` as command arguments. Adds 16 bytes per value, for its pointer or its reference in a shell script.
+/// Estimates the size of `values` as command arguments. Adds 16 bytes per value for an `argv` pointer or a shell parameter reference.
 fn size(values: &[Vec<u8>]) -> usize {
     values.iter().map(|value| value.len() + 16).sum()
 }
@@ -349,14 +349,14 @@ mod tests {
     }
 
     #[test]
-    fn batched_lines_are_split_into_trimmed_columns() {
+    fn each_line_of_batch_is_split_into_columns() {
         let table = Source::Words(vec![" a , b,,".into(), "c".into()]);
         let all = Inputs::open(&[table], shape(2, Some(","))).unwrap().next().unwrap().unwrap();
         assert_eq!(all, Input::Values(["a", "b", "", "", "c"].map(|column| column.as_bytes().to_vec()).to_vec()));
     }
 
     #[test]
-    fn overlong_line_is_fatal_except_in_first_input_source() {
+    fn overlong_line_is_fatal_in_second_input_source() {
         let file = tempfile::NamedTempFile::new().unwrap();
         std::fs::write(&file, ["a", &"x".repeat(MAX_JOB_BYTES + 1), "b", "c"].join("\n")).unwrap();
         let file = Source::File(file.path().to_owned());

@@ -196,7 +196,7 @@ impl Seen {
         }
     }
 
-    /// Returns true if `command` already ran and should be skipped. Each line in the job log makes this return true only once.
+    /// Returns true if `command` already ran and should be skipped. A command that was logged N times is skipped at most N times.
     pub fn take(&mut self, command: &str) -> bool {
         match self.remaining.get_mut(&key(command.as_bytes())) {
             Some(left) if left.ok > 0 => left.ok -= 1,
@@ -305,7 +305,7 @@ mod tests {
     }
 
     #[test]
-    fn resume_skips_one_job_per_log_line() {
+    fn command_is_skipped_as_often_as_it_was_logged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("log");
         let mut log = Joblog::create(&path).unwrap();

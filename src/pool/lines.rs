@@ -120,7 +120,7 @@ mod tests {
     }
 
     #[test]
-    fn only_lines_over_limit_are_truncated() {
+    fn line_is_truncated_only_if_it_exceeds_limit() {
         let mut input = vec![b'x'; MAX_JOB_BYTES];
         input.push(b'\n');
         input.extend(vec![b'y'; MAX_JOB_BYTES + 1]);

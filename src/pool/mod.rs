@@ -54,7 +54,7 @@ mod script;
 pub mod size;
 pub mod template;
 
-/// Number of queued jobs per worker. With two, a worker finds its next job at once, and the pool does not read far ahead in the input.
+/// Number of queued jobs per worker. Two are enough to keep each worker busy, without reading far ahead in the input.
 const QUEUE_PER_WORKER: usize = 2;
 /// Maximum number of threads per processor. Some threads spawn processes while others read the output of processes.
 const THREADS_PER_PROCESSOR: usize = 4;
@@ -130,8 +130,8 @@ impl Pool {
         self
     }
 
-    /// Runs only the first worker until `token` is cancelled. With a low `ulimit -u`, the first job can then start before the pool's other
-    /// threads use up the limit.
+    /// Delays all workers except the first until `token` is cancelled. With a low `ulimit -u`, the other worker threads could otherwise use
+    /// up the process limit before the first job starts.
     #[must_use]
     pub fn alone_until(mut self, token: CancellationToken) -> Self {
         self.alone_until = token;
@@ -296,8 +296,8 @@ impl<J, R> WorkerContext<J, R> {
         }
     }
 
-    /// Acquires a permit for one pending result, and then takes the next job from the queue. This order prevents a deadlock, because the
-    /// oldest unfinished job never has to wait for a permit.
+    /// Returns the next job, with a permit to produce one result. Taking the permit before the job prevents a deadlock, because the oldest
+    /// unfinished job then always has a permit.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
         let permit = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
@@ -360,7 +360,7 @@ impl<R> Results<R> {
                 (Some((done, place)), Some(order)) => order.put(done.number, (done, place)),
                 (Some((done, _)), None) => return Some(done),
                 (None, order) => {
-                    // All workers have exited. Return the buffered results without waiting for jobs that panicked.
+                    // All workers have exited, so a missing result belongs to a job that panicked. Skip it and return the other results.
                     if let Some((done, _place)) = order.as_mut().and_then(Reorder::skip) {
                         return Some(done);
                     }
@@ -546,7 +546,7 @@ mod tests {
     }
 
     #[test]
-    fn pool_finishes_only_running_jobs_after_stop() {
+    fn queued_jobs_do_not_start_after_pool_is_stopped() {
         block_on(async {
             let stop = CancellationToken::new();
             let gate = Arc::new(Semaphore::new(0));

@@ -40,7 +40,7 @@ use super::groups::{Groups, Pause};
 use super::{family, files};
 use crate::defaults::GROUP_PAUSE;
 
-/// Maximum interval between checks whether a process group has exited. The interval grows because each check reads all of `/proc`.
+/// Maximum interval between checks whether a process group has exited. The checks back off, because each reads all of `/proc`.
 const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
 /// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
 /// job.
@@ -299,7 +299,7 @@ impl Running {
                     }
                 }
                 () = at(deadline) => {
-                    // After Ctrl-Z, this timer can fire before the length of the pause is known, so wait until the pause has been recorded.
+                    // After Ctrl-Z, the deadline must be extended by the time spent paused. Wait until that time has been recorded.
                     let _ = self.pauses.wait_for(|pause| !pause.now).await;
                     if self.extend_deadline() {
                         continue;
@@ -358,7 +358,7 @@ impl Running {
         }
     }
 
-    /// Reaps the command and returns its exit status. Until this call, the zombie process keeps its PID and group ID from being reused.
+    /// Reaps the command and returns its exit status. Until then, the kernel cannot reuse the command's PID or process group ID.
     fn reap(&mut self) -> Option<ExitStatus> {
         self.groups.forget(self.group);
         // Do not wait for a command that is still running, because that could block for ever.
@@ -392,7 +392,7 @@ impl Running {
         for process in processes.iter().filter(|process| process.is_in(self.group) || process.has(&self.mark)) {
             alive = true;
             if process.is_in(self.group) {
-                continue; // already signalled with the group
+                continue; // this process already got the signal that was sent to the group
             }
             let new = self.signalled.insert(process.pid());
             match self.stage {
@@ -437,7 +437,7 @@ impl Running {
     }
 
     fn signal(&self, signal: Signal) {
-        // A command that uses the terminal shares the pool's process group, so signal only its PID. `has_family` signals its descendants.
+        // A command that uses the terminal is in the pool's process group, so signal only its PID. `has_family` signals its descendants.
         let send = if self.has_terminal { kill_process } else { kill_process_group };
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());

@@ -28,7 +28,7 @@ use crate::echo::{connection, one_way};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
 
-/// Time that a client waits after an error, so that the benchmark does not measure how fast requests fail.
+/// Delay after an error. Without it, the benchmark would measure how fast requests fail.
 const BENCH_PAUSE: Duration = Duration::from_millis(20);
 
 /// State that all clients of a benchmark share.
@@ -36,7 +36,7 @@ const BENCH_PAUSE: Duration = Duration::from_millis(20);
 pub(super) struct Shared {
     pub(super) load: Load,
     pub(super) message: Bytes,
-    /// The message, repeated once for each message that may be in flight.
+    /// Copies of the test message, one for each message that may be in flight.
     pub(super) block: Vec<u8>,
     /// The results of each worker thread, kept separately to avoid lock contention.
     pub(super) tallies: Vec<Mutex<Tally>>,
@@ -136,7 +136,7 @@ impl Client {
         self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// Like `set_oldest_pending`, but does not overwrite an earlier time. A message thus stays pending after its connection fails.
+    /// Like `set_oldest_pending`, but keeps a time that is already set. A message therefore still counts as unanswered after a reconnect.
     fn set_oldest_pending_if_unset(&self, due: Instant) {
         if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
             self.set_oldest_pending(Some(due));
@@ -170,7 +170,7 @@ impl Client {
         }
     }
 
-    /// Adds to the count of messages that need no reply. Does nothing outside the measurement period.
+    /// Counts one-way messages, which get no reply. Does nothing outside the measurement period.
     fn count(&self, messages: u64) {
         if self.shared.measuring.load(Ordering::Relaxed) {
             let mut tally = self.tally();
@@ -270,7 +270,7 @@ impl Client {
         };
         let result = poll_fn(|cx| flow.poll(&mut input, cx)).await;
         self.unregister(&watched);
-        self.set_oldest_pending_if_unset(Instant::now()); // the wait for a reply continues during the reconnect
+        self.set_oldest_pending_if_unset(Instant::now()); // the time spent reconnecting counts as waiting for a reply
         if watched.timed_out() { Err(ClientError::TimedOut(load.timeout)) } else { result }
     }
 
@@ -326,7 +326,7 @@ fn different(reply: &[u8]) -> ClientError {
 struct Flow<'a> {
     client: &'a Client,
     watched: &'a Watched,
-    /// The message, repeated once for each message that may be in flight.
+    /// Copies of the test message, one for each message that may be in flight.
     block: &'a [u8],
     /// Size of one message in bytes, including its framing.
     message_len: usize,

@@ -65,7 +65,7 @@ pub struct Tally {
     pub first_error: Option<String>,
     /// Time when the last message was recorded.
     pub last: Option<Instant>,
-    /// Age of the oldest unanswered message when the benchmark ends. It reveals a final stall, which the recorded latencies miss.
+    /// Age of the oldest unanswered message when the benchmark ends. It shows whether the server stalled at the end of the run.
     pub unanswered: Duration,
 }
 

@@ -29,7 +29,7 @@ use super::registry::Registry;
 use super::workers::Workers;
 use crate::net::tcp_info::TcpInfo;
 
-/// Maximum number of concurrent connection attempts of a load generator. This stays below a server's listen backlog.
+/// Maximum number of concurrent connection attempts in a benchmark. The value is below a server's listen backlog.
 const BENCH_CONNECTING: usize = 128;
 
 /// A running benchmark. Dropping it without [`Bench::stop`] leaves its threads running.
@@ -65,7 +65,7 @@ impl Bench {
         for number in 0..shared.load.connections {
             let client = Client { number, shared: Arc::clone(&shared) };
             let stop = stop.clone();
-            // Clients are assigned round-robin both to workers and to result counters, so each worker has its own counters.
+            // Worker threads and result counters are both assigned round-robin, so all clients on one thread share the same counters.
             workers.spawn(async move {
                 stop.run_until_cancelled_owned(client.run()).await;
             });

@@ -31,7 +31,7 @@ pub(super) struct Todo {
     pub(super) throttles: BTreeMap<RelPath, Throttle>,
 }
 
-/// Paths with remote changes that are not on the disk yet. Blocked paths are kept separately, because there can be thousands.
+/// Paths with remote changes that are not on the disk yet. Paths that must wait are kept separately, because there can be thousands.
 #[derive(Debug, Default)]
 pub(super) struct InstallQueue {
     ready: BTreeSet<RelPath>,
@@ -97,7 +97,7 @@ impl Extend<RelPath> for InstallQueue {
 pub(super) struct Check {
     pub(super) due: Time,
     pub(super) writer: Writer,
-    /// True if a previous check found the path missing or renamed. If this check finds the same, the change is accepted.
+    /// True if the previous check found the path missing or renamed. The change counts only if this second check confirms it.
     pub(super) is_second: bool,
     /// Number of reads that failed because the file changed during the read.
     pub(super) tries: u32,
@@ -117,13 +117,13 @@ pub(super) enum Writer {
     Unknown,
     /// The file has changed, and the file system watcher has not yet reported that the file was closed.
     MayWrite,
-    /// The writer closed the file, at the given time if known. A later change means that the file is being written again.
+    /// The writing program closed the file, at the given time if known. A later change means that the file is being written again.
     Closed(Option<WallTime>),
 }
 
 impl Writer {
-    /// Returns how long the file must be unchanged before it is read. If a known file changed without a notification, a program probably
-    /// still has it open, because closing it would have caused a notification.
+    /// Returns how long a file must be unchanged before it is read. The time is longer if an indexed file has changed without a close
+    /// notification, because a program probably still has the file open.
     pub(super) fn quiet_period(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,

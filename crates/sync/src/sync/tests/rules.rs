@@ -45,13 +45,13 @@ fn concurrent_edits_keep_both_versions() {
 }
 
 #[test]
-fn clock_skew_loses_no_edits() {
+fn no_edit_is_lost_if_clocks_differ() {
     for ahead in [-86400, 86400] {
         let mut net = Net::new(2);
         net.peers[1].is_ahead = ahead * 1_000_000_000;
         net.save(0, "a", "0");
         net.run(SHORT);
-        // An edit replaces the version that its user has seen, regardless of the clocks.
+        // An edit always replaces the version that it was based on, whatever the clocks show.
         for (peer, text) in [(1, "1"), (0, "2"), (1, "3"), (0, "4")] {
             net.save(peer, "a", text);
             net.run(Duration::from_secs(15));
@@ -117,7 +117,7 @@ fn peer_syncs_offline_changes_after_restart() {
         net.stop(1, in_order);
         net.save(0, "a", "2");
         net.remove(0, "c");
-        net.save(1, "b", "3"); // peer 1 is stopped
+        net.save(1, "b", "3"); // edit a file on peer 1 while that peer is stopped
         net.run(SHORT);
         net.start(1);
         net.connect(0, 1);
@@ -176,8 +176,8 @@ fn sync_resumes_quickly_after_disk_space_is_freed() {
     assert_eq!(net.agreed().len(), 50);
 }
 
-/// Regression: a peer with a full disk could not publish a deletion until another peer had deleted the same path. The first deletion was
-/// then dropped, which left a conflict copy that no peer could download.
+/// Regression: a peer with a full disk could not publish a deletion. If another peer deleted the same path meanwhile, the unpublished
+/// deletion was dropped. This left a conflict copy that no peer could download.
 #[test]
 fn deletion_on_full_disk_leaves_no_conflict_copy() {
     let mut net = Net::new(2);
@@ -193,13 +193,13 @@ fn deletion_on_full_disk_leaves_no_conflict_copy() {
     net.remove(1, "a");
     net.run(SHORT);
     net.peers[0].disk.set_space(1 << 30);
-    net.connect(0, 1); // peer 0 receives the deletion by peer 1 before it retries its own
+    net.connect(0, 1); // peer 0 receives peer 1's deletion before it can publish its own deletion
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[]));
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// Regression: a file indexed right after a write has an unreliable timestamp. Peers handled its rename as a deletion and a new download.
+/// Regression: the rename of a just-saved file was handled as a deletion and a new download, because its timestamp was unreliable.
 #[test]
 fn peer_detects_rename_of_recently_saved_file() {
     let mut net = Net::new(2);
@@ -267,7 +267,7 @@ fn deletion_of_ignored_files_does_not_propagate() {
     assert_eq!(net.tree(1), files(&[("b", "2")]));
 }
 
-/// Regression: the new ignore rule was loaded only after the file had been published.
+/// Regression: a file that matched a new ignore rule was published before the rule was loaded.
 #[test]
 fn new_ignore_rule_applies_immediately() {
     let mut net = Net::new(2);
@@ -339,9 +339,9 @@ fn mass_deletion_waits_for_user_confirmation() {
     assert_eq!(net.agreed(), files(&[("11", "text 11")]));
 }
 
-/// A peer that keeps no old versions cannot undo a received mass deletion, so its own user must confirm the deletion too.
+/// If a peer keeps no old versions, it cannot undo a mass deletion that it receives. The user of that peer must then confirm it too.
 #[test]
-fn remote_mass_deletion_needs_confirmation_if_irreversible() {
+fn receiver_must_confirm_mass_deletion_if_it_cannot_undo_it() {
     let mut net = net_with_held_deletion();
     net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
     net.peers[0].engine.as_mut().unwrap().allow_held(12);
@@ -352,7 +352,7 @@ fn remote_mass_deletion_needs_confirmation_if_irreversible() {
     assert_eq!(net.agreed(), files(&[]));
 }
 
-/// Regression: while a directory's deletion was unconfirmed, the engine kept trying to write a peer's new file into it.
+/// Regression: the engine kept trying to write a peer's new file into a directory whose deletion was waiting for confirmation.
 #[test]
 fn deleted_directory_is_recreated_if_peer_adds_a_file() {
     let mut net = net_with_held_deletion();
@@ -407,7 +407,7 @@ fn mass_deletion_still_needs_confirmation_after_partial_restore() {
     assert_eq!(net.agreed().len(), 14);
 }
 
-/// Regression: if a peer edited one file of an unconfirmed mass deletion, that file was counted alone and deleted without confirmation.
+/// Regression: if a peer edited a file that was part of an unconfirmed mass deletion, that file was deleted without confirmation.
 #[test]
 fn mass_deletion_still_needs_confirmation_after_remote_edits() {
     let mut net = net_with_held_deletion();
@@ -427,7 +427,7 @@ fn large_file_with_a_single_chunk_is_transferred() {
     assert_eq!(net.agreed().len(), 1);
 }
 
-/// Regression: each new version restarted the transfer from zero.
+/// Regression: each new version of a file restarted its download from the beginning.
 #[test]
 fn download_reuses_chunks_if_file_changes_midway() {
     let text = (0..3_000_000).map(|number| format!("{number},")).collect::<String>();
@@ -540,7 +540,7 @@ fn replacing_a_file_with_a_directory_deletes_the_file() {
 
 /// Regression: two dependent renames blocked each other, and the second rename was never retried.
 #[test]
-fn chained_renames_complete_after_an_access_error_clears() {
+fn dependent_renames_succeed_after_temporary_access_error() {
     let mut net = Net::new(2);
     net.save(0, "a", "1");
     net.save(0, "b", "2");
@@ -559,7 +559,7 @@ fn chained_renames_complete_after_an_access_error_clears() {
 
 /// Regression: a file was deleted before its creation had been published, but the engine still published the creation.
 #[test]
-fn short_lived_file_does_not_remain_on_peers() {
+fn quickly_deleted_file_leaves_no_copy_on_peers() {
     for steps in 0..8 {
         let mut net = Net::new(2);
         net.run(SHORT);
@@ -575,7 +575,7 @@ fn short_lived_file_does_not_remain_on_peers() {
 
 /// Regression: editors create and delete swap files. After ten such files, every deletion needed confirmation.
 #[test]
-fn short_lived_files_do_not_add_up_to_a_mass_deletion() {
+fn deleting_many_temporary_files_needs_no_confirmation() {
     let mut net = Net::new(2);
     net.save(0, "text", "1");
     for number in 0..25 {
@@ -604,9 +604,9 @@ fn large_directory_can_be_renamed_repeatedly() {
     }
 }
 
-/// Regression: each failed attempt to write into the missing directory restarted the timer that detects the directory's deletion.
+/// Regression: a directory's deletion was never detected, because each failed attempt to write a file into it postponed the check.
 #[test]
-fn new_files_keep_arriving_after_their_directory_is_deleted() {
+fn peer_receives_new_files_after_deleting_their_directory() {
     let mut net = Net::new(2);
     net.save(0, "d/old", "old");
     net.run(SHORT);
@@ -640,7 +640,7 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
     }
 }
 
-/// Regression: `git gc` was mistaken for a mass deletion, which also blocked all other deletions at that time.
+/// Regression: `git gc` was mistaken for a mass deletion, so unrelated deletions also had to wait for confirmation.
 #[test]
 fn git_gc_does_not_count_as_mass_deletion() {
     let mut net = Net::new(2);
@@ -666,9 +666,9 @@ fn git_gc_does_not_count_as_mass_deletion() {
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (4, 61));
 }
 
-/// Regression: the more often a file had changed, the longer `sync-peer wait` took.
+/// Regression: `sync-peer wait` was slow for files that had changed often, because their publication was rate-limited.
 #[test]
-fn hurry_method_bypasses_publishing_rate_limit() {
+fn rate_limited_change_is_published_at_once_on_request() {
     let mut net = Net::new(2);
     for number in 0..30 {
         net.save(0, "a", &format!("{number}"));
@@ -680,7 +680,7 @@ fn hurry_method_bypasses_publishing_rate_limit() {
     assert_eq!(net.agreed()["a"], "29");
 }
 
-/// Regression: a confirmation stayed valid forever for the same paths.
+/// Regression: after the user had confirmed a mass deletion, later deletions of the same paths needed no confirmation.
 #[test]
 fn each_mass_deletion_needs_a_new_confirmation() {
     let mut net = net_with_held_deletion();

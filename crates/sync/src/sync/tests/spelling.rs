@@ -18,7 +18,7 @@ fn ignoring_case() -> Net {
 
 /// Regression: the renamed file was deleted on the case-insensitive disk, and on all peers after a restart.
 #[test]
-fn case_only_rename_syncs_with_case_insensitive_disk() {
+fn name_case_can_be_changed_on_case_insensitive_disk() {
     for peer in 0..2 {
         let mut net = ignoring_case();
         net.save(0, "Thesis.txt", "text");
@@ -40,7 +40,7 @@ fn case_only_rename_syncs_with_case_insensitive_disk() {
 
 /// Regression: two files whose names differed only in case ended up with the same content.
 #[test]
-fn case_conflict_ends_when_one_file_is_deleted() {
+fn deleting_one_file_resolves_name_case_conflict() {
     let mut net = ignoring_case();
     net.save(0, "README", "upper");
     net.run(LONG);
@@ -60,9 +60,9 @@ fn case_conflict_ends_when_one_file_is_deleted() {
     assert_eq!(net.agreed(), files(&[("readme", "lower"), ("other", "text")]));
 }
 
-/// Regression: a download was reserved for a path with a case conflict, so a second path with the same content waited forever.
+/// Regression: if two paths needed the same content and one had a name conflict, the other path waited for the content for ever.
 #[test]
-fn case_conflict_does_not_block_file_with_same_content() {
+fn file_syncs_even_if_its_duplicate_has_name_conflict() {
     let mut net = ignoring_case();
     let large = large("a");
     net.save(0, "d/a", &large);
@@ -87,7 +87,7 @@ fn unicode_normalisation_renames_file_on_all_peers() {
     assert_eq!(net.agreed(), files(&[("a\u{308}", "changed")]));
 }
 
-/// Regression: all peers received an empty directory with the normalised name.
+/// Regression: if one disk normalised the Unicode name of a directory, all peers received an empty directory with the new name.
 #[test]
 fn peer_reports_error_if_disk_alters_directory_name() {
     let mut net = net_with_quirks(Quirks { normalises: true, ..Quirks::default() });

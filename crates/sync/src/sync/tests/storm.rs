@@ -16,15 +16,15 @@ fn peers_converge_after_random_edits() {
     (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
 }
 
-/// Regression: on a case-insensitive disk, each attempt to copy a changed file rescheduled its scan, so neither ever finished.
+/// Regression: on a case-insensitive disk, each attempt to copy a changed file postponed the scan of that file, so the sync never ended.
 #[test]
-fn copying_a_changed_file_does_not_postpone_its_scan() {
+fn changed_file_is_scanned_despite_repeated_copy_attempts() {
     storm(672, 3);
 }
 
-/// In this seed, a power failure loses a new file before the user sees it, and the user then deletes its directory.
+/// With this seed, a power failure loses a new file before the user has seen it. The user then deletes the file's directory.
 #[test]
-fn new_file_survives_directory_deletion_after_power_failure() {
+fn deleting_directory_keeps_file_that_user_never_saw() {
     storm(1031, 3);
 }
 
