@@ -21,12 +21,12 @@ struct Page {
     varies: &'static [&'static str],
     /// Shell commands that run before the first command of the page.
     before: &'static str,
-    /// Extra shell commands that the page does not show, as pairs `(suffix, commands)`. The extra commands run after each page command that
-    /// ends with `suffix`, for example to wait for a server. If there are any, the real output may have more lines than the page shows.
+    /// Shell commands that the documentation does not show, as pairs `(suffix, commands)`. They run after each documented command that ends
+    /// with `suffix`, for example to wait for a server. If this list is not empty, the real output may have extra lines.
     after: &'static [(&'static str, &'static str)],
 }
 
-/// Shell code that runs before the commands of every page. It sets up an isolated network and defines helper functions.
+/// Shell code that runs before the commands of each documentation page. It sets up an isolated network and defines helper functions.
 const PRELUDE: &str = r#"
 ip link set lo up
 ip link add eth0 type veth peer name eth1 && ip address add 192.168.1.1/24 dev eth0 && ip link set eth0 up && ip link set eth1 up
@@ -76,7 +76,7 @@ fn steps(page: &str) -> Vec<Step> {
     steps
 }
 
-/// Patterns for output that varies between runs on any page. The capture groups are masked, and all other text must match the page.
+/// Patterns for output that varies between runs. Their capture groups are masked, and all other text must match the documentation.
 const VARIES: &[&str] = &[
     // Random IDs, timestamps, process IDs, ephemeral ports and the first leader.
     r"\b([0-9a-f]{64}|[0-9a-f]{40}|[0-9a-f]{16})\b",
@@ -95,7 +95,7 @@ const VARIES: &[&str] = &[
 /// Matches the columns of `raft-ctl status` that can differ between test runs. An extra election changes the leader, term and log index.
 const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
-/// Compiles the patterns of one page together with those in [`VARIES`].
+/// Compiles the regular expressions in `varies` and in [`VARIES`].
 fn compile_patterns(varies: &[&str]) -> Vec<Regex> {
     varies.iter().chain(VARIES).map(|place| Regex::new(&format!("(?-u){place}")).unwrap()).collect()
 }
@@ -118,7 +118,7 @@ fn groups(found: &Captures<'_>) -> Vec<Range<usize>> {
     found.iter().skip(1).flatten().map(|group| group.range()).collect()
 }
 
-/// Returns the output that the page shows for one command, as normalised lines. The page may wrap a long line, so adjacent lines are joined
+/// Returns the documented output of one command, as normalised lines. The documentation may wrap a long line, so adjacent lines are joined
 /// if the result occurs in the real output `printed`.
 fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
     let mut shapes = Vec::new();
@@ -133,10 +133,10 @@ fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> 
     shapes
 }
 
-/// Returns two lists: lines that are on the page but not in the output, and lines that are in the output but not on the page. The second
-/// list is empty if the page contains a `...` line, which allows the page to omit any line.
+/// Compares the documented and the real output. Returns the missing lines and the unexpected lines. No line counts as unexpected if the
+/// documentation contains a `...` line.
 fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>, Vec<String>) {
-    // Log lines start with a timestamp before the level, such as `INFO`. The pages omit the timestamp.
+    // Log lines start with a timestamp before the level, such as `INFO`. The documentation omits the timestamp.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);
     let without_time = |line: &str| line.strip_prefix("# ").filter(is_logged).unwrap_or(line).to_owned();
     let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&normalise(line, varies))).collect();
@@ -147,13 +147,13 @@ fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>,
     (missing, more)
 }
 
-/// Builds a shell script from the commands of a page, and adds waits where a command depends on an earlier one.
+/// Builds a shell script from the commands on a documentation page. Adds waits where a command depends on an earlier one.
 fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     let mut script = PRELUDE.to_owned() + page.before;
     let mut ends_by_itself = false;
     for Step { command, shown } in steps {
         if let Some(file) = command.strip_prefix("cat ") {
-            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // the page shows the file with `cat`, and expects the reader to create it
+            fs::write(dir.join(file), shown.join("\n") + "\n").unwrap(); // create the file that the documentation shows with `cat`
         }
         if is_left_out(command) {
             continue;
@@ -179,7 +179,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     script + "kill $(jobs -p) 2>/dev/null; wait\n"
 }
 
-/// Returns true if this test must skip the command, because the command needs a manual step in parallel or has its own test.
+/// Returns true if the command must be skipped, because it needs a simultaneous manual action or has its own test.
 fn is_left_out(command: &str) -> bool {
     command.contains("meanwhile") || command == "./scripts/raft-disaster.sh"
 }
@@ -235,7 +235,7 @@ fn runs_as_written(page: &Page) {
 }
 
 #[test]
-fn comparison_detects_wrong_number_in_documentation() {
+fn wrong_number_in_documented_output_is_detected() {
     let page = steps("    $ netsim raft --seeds 0..200\n    3022 leaders in 0.9 s\n");
     let differences = |printed| differences(&page, printed, &compile_patterns(&[]));
     assert_eq!(differences("3022 leaders in 1.4 s\n"), (vec![], vec![]));
@@ -244,13 +244,13 @@ fn comparison_detects_wrong_number_in_documentation() {
 }
 
 #[test]
-fn worker_pool_page_matches_real_output() {
+fn worker_pool_manual_matches_real_output() {
     let varies = &["worker ([0-9]+):"];
     runs_as_written(&Page { path: "docs/worker-pool.md", varies, ..Page::default() });
 }
 
 #[test]
-fn udp_page_matches_real_output() {
+fn udp_manual_matches_real_output() {
     // The machine's load determines how many of the million packets arrive, and when.
     let varies = &[
         "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
@@ -260,14 +260,14 @@ fn udp_page_matches_real_output() {
 }
 
 #[test]
-fn dht_page_matches_real_output() {
+fn dht_manual_matches_real_output() {
     let after = &[("dht-get greeting", "echo"), ("--trace", "echo"), ("--keep kept.jsonl &", "")];
     let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
     runs_as_written(&Page { path: "docs/dht.md", varies, after, ..Page::default() });
 }
 
 #[test]
-fn tcp_echo_page_matches_real_output() {
+fn tcp_echo_manual_matches_real_output() {
     let varies = &[
         r"^([0-9.]+) s ",
         r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
@@ -280,14 +280,14 @@ fn tcp_echo_page_matches_real_output() {
 }
 
 #[test]
-fn sync_peer_page_matches_real_output() {
+fn sync_peer_manual_matches_real_output() {
     // Event IDs vary. The byte counts vary too, because a slow peer may skip some versions of a file.
     let varies = &[r"\b([0-9a-f]{8})\b", "([0-9]+) bytes of log, ([0-9]+) of old", "([0-9]+) bytes of history"];
     runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
 }
 
 #[test]
-fn netsim_page_matches_real_output() {
+fn netsim_manual_matches_real_output() {
     runs_as_written(&Page { path: "docs/netsim.md", ..Page::default() });
 }
 
@@ -306,7 +306,7 @@ fn readme_matches_real_output() {
 }
 
 #[test]
-fn bully_elect_page_matches_real_output() {
+fn bully_elect_manual_matches_real_output() {
     let after = &[
         (
             "--listen 127.0.0.1:7103 &",
@@ -314,7 +314,7 @@ fn bully_elect_page_matches_real_output() {
         ),
         ("kill -9 $!", "wait $! 2>/dev/null"),
     ];
-    // Terms vary, because a busy machine causes extra elections. Either node 1 or node 2 may be the first to reject node 3.
+    // Election terms vary, because a busy machine causes extra elections. Either node 1 or node 2 may be the first to reject node 3.
     let varies = &[
         "(?:follower|leader) ([0-9]+) [0-9] ",
         r#"(?:"leaderId":2|"role":"leader"),"term":([0-9]+)"#,
@@ -325,7 +325,7 @@ fn bully_elect_page_matches_real_output() {
 }
 
 #[test]
-fn replica_node_page_matches_real_output() {
+fn replica_node_manual_matches_real_output() {
     let after = &[
         ("leader=$!", "is_ready"),
         (
@@ -351,7 +351,7 @@ fn replica_node_page_matches_real_output() {
 }
 
 #[test]
-fn raft_ctl_page_matches_real_output() {
+fn raft_ctl_manual_matches_real_output() {
     let after = &[
         ("raft-cluster.sh up 3", "quietly raft-ctl transfer n2"),
         ("raft-node --id n3')\"", "until says 'n1, n2 warn' raft-ctl status; do sleep .1; done"),
@@ -368,7 +368,7 @@ fn raft_ctl_page_matches_real_output() {
 }
 
 #[test]
-fn raft_node_page_matches_real_output() {
+fn raft_node_manual_matches_real_output() {
     let after = &[
         ("raft-cluster.sh kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),
         ("n3=127.0.0.1:7003 &", "anew; quietly ./scripts/raft-cluster.sh up 3"),
@@ -384,7 +384,7 @@ fn raft_node_page_matches_real_output() {
 }
 
 #[test]
-fn nodes_page_matches_real_output() {
+fn cluster_node_guide_matches_real_output() {
     let after = &[
         (
             "n3=127.0.0.1:7003 --quiet &",
@@ -401,7 +401,7 @@ fn nodes_page_matches_real_output() {
 }
 
 #[test]
-fn upgrades_page_matches_real_output() {
+fn upgrade_guide_matches_real_output() {
     let before = r#"
 quietly ./scripts/raft-cluster.sh up 3
 until says 'n1.*"netbelt".*n2.*"netbelt".*n3.*"netbelt"' curl 127.0.0.1:7001/status; do sleep .1; done
@@ -414,7 +414,7 @@ until says 'n1.*"netbelt".*n2.*"netbelt".*n3.*"netbelt"' curl 127.0.0.1:7001/sta
 }
 
 #[test]
-fn lost_majority_page_matches_real_output() {
+fn disaster_recovery_guide_matches_real_output() {
     // Kill n2 and n3 and delete their data, while n1 appends entries that no other node has.
     let before = r#"
 for id in 1 2 3; do

@@ -120,7 +120,7 @@ fn misnamed_log_file_is_not_mistaken_for_newer_format() {
 }
 
 #[test]
-fn directory_in_older_format_is_upgraded_at_start() {
+fn node_upgrades_old_data_directory_at_startup() {
     let stopped = StoppedNode::new();
     let file = stopped.dir.join("netbelt.json");
     let mut identity: serde_json::Value = serde_json::from_slice(&fs::read(&file).unwrap()).unwrap();

@@ -46,7 +46,7 @@ fn every_tool() -> Vec<(Command, String)> {
 }
 
 #[test]
-fn help_and_version_print_to_stdout_and_exit_0() {
+fn every_tool_prints_help_and_version_to_stdout() {
     for (mut tool, name) in every_tool() {
         tool.arg("--help");
         let help = run(tool).expect(0);
@@ -101,7 +101,7 @@ fn every_tool_writes_its_completions_and_man_pages() {
 }
 
 #[test]
-fn error_for_unknown_option_suggests_help() {
+fn unknown_option_is_rejected_with_pointer_to_help() {
     for result in [node(&["--frob"]), ctl(&["--frob", "status"])] {
         let result = result.expect(2).expect_stderr(&["--frob", "--help"]);
         assert_eq!(result.stdout, "");
@@ -121,7 +121,7 @@ fn missing_or_invalid_node_id_is_usage_error() {
 }
 
 #[test]
-fn invalid_address_error_shows_valid_example() {
+fn invalid_address_is_rejected_with_valid_example() {
     for bad in [&["--peer", "n2"], &["--peer", "n2=localhost"], &["--peer", "n2=127.0.0.1:99999"], &["--peer", "n2=:1"]]
     {
         node(bad).expect(2).expect_stderr(&["--peer", bad[1].trim_start_matches("n2="), "HOST:PORT"]);
@@ -166,7 +166,7 @@ fn invalid_durations_are_rejected_with_reason() {
 }
 
 #[test]
-fn usage_error_is_also_printed_as_event_in_json_mode() {
+fn json_output_includes_usage_errors() {
     // clap rejects the first value, which has no unit. The node's own validation rejects the second value.
     for (arguments, word) in [(["--json", "--heartbeat", "50"], "'50'"), (["--json", "--heartbeat", "1s"], "heartbeat")]
     {

@@ -50,7 +50,7 @@ impl Stream {
 }
 
 #[test]
-fn watch_uses_version_of_change_as_event_id() {
+fn watch_stream_uses_version_numbers_as_event_ids() {
     let (node, _dir) = alone();
     node.set("before", "0");
     let mut stream = Stream::open(&node, "/watch", "");
@@ -66,7 +66,7 @@ fn watch_uses_version_of_change_as_event_id() {
 }
 
 #[test]
-fn watch_resumes_after_last_event_id() {
+fn watch_stream_resumes_after_last_event_id() {
     let (node, _dir) = alone();
     for key in ["a/1", "b/1", "a/2", "b/2", "a/3"] {
         node.set(key, "v");
@@ -95,11 +95,11 @@ fn invalid_watch_request_is_rejected() {
 }
 
 #[test]
-fn watch_fails_if_requested_changes_are_no_longer_stored() {
+fn watch_request_fails_if_changes_are_no_longer_stored() {
     let (node, _dir) = alone();
     let value = "v".repeat(1 << 20);
     for number in 0..34 {
-        node.set(&format!("k{number}"), &value); // in total, more than the 32 MiB of change history
+        node.set(&format!("k{number}"), &value); // the values together exceed the node's 32 MiB of change history
     }
     let mut stream = Stream::open(&node, "/watch?after=0", "");
     assert_eq!(stream.next(), ["id: 0"]);
@@ -116,7 +116,7 @@ fn watch_fails_if_requested_changes_are_no_longer_stored() {
     assert!(kept.stdout.contains(&format!(r#""version":{oldest}"#)), "what is kept is told");
 }
 
-/// Returns `(true, version)` for a change. Returns `(false, oldest stored version)` for the event `gone`, which reports discarded changes.
+/// Parses a watch event. Returns `(true, version)` for a change, or `(false, oldest stored version)` if changes were discarded.
 fn read_change(lines: &[String]) -> (bool, u64) {
     let data: Value = serde_json::from_str(lines.last().unwrap().strip_prefix("data: ").unwrap()).unwrap();
     match data["oldest"].as_u64() {
@@ -125,10 +125,10 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// The event `gone` ends a stream whose changes were discarded. A browser's EventSource would then reconnect forever, unless it gets status
-/// 204 (see the WHATWG HTML standard).
+/// The node ends a watch stream if the requested changes were discarded. A browser's EventSource would then reconnect forever, unless it
+/// gets status 204 (see the WHATWG HTML standard).
 #[test]
-fn browser_is_told_not_to_reconnect_after_watch_expires() {
+fn expired_watch_stops_browser_from_reconnecting() {
     let (node, _dir) = alone();
     let mut connection = Http::connect(node.addr).unwrap();
     let response = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
@@ -141,7 +141,7 @@ fn browser_is_told_not_to_reconnect_after_watch_expires() {
 /// Number of writes that [`missed_changes`] makes, and therefore the version of its last write.
 const LATEST: u64 = 140;
 
-/// Makes [`LATEST`] changes while a fast watcher reads every event and a slow watcher reads nothing.
+/// Writes to a node `LATEST` times. Meanwhile, a fast watcher reads every event and a slow watcher reads nothing.
 ///
 /// Returns the node, its directory, the fast watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
 /// `None` if the machine was so busy that the node disconnected the slow watcher first.
@@ -169,7 +169,7 @@ fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
         let change = std::iter::repeat_with(|| fast.next()).find(|message| message.len() > 1).unwrap();
         assert_eq!(read_change(&change), (true, version), "it does not wait for the slow one");
     }
-    // The slow watcher must receive versions without gaps, and then the event `gone`, which reports that the next versions were discarded.
+    // The slow watcher must receive consecutive versions, followed by a `gone` event, which reports that later changes were discarded.
     let mut last = 0;
     let oldest = loop {
         let message = match slow.try_next() {
@@ -209,7 +209,7 @@ fn slow_watcher_can_resume_from_oldest_stored_version() {
 }
 
 #[test]
-fn watcher_is_disconnected_if_it_stops_reading_mid_event() {
+fn watcher_is_disconnected_if_it_stops_reading() {
     let (node, _dir) = alone();
     let mut slow = Stream::open(&node, "/watch", "");
     assert_eq!(slow.next(), ["id: 0"]);
@@ -223,7 +223,7 @@ fn watcher_is_disconnected_if_it_stops_reading_mid_event() {
     run(ctl(&node, &["watch", "--after", "0"])).expect(1).expect_stderr(&["are not stored", "list"]);
 }
 
-/// The node must encode events for a watcher only if it has buffer space for them. Otherwise, 400 watchers and one large value need 2.5 GB.
+/// The node must encode events only for watchers with free buffer space. Otherwise, 400 watchers of one large value need 2.5 GB.
 #[test]
 fn stalled_watchers_use_little_memory() {
     let (node, _dir) = alone();
@@ -257,8 +257,8 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// A write must not wake the task of every watcher. With 1,000 watchers, that would cut the write rate to 2 %. Even watchers of other keys
-/// would cut it to a third.
+/// A write must not wake every watcher's task. With 1,000 watchers, that would cut the write rate to 2 %. Even if they all watched other
+/// keys, the rate would fall to a third.
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();
@@ -308,7 +308,7 @@ fn node_limits_number_of_watchers() {
 
 /// The number of watchers is limited, so the node must remove a disconnected watcher at once, not at the next event or keep-alive.
 #[test]
-fn node_detects_watcher_disconnect_immediately() {
+fn disconnected_watcher_is_removed_immediately() {
     let (node, _dir) = alone();
     let mut leaves = Stream::open(&node, "/watch", "");
     assert_eq!(leaves.next(), ["id: 0"]);

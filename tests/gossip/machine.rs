@@ -61,11 +61,11 @@ impl GossipRecord for Largest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Largest(pub(crate) u64);
 
-/// Command that raises the number of all nodes to at least this value.
+/// Command that sets the gossiped number to at least this value on all nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise(pub(crate) u64);
 
-/// Event that reports that the node's number has increased to this value.
+/// Event that reports the node's new, larger number.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Raised(pub(crate) u64);
 

@@ -17,7 +17,7 @@ use netbelt::protocol::{Input, Time};
 const TIMEOUT: Duration = Duration::from_secs(20);
 
 #[test]
-fn node_replies_with_own_number_if_it_is_larger() {
+fn node_replies_if_it_knows_larger_number() {
     let other = SocketAddr::from(([10, 0, 0, 2], 1));
     let mut host = Host::new(Gossip::new([other], 1), 1);
     host.step(Time::ZERO, Input::Requested(Raise(7)));

@@ -40,7 +40,7 @@ struct Rumours<const BUG: u8> {
     next_at: Option<Time>,
     /// All numbers that the scenario has issued, plus the initial zero.
     issued_numbers: BTreeSet<u64>,
-    /// The last number observed on each node since its latest boot.
+    /// The most recent gossiped number seen on each node since that node last started.
     last_numbers: BTreeMap<SocketAddr, u64>,
     /// The largest number on any node when the faults ended.
     largest_at_heal: u64,
@@ -148,8 +148,8 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.largest_at_heal = world.machines().map(GossipNode::largest).max().unwrap_or_default();
     }
 
-    /// Returns true if all nodes have the same number, and that number is at least `largest_at_heal`. It can be larger, because a larger
-    /// number may have been in flight when the faults ended.
+    /// Returns true if all nodes agree on a number that is at least the largest number when the faults ended. The agreed number can be
+    /// larger, because a larger number may still have been in flight.
     fn has_recovered(&self, world: &World<GossipNode<BUG>>) -> bool {
         let numbers: BTreeSet<_> = world.machines().map(GossipNode::largest).collect();
         numbers.len() == 1 && numbers.first() >= Some(&self.largest_at_heal)
@@ -208,7 +208,7 @@ fn draw_svg(nodes: usize, trace: &[Moment]) -> String {
 }
 
 #[test]
-fn diagram_uses_gossip_labels_and_no_raft_labels() {
+fn gossip_diagram_contains_no_raft_terms() {
     let plan = Plan { faults_for: Duration::from_secs(2), nodes: 3, keep: Keep::Moments, ..plan() };
     let report = run::<Rumours<NO_BUG>>(7, &plan).unwrap_or_else(|violation| panic!("{violation}"));
     let svg = draw_svg(plan.nodes, &report.trace);
@@ -220,7 +220,7 @@ fn diagram_uses_gossip_labels_and_no_raft_labels() {
     }
 }
 
-/// A node can be given a peer address at which no node runs.
+/// A node's list of peers may contain an address at which no node runs.
 #[test]
 fn message_to_unused_address_is_lost() {
     let [one, unused, later] = [1, 2, 3].map(|number| SocketAddr::from(([10, 0, 0, number], 1)));

@@ -68,7 +68,7 @@ fn datagram(message: Largest) -> Bytes {
 }
 
 #[tokio::test]
-async fn number_spreads_to_all_nodes_even_after_restart() {
+async fn largest_number_spreads_to_all_nodes() {
     let sockets: Vec<_> = (0..5).map(|_| bind("127.0.0.1:0")).collect();
     let addrs: Vec<_> = sockets.iter().map(|(_, addr)| *addr).collect();
     let others = |own: SocketAddr| addrs.clone().into_iter().filter(move |addr| *addr != own);

@@ -26,7 +26,7 @@ fn store(name: &str, salts: &[&str], writer: &mut dyn Node) -> Stored {
     Stored { target: writer.put(&value), peer: writer.announce(&info_hash), value, owned, info_hash }
 }
 
-/// Checks that `reader` finds all of `stored`. Lookups are retried, because some programs report success while a put is still in flight.
+/// Checks that `reader` finds every item in `stored`. Retries lookups, because some programs report success before a put is complete.
 fn find(stored: &Stored, program: Program, reader: &mut dyn Node) {
     let Stored { value, target, owned, info_hash, peer } = stored;
     let what = |what: &str| format!("{program:?} finds {what} '{value}'");
@@ -49,17 +49,17 @@ fn guests_of(program: Program) {
 }
 
 #[test]
-fn tools_work_in_network_of_mainline_nodes() {
+fn dht_tools_work_with_mainline_crate() {
     guests_of(Program::Mainline);
 }
 
 #[test]
-fn tools_work_in_network_of_libtorrent_nodes() {
+fn dht_tools_work_with_libtorrent() {
     guests_of(Program::Libtorrent);
 }
 
 #[test]
-fn tools_work_in_network_of_bittorrent_dht_nodes() {
+fn dht_tools_work_with_bittorrent_dht_library() {
     guests_of(Program::BittorrentDht);
 }
 

@@ -4,7 +4,7 @@
 //! a node of the `mainline` crate. `load neighbours` runs sixteen nodes that fill the routing table of the measured node. The other
 //! commands put load on a local node and print one line of JSON:
 //!
-//! - `load find PORT PID SECONDS` waits until the node returns eight nodes, then measures `find_node` responses per CPU second.
+//! - `load find PORT PID SECONDS` waits until the node knows eight contacts, then measures `find_node` responses per CPU second.
 //! - `load answers PORT PID SECONDS` does the same without waiting. `load put PORT PID SECONDS` measures puts of signed items.
 //! - `load flood PORT SECONDS RATE` sends `RATE` puts with invalid tokens per second, and measures the ping latency.
 //! - `load fill ADDR COUNT` stores `COUNT` values, each from a different source address.
@@ -146,7 +146,7 @@ fn say(what: &serde_json::Value) -> Result<()> {
     Ok(stdout().flush()?)
 }
 
-/// Appends a query to `out`. `args` holds the bencoded arguments that follow the id.
+/// Appends a DHT query to `out`. `args` holds the bencoded arguments other than the sender's node id.
 fn query(transaction: u32, method: &str, id: &[u8; 20], args: &[u8], read_only: bool, out: &mut Vec<u8>) {
     out.extend_from_slice(b"d1:ad2:id20:");
     out.extend_from_slice(id);
@@ -184,7 +184,7 @@ fn string<'a>(message: &'a [u8], key: &[u8]) -> Option<&'a [u8]> {
     message.get(colon + 1..colon + 1 + length)
 }
 
-/// Runs sixteen nodes that respond to every query, so that the measured node has contacts to return.
+/// Runs sixteen DHT nodes that respond to every query. They fill the routing table of the node under test.
 fn neighbours() -> Result<()> {
     let mut sockets = (0..16).map(|_| Socket::bind()).collect::<Result<Vec<_>>>()?;
     let ports = sockets.iter().map(Socket::port).collect::<Result<Vec<_>>>()?;
@@ -212,7 +212,7 @@ fn answer(socket: &mut Socket, id: &[u8; 20]) -> Result<()> {
     }
 }
 
-/// Waits until the node at `port` returns eight nodes in a `find_node` response.
+/// Waits until the node at `port` lists eight contacts in a `find_node` response.
 fn knows_eight(port: u16) -> Result<()> {
     let mut socket = Socket::bind()?;
     let deadline = Instant::now() + Duration::from_secs(60);

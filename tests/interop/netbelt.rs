@@ -12,11 +12,11 @@ use tempfile::TempDir;
 use crate::process::{Process, hex};
 use crate::program::{Node, Owned};
 
-/// A DHT client that runs `dht-put` and `dht-get`. `entrance` is the address of their bootstrap node.
+/// A DHT client that runs `dht-put` and `dht-get`. The field `entrance` is the address of their bootstrap node.
 pub(crate) struct Netbelt {
     entrance: SocketAddr,
     dir: TempDir,
-    /// The `dht-node` process at `entrance`, or `None` if the bootstrap node was started elsewhere.
+    /// The process of the bootstrap node, or `None` if the bootstrap node was started elsewhere.
     _node: Option<Process>,
 }
 

@@ -55,7 +55,7 @@ pub(crate) struct Foreign {
 }
 
 impl Foreign {
-    /// Starts a node of Debian's libtorrent. Its module works only with the system's Python, so the interpreter has an absolute path.
+    /// Starts a libtorrent node. Uses `/usr/bin/python3`, because Debian's libtorrent module works only with the system's Python.
     pub(crate) fn libtorrent(bootstrap: &[SocketAddr]) -> Option<Self> {
         Self::start("/usr/bin/python3", &["-c", "import libtorrent"], &["libtorrent_node.py"], bootstrap)
     }

@@ -80,7 +80,7 @@ pub(crate) fn start_all(programs: &[Program], bootstrap: &[SocketAddr]) -> Vec<(
     })
 }
 
-/// Calls `look` until it returns a value. Panics after `PATIENCE` has passed.
+/// Calls the closure until it returns a value. Panics after the timeout `PATIENCE`.
 pub(crate) fn eventually<T>(what: &str, mut look: impl FnMut() -> Option<T>) -> T {
     let deadline = Instant::now() + PATIENCE;
     loop {

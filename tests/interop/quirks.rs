@@ -28,7 +28,7 @@ fn takes_a_value_of_several_items(program: Program) {
 }
 
 #[test]
-fn mainline_stores_chunked_value() {
+fn mainline_crate_stores_chunked_value() {
     takes_a_value_of_several_items(Program::Mainline);
 }
 
@@ -62,7 +62,7 @@ fn stores(method: &[u8], _args: &Dict) -> Option<(&'static str, Value)> {
 
 /// The `mainline` crate drops a message if a field is missing or has an unexpected length.
 #[test]
-fn messages_have_field_lengths_that_mainline_requires() {
+fn message_fields_are_compatible_with_mainline_crate() {
     let has_value = AtomicBool::new(false);
     let raw = Raw::start(move |method, args| match (method, has_value.fetch_or(method == b"put", Ordering::Relaxed)) {
         (b"get", true) => Some(("r", Value::Dict(dict([("id", bytes(ID)), ("v", bytes("hello"))])))),
@@ -144,9 +144,9 @@ fn knows_nodes(other: SocketAddr, other_id: [u8; 20]) -> Raw {
     })
 }
 
-/// Transmission, rqbit and aria2 do not respond to `get`.
+/// Transmission, rqbit and aria2 do not respond to `get` queries.
 #[test]
-fn lookup_can_route_through_node_that_ignores_get_queries() {
+fn lookup_continues_if_node_ignores_get_queries() {
     let node = Netbelt::start(&[]);
     let id = decode(&ask(node.addr(), b"ping", "ping", dict([("id", bytes(ID))])));
     let id = at(inner(&id, "r"), "id").unwrap().try_into().unwrap();

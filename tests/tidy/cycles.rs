@@ -36,7 +36,7 @@ impl<'a> Crate<'a> {
         match import {
             Some(import) if depth < 9 && import.path[0] == "crate" => {
                 let (module, left) = self.defining_module(&import.path, depth + 1)?;
-                // If the imported name is a module, remove it from the rest of the path. If it is an item within a module, keep it.
+                // If `name` refers to a module, it is not part of the remaining path. If it refers to an item in a module, it is.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,

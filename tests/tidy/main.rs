@@ -14,7 +14,7 @@ use source::{File, load_module_tree};
 /// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
 
-/// Source paths, each with a flag that is true if the code must be pure (no I/O, clock, system randomness or unordered maps). If several
+/// Source paths, each with a flag that is true if code there must not use I/O, clocks, system randomness or unordered maps. If several
 /// paths match a file, the longest one applies.
 const PURE: &[(&str, bool)] = &[
     ("crates/machines/src", true),
@@ -24,7 +24,7 @@ const PURE: &[(&str, bool)] = &[
     ("crates/sync/src/merge", true),
 ];
 
-/// Identifiers and paths that pure code must not use. `std::net` is allowed for addresses, but not for sockets or name lookups.
+/// Identifiers and paths that are forbidden in I/O-free code. `std::net` is allowed for addresses, but not for sockets or name lookups.
 const IMPURE: &[&str] = &[
     "tokio",
     "hyper",
@@ -104,7 +104,7 @@ fn files_have_no_dependency_cycles() {
 }
 
 #[test]
-fn pure_modules_use_no_io_clock_or_hash_map() {
+fn pure_modules_use_only_deterministic_apis() {
     let mut wrong = BTreeSet::new();
     let mut pure = 0;
     for file in library(false).iter().filter(|file| is_pure(file)) {
@@ -124,7 +124,7 @@ fn pure_modules_use_no_io_clock_or_hash_map() {
 }
 
 #[test]
-fn standard_streams_are_used_only_through_stdio_module() {
+fn only_stdio_module_accesses_standard_streams() {
     let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
     let mut wrong = Vec::new();
     for path in files(&root().join("src"), "rs") {

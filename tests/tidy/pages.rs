@@ -1,4 +1,4 @@
-//! Checks that the files, links, headings and Rust paths that the documentation mentions exist.
+//! Checks that the documentation mentions only files, links, headings and Rust paths that exist.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -86,7 +86,7 @@ fn exports(file: &File, name: &str) -> bool {
         || file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport)
 }
 
-/// Returns true if `item` is probably a member of the type `of`. Searches only the files that define the type or have an `impl` for it.
+/// Returns true if the type `of` appears to have a member called `item`. Searches only files that define the type or have an `impl` for it.
 fn has_member(of: &str, item: &str, library: &[File]) -> bool {
     let homes = library.iter().filter(|file| file.defines(of) || file.impl_types().contains(of));
     let is_declaration = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");
@@ -120,7 +120,7 @@ fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool
 }
 
 #[test]
-fn paths_and_links_in_docs_exist() {
+fn documentation_has_no_broken_links_or_paths() {
     let tree = tree();
     let (library, foreign) = (library(true), external_crates());
     let mut wrong = Vec::new();

@@ -130,7 +130,7 @@ pub(crate) fn without_tests(tokens: &[Token]) -> Vec<Token> {
     kept
 }
 
-/// Loads the file at `path` and, recursively, the files of its `mod` declarations. `with_tests` includes `#[cfg(test)]` code.
+/// Loads the file at `path` and, recursively, the files of its `mod` declarations. Keeps `#[cfg(test)]` code only if `with_tests` is true.
 pub(crate) fn load_module_tree(path: &Path, module: &[String], with_tests: bool) -> Vec<File> {
     let text = fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
     let all = tokens(&text);

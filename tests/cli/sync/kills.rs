@@ -29,7 +29,7 @@ fn start(folder: &Folder, peer: usize, addrs: &[SocketAddr]) -> Server {
     })
 }
 
-/// Replaces a file atomically and returns its previous content. The test therefore knows exactly which content it has overwritten.
+/// Replaces a file atomically and returns its previous content, so that the test knows exactly what it has overwritten.
 fn replace(root: &Path, temp: &Path, name: &str, text: &str) -> Option<String> {
     fs::write(temp, text).unwrap();
     let path = root.join(name);
@@ -64,7 +64,7 @@ fn repeated_kills_lose_no_saved_content() {
     let mut rng = ChaCha8Rng::seed_from_u64(seed);
     let mut draw = |below: u64| rng.next_u64() % below;
     let (mut folder, mut count) = (Folder::in_memory(2), 0);
-    // `alive` holds the saved texts that the test has not overwritten or deleted on either peer. All of them must survive.
+    // `alive` holds the file contents that the test has saved and not later overwritten or deleted. All of them must survive.
     let (mut alive, mut actions) = (BTreeSet::new(), Vec::new());
     let addrs = [0, 1].map(|peer| start(&folder, peer, &[]).addr);
     let mut peers = [0, 1].map(|peer| Some(start(&folder, peer, &addrs)));

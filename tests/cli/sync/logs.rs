@@ -88,7 +88,7 @@ fn restoring_old_backup_does_not_undo_later_changes() {
 }
 
 #[test]
-fn peer_receives_changes_from_both_copies_of_directory() {
+fn no_change_is_lost_if_peer_directory_is_cloned() {
     let mut folder = Folder::of(2);
     let (a, b, clone) = (folder.dir(0), folder.dir(1), folder.dir(2));
     save(&a, &[("a", "1"), ("b", "1"), ("c", "1")]);

@@ -25,7 +25,7 @@ use tempfile::TempDir;
 use crate::common::net::Net;
 use crate::common::{ProcessResult, Server, eventually, run, sync_peer};
 
-/// A synchronised folder: one directory per peer. All peers trust each other.
+/// A synchronised folder, with one directory per peer. All peers trust each other.
 struct Folder {
     home: TempDir,
     ids: Vec<String>,
@@ -202,7 +202,7 @@ fn both_versions_are_kept_after_conflicting_edits() {
 }
 
 #[test]
-fn peers_find_each_other_without_an_address() {
+fn peers_find_each_other_without_configured_addresses() {
     let Some(net) = Net::of(2, &[]) else { return };
     check_discovery(&net);
 }
@@ -220,7 +220,7 @@ fn peers_find_each_other_on_ipv6_only_network() {
 
 /// A copied directory has the same peer id as the original, so the two cannot synchronise. Both processes must log this reason.
 #[test]
-fn peer_warns_if_it_discovers_peer_with_same_id() {
+fn peer_warns_if_another_peer_has_same_id() {
     let Some(net) = Net::of(1, &[]) else { return };
     let folder = Folder::of(1);
     let copy = folder.dir(1);
@@ -274,7 +274,7 @@ fn no_file_is_lost_if_peer_is_killed_during_sync() {
 }
 
 #[test]
-fn once_subcommand_exit_code_shows_whether_sync_succeeded() {
+fn exit_code_shows_whether_one_time_sync_succeeded() {
     let folder = Folder::of(2);
     fs::write(folder.dir(0).join("a"), "text").unwrap();
     let first = folder.start(0, &[]);
@@ -353,7 +353,7 @@ fn mass_deletion_can_be_confirmed_while_peer_runs() {
     sync(&["wait", b.to_str().unwrap(), "--yes-delete", "11"]).expect(1).expect_stderr(&["12 files", "--yes-delete"]);
     sync(&["wait", b.to_str().unwrap(), "--yes-delete"]).expect(0);
     folder.agree("both have none", BTreeMap::is_empty);
-    // The confirmation also works immediately after the deletion.
+    // A mass deletion can also be confirmed immediately after the files are deleted.
     (0..12).for_each(|file| save(&b, &[(&format!("e/{file}"), "text")]));
     folder.agree("both have all", |tree| tree.len() == 13);
     fs::remove_dir_all(b.join("e")).unwrap();
@@ -382,7 +382,7 @@ fn json_output_reports_connections_and_transfer_totals() {
 }
 
 #[test]
-fn usage_errors_are_reported_with_advice() {
+fn usage_errors_suggest_a_fix() {
     let folder = Folder::of(2);
     let dir = folder.dir(0);
     let dir = dir.to_str().unwrap();

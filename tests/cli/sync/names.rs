@@ -17,7 +17,7 @@ fn swap(root: &Path, one: &str, other: &str) {
 }
 
 #[test]
-fn peer_follows_renames_that_swap_names_or_change_case() {
+fn swapped_file_names_are_synced() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     save(&a, &[("a", "1"), ("b", "2"), ("file", "3"), ("dir/x", "4"), ("Case.txt", "5")]);
@@ -129,7 +129,7 @@ fn file_with_reserved_name_does_not_block_other_files() {
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
-    // The reserved name `.SYNC` causes a scan of the root directory. This scan must not send the root directory's new permissions to peers.
+    // The reserved name `.SYNC` triggers a scan of the root directory. Change the root's permissions, which must not be sent to peers.
     fs::set_permissions(&a, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     save(&a, &[("c", "5")]);
     eventually("what comes later", || if there().len() == 3 { Ok(()) } else { Err(format!("{:?}", there())) });

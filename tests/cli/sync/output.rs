@@ -21,7 +21,7 @@ fn path_of(object: &Value) -> Vec<u8> {
     }
 }
 
-/// Two processes with the same peer id repeatedly disconnect each other from a third peer. The warnings must name this cause.
+/// If two processes have the same peer id, each one's connection to a third peer displaces the other's. The warnings must explain this.
 #[test]
 fn peers_warn_if_two_processes_use_same_id() {
     let folder = Folder::of(2);
@@ -100,7 +100,7 @@ fn json_output_preserves_exact_path_bytes() {
 }
 
 #[test]
-fn once_subcommand_reports_why_connection_failed() {
+fn one_time_sync_reports_why_connection_failed() {
     let folder = Folder::of(2);
     sync(&["untrust", folder.dir(0).to_str().unwrap(), &folder.ids[1]]).expect(0);
     let mut first = folder.start(0, &[]);
@@ -161,7 +161,7 @@ fn damaged_file_can_be_repaired_as_documented() {
 }
 
 #[test]
-fn status_counts_changed_files_while_sync_is_stopped() {
+fn status_command_counts_changes_made_while_peer_is_stopped() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("a", "1"), ("b", "22"), ("c", "333")]);
@@ -182,7 +182,7 @@ fn status_counts_changed_files_while_sync_is_stopped() {
 }
 
 #[test]
-fn status_shows_whether_all_work_is_done() {
+fn status_command_shows_whether_sync_is_complete() {
     let folder = Folder::of(1);
     save(&folder.dir(0), &[("a", "1")]);
     let dir = folder.dir(0);
@@ -196,7 +196,7 @@ fn status_shows_whether_all_work_is_done() {
 }
 
 #[test]
-fn text_output_summarises_large_number_of_changes() {
+fn long_list_of_changes_is_summarised() {
     let folder = Folder::of(1);
     (0..1000).for_each(|file| fs::write(folder.dir(0).join(file.to_string()), "").unwrap());
     let mut command = sync_peer();
@@ -248,7 +248,7 @@ fn damaged_event_log_can_be_repaired_as_documented() {
 }
 
 #[test]
-fn wait_subcommand_reports_that_no_peer_is_connected() {
+fn wait_command_fails_if_no_peer_is_connected() {
     let folder = Folder::of(2);
     let _first = folder.start(0, &[]);
     let result = sync(&["wait", folder.dir(0).to_str().unwrap(), "--reachable", "--timeout", "300ms"]);

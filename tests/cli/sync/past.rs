@@ -79,7 +79,7 @@ fn peers_trust_each_other_after_confirming_pairing_code() {
 }
 
 #[test]
-fn pairing_fails_if_user_declines_or_folder_names_differ() {
+fn pairing_fails_if_user_declines() {
     let no_peers = [String::new(), String::new()];
     for answers in [["yes", "no"], ["no", "yes"], ["", "yes"]] {
         let (home, sides) = pair(answers, ["notes", "notes"], &[]);
@@ -107,7 +107,7 @@ fn pairing_fails_if_other_side_is_not_in_pairing_mode() {
 }
 
 #[test]
-fn confirmation_is_ignored_if_typed_before_code_is_shown() {
+fn pairing_ignores_answer_typed_before_code_is_shown() {
     let folder = Folder::of(2);
     fs::remove_file(folder.dir(0).join(".sync/peers.jsonl")).unwrap();
     let terminal = Terminal::open(folder.home.path());
@@ -129,7 +129,7 @@ fn confirmation_is_ignored_if_typed_before_code_is_shown() {
 }
 
 #[test]
-fn pairing_timeout_error_mentions_folder_name_mismatch() {
+fn pairing_timeout_suggests_checking_folder_names() {
     let home = tempfile::tempdir().unwrap();
     let dirs = ["notes", "photos"].map(|name| home.path().join(name));
     let pair = |dir: &PathBuf| {
@@ -243,7 +243,7 @@ fn checkout_fetches_thousands_of_old_versions_from_peer() {
 }
 
 #[test]
-fn history_subcommands_can_show_earlier_state_of_directory() {
+fn earlier_state_of_directory_can_be_inspected() {
     let past = FolderWithHistory::new();
     let (first, out) = (past.first_event_id("d/large"), past.folder.home.path().join("old"));
     let at = ["--at", &*first];
@@ -274,7 +274,7 @@ fn files_containing(text: &str, dir: &Path) -> String {
 }
 
 #[test]
-fn forget_subcommand_erases_file_content_on_all_peers() {
+fn forget_command_erases_file_on_all_peers() {
     let past = FolderWithHistory::new();
     let dirs = [past.folder.dir(0), past.folder.dir(1)];
     assert!(dirs.iter().any(|dir| !files_containing("0123456789", dir).is_empty()), "it is in the history");

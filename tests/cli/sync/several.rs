@@ -49,7 +49,7 @@ fn second_directory_keeps_syncing_if_first_is_moved() {
 }
 
 #[test]
-fn once_subcommand_can_synchronise_two_directories() {
+fn one_time_sync_handles_two_directories() {
     let folders = [Folder::of(2), Folder::of(2)];
     let servers = folders.each_ref().map(|folder| {
         save(&folder.dir(0), &[("a", "1")]);
@@ -68,7 +68,7 @@ fn once_subcommand_can_synchronise_two_directories() {
 }
 
 #[test]
-fn invalid_arguments_for_several_directories_are_rejected() {
+fn multi_directory_sync_rejects_invalid_arguments() {
     let folder = Folder::of(2);
     let [first, second] = [0, 1].map(|peer| folder.dir(peer).to_str().unwrap().to_owned());
     sync(&["run", &first, &second, "--peer", "127.0.0.1:9"])

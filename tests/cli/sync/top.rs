@@ -17,7 +17,7 @@ fn top_subcommand_shows_peers_and_conflicts() {
     let terminal = Terminal::open(folder.home.path());
     let shows = |words: &[&str]| words.iter().for_each(|word| drop(terminal.wait_for(word)));
     terminal.send_keys("sync-peer top peer0\n");
-    // `top` does not redraw unchanged lines, so wait for the words in screen order.
+    // `sync-peer top` does not redraw unchanged lines, so wait for the words in the order in which they appear on the screen.
     shows(&["notes", "Peers", "in sync", "Events", "changed", "q closes this view"]);
     second.stop();
     shows(&["not connected"]);

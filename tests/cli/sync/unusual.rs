@@ -55,7 +55,7 @@ fn sparse_and_empty_files_are_preserved() {
 }
 
 #[test]
-fn content_change_is_detected_despite_same_size_and_mtime() {
+fn edit_is_detected_even_if_size_and_mtime_are_unchanged() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));
     const YEAR: i64 = 365 * 86400;
@@ -76,7 +76,7 @@ fn content_change_is_detected_despite_same_size_and_mtime() {
 }
 
 #[test]
-fn change_to_hard_linked_file_is_synced_for_both_paths() {
+fn edit_of_hard_linked_file_is_synced_under_both_names() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("one", "1")]);
@@ -115,7 +115,7 @@ fn rename_of_directory_with_hard_links_is_synced() {
 
 /// The file system reuses the inodes of deleted files. In this test, the new files also have the same size and mtime as the deleted files.
 #[test]
-fn new_file_is_not_mistaken_for_renamed_file_with_same_inode() {
+fn reused_inode_is_not_mistaken_for_rename() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     let unpack = |version: &str| {
@@ -215,7 +215,7 @@ fn local_ignore_rules_are_reloaded_on_change() {
 }
 
 #[test]
-fn nested_dot_sync_directory_is_reported() {
+fn nested_state_directory_is_reported_as_not_synced() {
     let folder = Folder::of(2);
     let a = folder.dir(0);
     save(&a, &[("music/.sync/list", "1"), ("music/song", "1")]);

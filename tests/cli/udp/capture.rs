@@ -108,7 +108,7 @@ fn listener_exits_with_error_if_pcap_file_is_unwritable() {
 }
 
 #[test]
-fn append_option_continues_existing_pcap_file() {
+fn packets_can_be_appended_to_existing_pcap_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");
     for text in ["one", "two"] {
@@ -122,7 +122,7 @@ fn append_option_continues_existing_pcap_file() {
 }
 
 #[test]
-fn append_option_removes_incomplete_last_record() {
+fn incomplete_pcap_record_is_removed_before_appending() {
     let dir = tempfile::tempdir().unwrap();
     let (pcap, out) = (dir.path().join("packets.pcap"), dir.path().join("lines"));
     let receive = |text: &str| {
@@ -148,7 +148,7 @@ fn append_option_removes_incomplete_last_record() {
 }
 
 #[test]
-fn sigint_stops_listener_while_it_waits_to_open_fifo() {
+fn sigint_stops_listener_that_is_blocked_on_fifo() {
     let dir = tempfile::tempdir().unwrap();
     let pipe = dir.path().join("pipe");
     assert!(Command::new("mkfifo").arg(&pipe).status().unwrap().success());

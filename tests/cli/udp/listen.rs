@@ -61,7 +61,7 @@ fn text_output_has_one_escaped_line_per_packet() {
 }
 
 #[test]
-fn payload_is_shown_as_hex_if_binary_or_requested() {
+fn binary_payload_is_shown_as_hex() {
     let server = listener(&[]);
     client("127.0.0.1:0").send_to(b"\xff\xfe\x00", server.addr).unwrap();
     let packet = server.process.out.event("packet");
@@ -106,7 +106,7 @@ fn largest_datagram_is_received_without_truncation() {
 }
 
 #[test]
-fn count_option_stops_listener_after_that_many_packets() {
+fn listener_stops_after_given_number_of_packets() {
     let mut server = listener(&["--count", "3"]);
     let client = client("127.0.0.1:0");
     for _ in 0..10 {
@@ -121,7 +121,7 @@ fn count_option_stops_listener_after_that_many_packets() {
 }
 
 #[test]
-fn listener_stops_after_duration() {
+fn listener_stops_after_given_duration() {
     let mut server = listener(&["--duration", "300ms"]);
     assert_eq!(server.process.wait_for_exit().code(), Some(0));
     let summary = server.process.out.event("summary");
@@ -130,7 +130,7 @@ fn listener_stops_after_duration() {
 }
 
 #[test]
-fn listener_prints_queued_packets_before_exiting_on_signal() {
+fn listener_prints_queued_packets_before_it_exits() {
     for signal in ["INT", "TERM"] {
         let mut server = listener(&[]);
         let client = client("127.0.0.1:0");
@@ -151,7 +151,7 @@ fn listener_prints_queued_packets_before_exiting_on_signal() {
 }
 
 #[test]
-fn listener_prints_statistics_periodically_or_on_sigusr1() {
+fn listener_prints_statistics_while_running() {
     let mut server = listener(&[]);
     let client = client("127.0.0.1:0");
     client.send_to(b"one", server.addr).unwrap();
@@ -174,7 +174,7 @@ fn listener_prints_statistics_periodically_or_on_sigusr1() {
 }
 
 #[test]
-fn quiet_option_counts_packets_without_printing_them() {
+fn quiet_mode_counts_packets_without_printing_them() {
     let (mut process, client) = text_listener(&["--quiet", "--count", "2"]);
     client.send(b"three").unwrap();
     client.send(&[b'x'; 60_000]).unwrap();
@@ -201,7 +201,7 @@ fn listener_exits_quietly_when_stdout_is_closed() {
 }
 
 #[test]
-fn out_option_writes_packets_to_file() {
+fn packets_are_written_to_output_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.jsonl");
     std::fs::write(&file, "").unwrap(); // an existing empty file, such as mktemp creates, must be accepted
@@ -222,7 +222,7 @@ fn out_option_writes_packets_to_file() {
 }
 
 #[test]
-fn existing_out_file_is_never_overwritten() {
+fn existing_output_file_is_never_overwritten() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.jsonl");
     let path = file.to_str().unwrap();
@@ -293,7 +293,7 @@ fn listener_binds_only_ipv4_address_for_localhost() {
 }
 
 #[test]
-fn unwritable_out_file_is_reported() {
+fn listener_fails_if_output_file_is_unwritable() {
     let dir = tempfile::tempdir().unwrap();
     let path = dir.path().to_str().unwrap();
     let stderr = Server::try_start(listen_command(&["--out", path])).unwrap_err();
@@ -309,7 +309,7 @@ fn unwritable_out_file_is_reported() {
 }
 
 #[test]
-fn dual_stack_listener_shows_ipv4_addresses_unmapped() {
+fn dual_stack_listener_shows_plain_ipv4_addresses() {
     let mut command = udp_listen();
     command.args(["--listen", "[::]:0", "--json"]);
     let mut server = Server::start(command);
@@ -326,7 +326,7 @@ fn dual_stack_listener_shows_ipv4_addresses_unmapped() {
 }
 
 #[test]
-fn ready_file_contains_ready_event() {
+fn listener_writes_startup_event_to_ready_file() {
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("ready");
     let server = listener(&["--ready-file", file.to_str().unwrap()]);

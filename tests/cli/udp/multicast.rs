@@ -83,7 +83,7 @@ fn sending_to_broadcast_address_requires_broadcast_option() {
     send(&[&everybody, "hello"]).expect(2).expect_stderr(&[&everybody, "--broadcast"]);
     let waited = send(&[&everybody, "hello", "--broadcast", "--wait-reply", "100ms"]).expect(124);
     assert_eq!(waited.stdout, "");
-    // Check with a unicast datagram that the listener does reply in other cases.
+    // As a control, check that the listener does reply to a unicast datagram.
     let client = client("127.0.0.1:0");
     client.connect(("127.0.0.1", server.addr.port())).unwrap();
     client.send(b"alone").unwrap();

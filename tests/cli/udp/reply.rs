@@ -31,7 +31,7 @@ fn text_reply_is_truncated_to_request_length() {
 }
 
 #[test]
-fn echo_of_truncated_datagram_is_truncated() {
+fn listener_echoes_only_received_part_of_long_datagram() {
     let server = listener(&["--reply", "echo", "--size", "3"]);
     let client = client("127.0.0.1:0");
     client.connect(server.addr).unwrap();
@@ -53,7 +53,7 @@ fn reply_is_sent_from_destination_address_of_request() {
 }
 
 #[test]
-fn listener_does_not_reply_if_source_port_equals_its_own() {
+fn datagram_from_same_port_number_gets_no_reply() {
     let mut server = listener(&["--reply", "echo"]);
     let twin = client(&format!("127.0.0.2:{}", server.addr.port())); // the listener's port, on another local address
     twin.send_to(b"quarrel?", server.addr).unwrap();

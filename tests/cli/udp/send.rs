@@ -44,7 +44,7 @@ fn each_stdin_line_is_sent_as_one_datagram() {
 }
 
 #[test]
-fn sender_stops_with_error_at_oversized_line() {
+fn sender_fails_if_input_line_is_too_long() {
     let receiver = client("127.0.0.1:0");
     let mut command = udp_send();
     command.arg(receiver.local_addr().unwrap().to_string());
@@ -73,7 +73,7 @@ fn empty_input_is_an_error() {
 }
 
 #[test]
-fn size_option_sends_numbered_padded_datagrams() {
+fn generated_datagrams_are_padded_to_given_size() {
     let receiver = client("127.0.0.1:0");
     let addr = receiver.local_addr().unwrap().to_string();
     send(&[&addr, "--size", "6", "--count", "3"]).expect(0);
@@ -87,7 +87,7 @@ fn size_option_sends_numbered_padded_datagrams() {
 }
 
 #[test]
-fn rate_option_spaces_out_arrival_times() {
+fn datagrams_are_paced_at_given_rate() {
     let mut server = listener(&[]);
     let sent = send(&["--json", &server.addr.to_string(), "tick", "--count", "41", "--rate", "100"]).expect(0).json();
     assert_eq!(stop_listener(&mut server)["packets"], 41);
@@ -107,7 +107,7 @@ fn rate_option_spaces_out_arrival_times() {
 }
 
 #[test]
-fn sender_stops_after_duration() {
+fn sender_stops_after_given_duration() {
     let mut server = listener(&["--quiet"]);
     let sent = send(&["--json", &server.addr.to_string(), "x", "--duration", "200ms", "--rate", "50"]).expect(0).json();
     let count = sent["sent"].as_u64().unwrap();
@@ -172,7 +172,7 @@ fn sender_times_out_if_some_replies_are_missing() {
 
 #[test]
 fn closed_port_is_reported() {
-    // Reserve a port with a socket that is connected to another address. The kernel then rejects datagrams from `udp-send` to this port.
+    // Simulate a closed port with a socket that is connected to another address. The kernel rejects datagrams from `udp-send` to it.
     let port_holder = client("127.0.0.1:0");
     port_holder.connect("127.0.0.1:1").unwrap();
     let addr = port_holder.local_addr().unwrap().to_string();

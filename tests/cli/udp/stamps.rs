@@ -12,7 +12,7 @@ use super::{client, events, listener, send, stop_listener};
 use crate::common::net::Net;
 use crate::common::{Process, Server, WAIT_TIMEOUT, run, udp_listen, udp_send};
 
-/// Number of copies of the end report. This last datagram of `udp-send --stamp` contains the total number of datagrams sent.
+/// Number of times that `udp-send --stamp` sends its final datagram, which contains the total number of datagrams sent.
 const END_REPORTS: usize = 6;
 
 /// Returns the sequence number in a datagram from `udp-send --stamp`, or `None` for the final datagram with the total count.
@@ -32,8 +32,8 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
 
 /// Starts a relay that forwards the datagrams of one `udp-send --stamp` process to `to`. Returns the relay's address and thread.
 ///
-/// For each received sequence number, `select` returns the numbers of the datagrams to forward. The sender finishes with several copies of
-/// its total count, and the relay forwards `ends` of them.
+/// For each received sequence number, `select` returns the numbers of the datagrams to forward. The sender's final datagram, which holds
+/// the total count, is sent several times; the relay forwards `ends` copies.
 fn relay(
     to: SocketAddr,
     ends: usize,
@@ -66,7 +66,7 @@ fn relay(
     (addr, std::thread::spawn(pass))
 }
 
-/// Returns the datagrams that the relay forwards when datagram `number` of 200 arrives. This causes loss, duplicates and reordering.
+/// Simulates loss, duplication and reordering: returns the datagrams to forward when datagram `number` of 200 arrives.
 fn faults(number: u64) -> Vec<u64> {
     match number {
         1 | 50..=54 | 70 | 80 | 200 => vec![],
@@ -169,7 +169,7 @@ fn text_summary_shows_statistics_for_each_sender() {
 }
 
 #[test]
-fn loss_of_last_datagram_is_missed_if_total_is_unknown() {
+fn listener_needs_total_count_to_detect_trailing_loss() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 0, faults);
     send(&[&addr, "--stamp", "--count", "200", "--rate", "2000"]).expect(0);
@@ -179,7 +179,7 @@ fn loss_of_last_datagram_is_missed_if_total_is_unknown() {
 }
 
 #[test]
-fn listener_reports_full_loss_if_only_total_count_arrives() {
+fn listener_reports_total_loss_if_all_data_is_dropped() {
     let mut server = listener(&["--quiet"]);
     let (addr, relay) = relay(server.addr, 1, |_| vec![]);
     send(&[&addr, "--stamp", "--count", "20"]).expect(0);
@@ -190,7 +190,7 @@ fn listener_reports_full_loss_if_only_total_count_arrives() {
 }
 
 #[test]
-fn each_sender_reports_its_total_when_interrupted() {
+fn interrupted_sender_reports_datagram_count_to_listener() {
     let mut server = listener(&["--quiet", "--stats", "20ms"]);
     let start = || {
         let mut command = udp_send();
@@ -248,7 +248,7 @@ fn jitter_matches_rfc_3550_formula() {
 }
 
 #[test]
-fn listener_does_not_count_loss_from_before_it_started() {
+fn datagrams_sent_before_listener_starts_do_not_count_as_lost() {
     let mut server = listener(&["--quiet"]);
     let client = client("127.0.0.1:0");
     for number in [501, 502, 504] {
@@ -260,7 +260,7 @@ fn listener_does_not_count_loss_from_before_it_started() {
 }
 
 #[test]
-fn listener_decodes_sequence_number_only_from_valid_header() {
+fn invalid_header_is_shown_as_ordinary_payload() {
     let mut command = udp_listen();
     command.args(["--listen", "127.0.0.1:0", "--count", "2"]);
     let mut process = Process::start(command);
