@@ -56,7 +56,7 @@ fn backup_is_restored_into_empty_cluster() {
 }
 
 #[test]
-fn overwriting_backup_with_empty_one_needs_force_option() {
+fn empty_backup_replaces_existing_one_only_if_forced() {
     let (_node, _dir, file) = backed_up(3);
     let (empty, _empty_dir) = alone();
     let original = fs::read(&file).unwrap();
@@ -71,7 +71,7 @@ fn overwriting_backup_with_empty_one_needs_force_option() {
 }
 
 #[test]
-fn restore_reads_backup_from_pipe() {
+fn backup_can_be_restored_from_pipe() {
     let (node, dir, file) = backed_up(300);
     let (other, _other_dir) = alone();
     let bytes = fs::read(&file).unwrap();
@@ -95,7 +95,7 @@ fn restore_reads_backup_from_pipe() {
 }
 
 #[test]
-fn restore_from_stdin_does_not_hang_on_terminal_or_sigint() {
+fn restore_command_rejects_terminal_as_input() {
     let (node, _dir) = alone();
     let terminal = fs::File::options().read(true).write(true).open("/dev/ptmx").unwrap();
     let output = command(&node, &["restore", "-"]).stdin(terminal).output().unwrap();
@@ -149,7 +149,7 @@ fn forced_restore_replaces_all_data_with_backup() {
 }
 
 #[test]
-fn restore_rejects_invalid_backup_before_writing() {
+fn restoring_invalid_backup_writes_nothing() {
     let (_, dir, file) = backed_up(20);
     let (other, _other_dir) = alone();
     let whole = fs::read(&file).unwrap();
@@ -262,8 +262,8 @@ fn interrupted_restore_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has received at least one response. At most `RESTORE_WRITERS` writes are in flight, so any higher key count
-    // proves this.
+    // Wait until `raft-ctl` has had a response to a write. That is certain once the node has more keys than the `RESTORE_WRITERS` writes
+    // that can be in flight.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),
@@ -281,7 +281,7 @@ fn interrupted_restore_can_be_rerun() {
 }
 
 #[test]
-fn node_restarts_from_manually_requested_snapshot() {
+fn node_recovers_from_manual_snapshot_after_restart() {
     let (mut node, dir) = alone();
     for number in 0..50 {
         node.set("k", &number.to_string());
@@ -350,7 +350,7 @@ fn dump_subcommand_ignores_server_environment_variables() {
 }
 
 #[test]
-fn misuse_of_force_new_cluster_option_is_rejected() {
+fn forcing_new_cluster_fails_on_unsuitable_data_directory() {
     let dir = tempfile::tempdir().unwrap();
     let force = |id: &str, more: &[&str]| {
         let mut command = node_in(dir.path(), id);

@@ -97,7 +97,7 @@ fn environment_variables_set_options() {
 }
 
 #[test]
-fn error_names_port_if_it_is_in_use() {
+fn error_message_shows_port_that_is_in_use() {
     let taken = TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = taken.local_addr().unwrap().to_string();
     elect(&["--id", "1", "--listen", &addr]).expect(6).expect_stderr(&["cannot listen on", &addr, "--listen"]);
@@ -154,9 +154,9 @@ fn term_increases_after_each_restart_in_quorum_mode() {
 }
 
 #[test]
-fn first_term_option_can_only_raise_term() {
+fn configured_initial_term_never_lowers_stored_term() {
     let dir = tempfile::tempdir().unwrap();
-    // A node with an empty data directory starts no election until its peers confirm that they are empty too. Peer 1 never runs.
+    // Peer 1 never runs, so no election starts: a node without data first needs its peers to confirm that they have none either.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let start_without_peer = |flags: &[&str]| {
@@ -271,7 +271,7 @@ fn status_subcommand_prints_one_row_per_node() {
 }
 
 #[test]
-fn wait_subcommand_prints_leader_or_times_out() {
+fn wait_subcommand_prints_elected_leader() {
     let (node, _dir) = alone();
     let addr = node.addr.to_string();
     assert_eq!(elect(&["wait", &addr, "--leader", "7"]).expect(0).stdout, "7\n");
@@ -283,7 +283,7 @@ fn wait_subcommand_prints_leader_or_times_out() {
 }
 
 #[test]
-fn both_nodes_become_leader_if_messages_are_lost_or_late() {
+fn both_nodes_become_leader_if_no_message_arrives_in_time() {
     // The delay exceeds the timeout, so each node considers the other dead before a message arrives.
     for fault_flags in [["--loss", "1"], ["--delay", "8s"]] {
         let electors = Electors::of(2, &[&TIMES[..], &fault_flags].concat()).started();

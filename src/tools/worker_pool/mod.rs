@@ -121,7 +121,7 @@ impl Tool for Args {
         })
     }
 
-    /// Removes the colon from GNU parallel's `--header :`, because the colon would be parsed as the command.
+    /// Accepts GNU parallel's spelling `--header :` by removing the colon, which would otherwise be parsed as the command.
     fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
         if let Some(at) = arguments.windows(2).position(|pair| pair == ["--header", ":"]) {
             let before = Self::command().ignore_errors(true).try_get_matches_from(&arguments[..=at]);

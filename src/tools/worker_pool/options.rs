@@ -25,7 +25,7 @@ use super::remote::hosts::HostOptions;
 use super::remote::login::Login;
 use super::workers::{Concurrency, Workers};
 
-/// Largest queue or reorder window that a user may request, in jobs. This is a round number that fits into the memory of any computer.
+/// Upper limit for `--queue` and `--window`, in jobs. It is a round number that is small enough for any computer's memory.
 const MAX_QUEUE: usize = 1 << 20;
 
 /// Options for running jobs.
@@ -181,10 +181,10 @@ impl Options {
             (false, false) => sources.len().max(1).saturating_mul(lines),
         };
         let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        // Check the command first, because reading the header can block.
+        // Validate the command before opening the input, because reading the input's header line can block.
         let mut template = self.template(command, &places)?;
 
-        // With -n 0, only the number of lines matters, so blank lines count too.
+        // With `-n 0`, the command runs once per line and ignores the line's content, so blank lines are not skipped.
         let format = Format { skips_blank: !self.keep_blank && lines > 0, csv, has_header: self.header };
         let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines, columns }, format);
         let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
@@ -269,14 +269,14 @@ impl Options {
         }))
     }
 
-    /// Opens the directory of `--workdir`, if this machine runs jobs.
+    /// Opens the `--workdir` directory, unless all jobs run on remote hosts.
     pub(super) fn open_workdir(&self) -> Result<Option<OwnedFd>, Failure> {
         let dir = self.workdir.as_deref().filter(|_| self.hosts.is_empty() || self.hosts.iter().any(Login::is_local));
         let open = |dir: &Path| rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
     }
 
-    /// Returns true if the command follows `--`. Words such as `:::` are then ordinary arguments.
+    /// Returns true if `--` precedes the command on the command line. Separators such as `:::` are then ordinary arguments.
     fn is_behind_dashes(&self) -> bool {
         let before = std::env::args_os().len().checked_sub(self.command.len() + 1);
         before.and_then(|before| std::env::args_os().nth(before)).is_some_and(|word| word == "--")
@@ -312,7 +312,7 @@ fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
     Failure::local(format!("--workdir {}: {error}", dir.display()))
 }
 
-/// Returns a hint if a mistake on the command line probably leaves the pool without jobs.
+/// Returns a hint to print if there are no jobs and a misused `:::` is the likely cause.
 fn no_jobs_hint(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
     if has_separator_in_command {
         return Some(

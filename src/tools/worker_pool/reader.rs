@@ -1,4 +1,4 @@
-//! Reads jobs from the input and submits them to the pool. Also counts the jobs in advance where possible.
+//! Reads jobs from the input and submits them to the pool. Also determines the total number of jobs, if possible.
 
 use std::fs;
 use std::io;
@@ -75,13 +75,13 @@ impl Reader {
     }
 }
 
-/// Returns true if the job log already contains this job's command, as written by either `worker-pool` or GNU parallel.
+/// Returns true if the job log already contains this job's command. Recognises the entries of both `worker-pool` and GNU parallel.
 pub(super) fn is_logged(seen: &mut Seen, template: &Template, values: &[Vec<u8>], number: u64) -> bool {
     template.identity(values, number).is_ok_and(|command| seen.take(&quote::line(&command)))
         || template.inlined(values, number).is_some_and(|script| seen.take(&script))
 }
 
-/// Counts the jobs in advance, if the input allows it, and sets the total for the progress bar and `--halt`.
+/// Determines the total number of jobs, if the input allows it. The progress bar and `--halt` percentages need this total.
 pub(super) fn count_ahead(count: Count, bar: &ProgressBar, intake: &Arc<Intake>, work: &Arc<Work>) {
     let (bar, intake, on_thread) = (bar.clone(), Arc::clone(intake), Arc::clone(work));
     let counting = move || count.jobs().into_iter().for_each(|jobs| set_total(&bar, jobs, &intake, &on_thread));

@@ -32,7 +32,7 @@ const BAR_AFTER: Duration = Duration::from_millis(500);
 /// Interval between redraws of the progress bar.
 const BAR_TICK: Duration = Duration::from_millis(100);
 
-/// Maximum number of lost jobs that the summary lists.
+/// The summary lists at most this many jobs that were lost through a connection failure.
 const MAX_LISTED_LOST: usize = 1000;
 
 /// Prints the results of jobs as they arrive.
@@ -53,11 +53,11 @@ pub(super) struct Printer {
     pub(super) interval: Arc<Notify>,
     pub(super) started: Instant,
     pub(super) tally: Tally,
-    /// Numbers of the jobs whose connection failed before their result arrived.
+    /// Ids of the jobs whose connection failed before their result arrived.
     pub(super) lost: BTreeSet<u64>,
 }
 
-/// Numbers of finished jobs by status.
+/// Counts of finished jobs, by status.
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Tally {
     /// Number of finished jobs, whatever their status.
@@ -132,8 +132,8 @@ impl Printer {
         })
     }
 
-    /// Prints a job's result, then adds it to the job log. With this order, a crash between the two steps loses no output, because
-    /// `--resume` repeats the job.
+    /// Prints a job's result, then adds the job to the job log. A crash between these steps loses no output, because `--resume` reruns
+    /// every job that is not in the log.
     fn print(&mut self, mut job: Finished) -> Result<(), Failure> {
         self.tally.add(job.ending.status);
         if job.ending.status == Status::Lost && self.lost.len() < MAX_LISTED_LOST {
@@ -141,8 +141,8 @@ impl Printer {
         }
         let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
-        // End each output with a newline, because the progress bar would overwrite an incomplete line. Call `is_hidden` before `suspend`,
-        // because a call inside `suspend` would deadlock.
+        // Each job's output must end with a newline, or the progress bar overwrites its last line. `is_hidden` is called here, because it
+        // would deadlock inside `suspend`.
         let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {
@@ -171,7 +171,7 @@ impl Printer {
     ) -> Result<(), Failure> {
         let (form, input) = (TextFormat { finish_lines, ..self.format }, job.input());
         if let Some((stdout, stderr)) = printed {
-            // With `--first`, print only the stdout of the successful job.
+            // With `--first`, the stdout of unsuccessful jobs is not printed.
             if stdout.bytes() > 0 && (!self.work.first || job.ending.status == Status::Ok) {
                 self.output.write_with(|to| form.copy(&input, &stdout, to))?;
             }
@@ -198,7 +198,7 @@ impl Printer {
 
     fn print_json(&self, job: &Finished, printed: Option<(Capture, Capture)>) -> Result<(), Failure> {
         self.output.result(&JobEvent::new(job, printed.as_ref(), self.has_multiple_values), String::new)?;
-        // The JSON line has named the temporary output files, so they must not be deleted.
+        // Keep the temporary output files, because the JSON event refers to them by path.
         for capture in printed.into_iter().flat_map(|(stdout, stderr)| [stdout, stderr]) {
             if let Some(Spilled::Named(file)) = capture.into_file() {
                 file.keep().map_err(|error| Failure::local(format!("cannot keep a job's output: {error}")))?;
@@ -279,12 +279,12 @@ impl Printer {
         text
     }
 
-    /// Returns true if the pool has neither finished nor skipped any job.
+    /// Returns true if no job has finished and none was skipped.
     pub(super) fn saw_no_jobs(&self) -> bool {
         self.tally.jobs == 0 && self.intake.skipped.load(Ordering::Relaxed) == 0
     }
 
-    /// Prints the summary, and returns the result that sets the exit code. An error of the pool itself takes precedence over a signal.
+    /// Prints the summary, and returns the result that determines the exit code. If both an error and a signal occurred, returns the error.
     pub(super) fn conclude(&self, outcome: Result<(), Failure>, signal: Option<u8>) -> Result<(), Failure> {
         #[derive(Serialize)]
         struct Summary {

@@ -139,11 +139,11 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         lost: BTreeSet::new(),
     };
     let runtime = Handle::current();
-    // These two threads are never joined, because they can block indefinitely on stdin or stdout.
+    // The printer and reader threads are never joined, because they can block indefinitely on stdout or stdin.
     let no_thread = |what| move |error| Failure::local(format!("cannot start the thread that {what}: {error}"));
     threads::spawn("printer", move || drop(send_result.send(runtime.block_on(printer.run(results)))))
         .map_err(no_thread("prints results"))?;
-    // Start the reader last, because running jobs could use up the process limit and leave none for other threads.
+    // Start the reader thread last. It starts the jobs, which could exhaust the process limit before the other threads exist.
     threads::spawn("reader", move || reader.run()).map_err(no_thread("reads jobs"))?;
 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
@@ -168,8 +168,8 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     printer.conclude(outcome, control.signal)
 }
 
-/// Connects to the hosts of `-S`. Installs the signal handlers first, because on a signal this process must kill its ssh children, which
-/// ignore signals.
+/// Connects to the remote hosts (`-S`). The ssh processes ignore signals, so this function first installs signal handlers that let it kill
+/// them.
 async fn connect(
     options: &Options,
     print_notice: impl Fn(&str),
@@ -183,7 +183,7 @@ async fn connect(
     Ok((Some(Arc::new(hosts)), connections, Some(signals)))
 }
 
-/// Checks that `--tty` is possible: a terminal must exist, and the jobs must not be read from it.
+/// Checks that `--tty` can be used: a terminal must exist, and the list of jobs must not come from that terminal.
 fn check_terminal(reads_jobs_from_terminal: bool) -> Result<(), Failure> {
     if reads_jobs_from_terminal {
         return Err(Failure::usage(
@@ -193,7 +193,7 @@ fn check_terminal(reads_jobs_from_terminal: bool) -> Result<(), Failure> {
     File::open(TERMINAL).map(drop).map_err(|error| Failure::local(format!("--tty: there is no terminal: {error}")))
 }
 
-/// Returns the initial number of workers, and the file that controls this number with `--workers FILE`.
+/// Returns the initial number of workers and, with `--workers FILE`, the file that controls this number.
 fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
     if let Some(slots) = hosts.map(Hosts::slots) {
         let too_many = || {

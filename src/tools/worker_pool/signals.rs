@@ -1,4 +1,4 @@
-//! Handles terminal signals for the jobs. The terminal does not signal the jobs directly, because each job has its own process group.
+//! Handles terminal signals on behalf of the jobs. Each job has its own process group, so it does not receive these signals directly.
 
 use std::time::Duration;
 use std::{fs, future};
@@ -76,13 +76,13 @@ impl PauseSignals {
     /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
     pub(super) async fn suspend(&mut self, jobs: &Groups) {
         let Some((stop, resume)) = &mut self.signals else { return };
-        // Read the process group and session from `/proc`. The system calls return 0 for IDs outside the container, and rustix cannot
-        // handle 0.
+        // Read the process group and session ids from `/proc`. In a container, the system calls return 0 for a group or session outside it,
+        // and rustix cannot handle that.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
             return; // ignore Ctrl-Z as the kernel would, because no shell could resume an orphaned process group
         }
         let since = Instant::now();
-        // Wait for jobs that are starting, so that they pause, too. The wait is limited, because a disk can hang.
+        // Wait for jobs that are still starting, so that they are paused too. Stop waiting after one second, in case a disk hangs.
         while !jobs.pause() && since.elapsed() < Duration::from_secs(1) {
             sleep(Duration::from_millis(2)).await;
         }

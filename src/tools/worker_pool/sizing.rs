@@ -10,7 +10,7 @@ use crate::pool::{Pool, files, process};
 use super::job::Work;
 use super::options::Options;
 
-/// Number of workers created in advance if a file controls the size of the pool. Each idle worker uses more than a kilobyte of memory.
+/// Number of workers created at start-up with `--workers FILE`, so that the pool can grow. Each idle worker uses over a kilobyte.
 const FOLLOWED_WORKERS: usize = 1024;
 /// Number of threads that start in addition to the worker threads: the reader and the printer.
 const HELPERS: usize = 2;
@@ -57,8 +57,8 @@ const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
 /// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Shrinks the pool to fit the limit of open files. Returns the pool and its number of threads. Finished jobs count until they are printed,
-/// because long output stays in temporary files.
+/// Shrinks the pool to fit the open-file limit. Returns the pool and its thread count. A finished job needs files until its result is
+/// printed, because long output is stored in temporary files.
 fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
@@ -69,13 +69,13 @@ fn fit_to_file_limit(
     // The threads may use at most a quarter of the available file descriptors.
     let most = usize::try_from(files::left() / (4 * FILES_PER_THREAD)).unwrap_or(usize::MAX);
     let threads = Pool::threads_for(max_workers).min(NonZeroUsize::new(most).unwrap_or(NonZeroUsize::MIN));
-    // Without `--keep-order`, allow three jobs per worker: one running job and two results that wait to be printed.
+    // Without `--keep-order`, reserve files for three jobs per worker: one that is running and two whose results are not yet printed.
     let window = if options.keep_order { options.window } else { Some(max_workers.saturating_mul(THREE)) };
     let open = window.unwrap_or(max_workers.saturating_mul(WINDOW)).get() as u64;
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // The original file limit is restored while a job is spawned. So raise the limit only if the pool's own files fit within the original.
+    // Raise the file limit only if the pool's own files fit under the original limit, which applies again while a job is spawned.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }
@@ -97,7 +97,7 @@ fn fit_to_file_limit(
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// With `--workers FILE`, the reorder window of `--keep-order` is sized for at least this many workers, because the pool can grow later.
+/// Minimum worker count for sizing the `--keep-order` window with `--workers FILE`, because the pool can then grow later.
 const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 const RESIZABLE_WORKERS: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

@@ -83,7 +83,7 @@ pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> 
     };
     let what = match (job.ending.status, &job.ending.error, job.ending.signal) {
         (Status::Ok, ..) => None,
-        (Status::Cancelled, None, _) if won => None, // expected with `--first`
+        (Status::Cancelled, None, _) if won => None, // with `--first`, jobs are cancelled as soon as one succeeds
         (_, Some(error), _) => Some(error.to_string()),
         (Status::Timeout, ..) => {
             Some(format!("timed out after {}", humantime::format_duration(timeout.unwrap_or_default())))

@@ -84,7 +84,7 @@ pub(super) fn number(text: &str) -> Result<NonZeroUsize, String> {
     Concurrency::parse(text).map(|number| number.resolve(processors()))
 }
 
-/// The file of `--workers FILE`, and the pool size that it controls.
+/// The file that sets the number of workers (`--workers FILE`), and the current pool size.
 #[derive(Debug)]
 pub(super) struct WorkersFile {
     /// The path as the user wrote it.
@@ -98,7 +98,7 @@ pub(super) struct WorkersFile {
 impl WorkersFile {
     /// Reads the file, and also returns the initial number of workers.
     pub(super) fn new(path: &Path) -> Result<(Self, NonZeroUsize), String> {
-        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // `--workdir` changes the current directory later
+        let absolute = std::path::absolute(path).unwrap_or_else(|_| path.to_owned()); // made absolute, because `--workdir` changes the current directory later
         let contents = read(path).map_err(|error| format!("cannot read {}: {error}", path.display()))?;
         let workers =
             number(&contents).map_err(|wrong| format!("the value in {} is invalid: {wrong}", path.display()))?;

@@ -105,7 +105,7 @@ fn request_with_idempotency_key_is_applied_once() {
 }
 
 #[test]
-fn idempotent_retry_of_failed_write_fails_again() {
+fn failed_write_fails_again_with_same_idempotency_key() {
     let (node, _dir) = alone();
     let only_if_red = || {
         let body = json!({ "key": "a", "value": "blue", "if_value": "red" });

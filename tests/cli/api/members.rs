@@ -23,7 +23,7 @@ fn last_member_cannot_be_removed() {
 }
 
 #[test]
-fn leaderless_node_lists_members_only_for_stale_reads() {
+fn member_list_needs_leader_unless_stale_read_is_allowed() {
     let (node, _dir) = without_leader();
     assert_eq!(node.get("/members?timeout=300ms").expect(503).error(), "no leader");
     let members = node.get("/members?consistency=stale").expect(200).json();

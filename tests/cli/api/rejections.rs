@@ -131,7 +131,7 @@ fn duplicate_parameter_or_header_gets_400() {
 }
 
 #[test]
-fn json_array_as_body_gets_400() {
+fn request_gets_400_if_body_is_json_array() {
     let (node, _dir) = alone();
     for (path, body) in
         [("/kv", r#"["a","1"]"#), ("/members", r#"["n2","127.0.0.1:1",null]"#), ("/leader", r#"["n1"]"#)]

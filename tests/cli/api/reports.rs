@@ -8,7 +8,7 @@ use crate::common::eventually;
 use crate::common::http::{Http, request, set_body};
 
 #[test]
-fn status_contains_all_documented_fields() {
+fn status_endpoint_returns_all_documented_fields() {
     let (node, _dir) = alone();
     node.set("a", "1");
     node.set("b", "2");
@@ -46,7 +46,7 @@ fn status_contains_all_documented_fields() {
 }
 
 #[test]
-fn leaderless_node_fails_readiness_check_but_not_liveness_check() {
+fn node_without_leader_is_live_but_not_ready() {
     let (node, _dir) = without_leader();
     assert_eq!(node.get("/livez").expect(200).json(), json!({ "status": "ok" }), "a restart would not help");
     assert_eq!(node.get("/readyz").expect(503).json(), json!({ "status": "no leader" }));
@@ -55,7 +55,7 @@ fn leaderless_node_fails_readiness_check_but_not_liveness_check() {
 }
 
 #[test]
-fn status_shows_warning_while_member_is_rejected() {
+fn status_endpoint_warns_about_rejected_member() {
     let dir = tempfile::tempdir().unwrap();
     let mut cluster = Cluster::of_three();
     let (leader, victim) = (cluster.leader(), (cluster.leader() + 1) % 3);
@@ -155,7 +155,7 @@ fn leaderless_node_returns_503_for_key_requests() {
 }
 
 #[test]
-fn pending_request_does_not_delay_timeout_of_another() {
+fn request_times_out_while_older_request_still_waits() {
     let (node, _dir) = without_leader();
     let mut patient = Http::connect(node.addr).unwrap();
     patient.send(request("GET", "/kv/a?timeout=60s", &[], b"")).unwrap();

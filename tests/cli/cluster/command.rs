@@ -1,4 +1,4 @@
-//! Tests that `bully-elect` runs its command only on the leader, even if a node or the command's supervisor process (the guard) fails.
+//! Tests that `bully-elect` runs the user's command only on the leader, even if a node or the process that supervises the command fails.
 
 use std::fs;
 use std::path::{Path, PathBuf};
@@ -19,8 +19,8 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Writes the test command into `dir` and returns its path.
 ///
-/// Each instance of the command appends `begin`, its node and its term to the file `log`. It also appends `clash` if another instance, or a
-/// child of one, is still running. In even terms, the instance starts a child that leaves the process group and ignores SIGTERM.
+/// Each run of the command appends a `begin` line with its node id and term to the file `log`. It appends a `clash` line if another run, or
+/// a child of one, is still alive. If the term is an even number, it starts a child that leaves the process group and ignores SIGTERM.
 fn write_command(dir: &Path) -> PathBuf {
     let path = dir.join("command.sh");
     let text = format!(
@@ -118,7 +118,7 @@ impl Dice {
         (self.0 >> 33) % sides
     }
 
-    /// Returns `count` items by repeatedly shuffling the slice `of`, so that all items occur about equally often.
+    /// Returns `count` items from repeated shuffles of the given slice, so that all items occur about equally often.
     fn shuffled_cycles<T: Copy>(&mut self, of: &[T], count: usize) -> Vec<T> {
         let mut all = Vec::new();
         while all.len() < count {
@@ -133,7 +133,7 @@ impl Dice {
     }
 }
 
-/// Waits until the command has started more than `before` times and its latest instance runs on the leader.
+/// Waits until a new instance of the command runs on the leader. `before` is the number of instances that started earlier.
 #[track_caller]
 fn wait_for_next_command(electors: &Electors, before: usize, what: &str) {
     within(Duration::from_secs(60), &format!("a command after: {what}"), || {
@@ -252,9 +252,9 @@ fn commands_never_overlap_in_quorum_mode() {
     never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
 }
 
-/// This test does not check that terms are unique, because without `--quorum` a term may repeat after a node is killed.
+/// Without `--quorum`, the network must stay intact, and a term may repeat after a node is killed. So terms are not checked.
 #[test]
-fn commands_never_overlap_without_quorum_if_network_is_intact() {
+fn commands_never_overlap_in_default_mode() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
     let faults = [Kill, Stop, KillGuard, StopGuard, End, KillCommand];
     never_two_at_once(&[], &faults, |_| {});
@@ -316,7 +316,7 @@ fn node_kills_orphaned_processes_before_it_exits() {
 }
 
 #[test]
-fn restart_option_reruns_command_until_sigterm() {
+fn option_restart_reruns_command_after_it_exits() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = bully_elect();
     command.args(["--id", "7", "--listen", "127.0.0.1:0", "--json", "--restart"]).args(SHORT_TIMES);
@@ -339,7 +339,7 @@ fn restart_option_reruns_command_until_sigterm() {
 }
 
 #[test]
-fn missing_script_interpreter_is_reported_as_start_failure() {
+fn command_fails_to_start_if_interpreter_is_missing() {
     let dir = tempfile::tempdir().unwrap();
     let script = dir.path().join("service");
     write_script(&script, "#!/no/such/interpreter\n");
@@ -400,8 +400,8 @@ fn leader_steps_down_if_command_supervisor_is_killed() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// A firewall can let a node send requests but not receive connections. If the leader handed over to such a node, the command would start
-/// and stop in an endless loop.
+/// A firewall can let a node open connections but not accept them. Handing leadership to such a node would make the leader's command start
+/// and stop endlessly.
 #[test]
 fn leader_does_not_yield_to_unreachable_node() {
     let flags = [&["--quorum"][..], &electors::TIMES].concat();
@@ -415,7 +415,7 @@ fn leader_does_not_yield_to_unreachable_node() {
     let before = log();
     let anywhere = ([127, 0, 0, 1], 0).into();
     let _unreachable = Server::start(electors.invocation_at(3, anywhere));
-    // Node 3 asks to become the leader with every heartbeat, until the leader logs that it ignores node 3.
+    // Node 3 requests leadership with every heartbeat. Wait until the leader logs that it ignores node 3.
     eventually("that the leader ignores the node", || {
         let log = electors.node(2).process.err.text();
         if log.contains("so it ignores the messages of 3") { Ok(()) } else { Err(log) }

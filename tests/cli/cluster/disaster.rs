@@ -47,7 +47,7 @@ fn force_new_cluster(mut command: Command) -> ProcessResult {
 }
 
 #[test]
-fn forced_new_cluster_keeps_all_acknowledged_keys() {
+fn forcing_new_cluster_keeps_all_acknowledged_keys() {
     let mut cluster = Cluster::of_three();
     let writers = Writers::start(&cluster.addrs(), "load", 2);
     writers.wait_for_more(100);
@@ -111,8 +111,8 @@ fn forced_new_cluster_keeps_all_acknowledged_keys() {
     assert_holds(&listed, &acknowledged);
     assert!(before.iter().all(|(key, held)| listed.get(key) == Some(held)), "versions stay what they were");
 
-    // The new cluster skips many version numbers, because the old cluster may have used them for writes that were lost. A watch that starts
-    // at an old version therefore fails.
+    // The new cluster skips many version numbers, because the old cluster may have used them for lost writes. Watching for changes since an
+    // old version therefore fails.
     let newest = listed.values().map(|(_, version)| *version).max().unwrap();
     node.set("after", "the disaster");
     let listed = http::listing(node.addr, "").unwrap();

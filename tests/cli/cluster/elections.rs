@@ -44,7 +44,7 @@ fn running_node_with_highest_id_becomes_leader() {
 }
 
 #[test]
-fn lowest_id_becomes_leader_if_rule_option_is_lowest() {
+fn lowest_id_becomes_leader_if_configured() {
     let mut electors = Electors::of(3, &flags(&["--rule", "lowest"])).started();
     electors.wait_for(1);
     electors.kill(1);
@@ -55,7 +55,7 @@ fn lowest_id_becomes_leader_if_rule_option_is_lowest() {
 }
 
 #[test]
-fn sticky_option_keeps_leader_when_former_leader_restarts() {
+fn former_leader_does_not_take_over_in_sticky_mode() {
     for more in [&["--sticky"][..], &["--sticky", "--quorum"]] {
         let mut electors = Electors::of(3, &flags(more)).started();
         let (first, _) = electors.leader_among(&[1, 2, 3]);
@@ -106,8 +106,8 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
             connection.send(request("GET", "/leader", &[], b"")).unwrap();
         }
         electors.node(3).process.signal("CONT");
-        // Node 3 may be re-elected in a later term before it responds to all four requests. The first response must still be 503, because
-        // an election takes two rounds of messages.
+        // Node 3 may be re-elected while it answers the four requests. An election takes two rounds of messages, so at least the first
+        // response must be 503.
         let responses: Vec<_> =
             connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
         assert_eq!(responses[0].status, 503, "{responses:?}");
@@ -118,7 +118,7 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
 }
 
 #[test]
-fn partition_causes_two_leaders_without_quorum_option() {
+fn partition_causes_two_leaders_if_quorum_is_off() {
     let electors = Electors::of(3, &TIMES).started();
     electors.wait_for(3);
     electors.cut(1, &[3]);
@@ -149,12 +149,12 @@ fn term_increases_after_all_nodes_restart() {
 
 #[test]
 fn leader_hands_over_immediately_on_shutdown() {
-    // Try four times: on a busy machine, the leader may exit before it responds to its successor's election message. The successor then
-    // waits for a timeout.
+    // Allow four attempts. On a busy machine, the leader may exit before it answers its successor's election message, and the successor
+    // then has to wait for a timeout.
     assert!((0..4).any(|_| hands_over_before_time_out()), "nobody leads, although the leader has said that it stops");
 }
 
-/// Stops a leader; returns false if no other node leads within ten seconds.
+/// Stops the leader, and returns true if another node takes over within ten seconds.
 #[expect(clippy::disallowed_methods, reason = "it is about time")]
 fn hands_over_before_time_out() -> bool {
     let times = ["--heartbeat", "100ms", "--timeout", "60s", "--grace", "300ms"];
@@ -185,7 +185,7 @@ fn wiped_node_does_not_vote() {
         if response.status == 503 && why.contains(" knows is ") { Ok(why) } else { Err(why) }
     });
     assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
-    // The message includes the highest known term, because a new cluster must not reuse old terms as fencing tokens.
+    // The error shows the highest known term, because terms are fencing tokens and a new cluster must not reuse them.
     assert!(why.contains("docs/nodes.md") && why.contains(&format!("knows is {term}")), "{why}");
     electors.kill(3);
     let lone = electors.node(2).process.out.clone();

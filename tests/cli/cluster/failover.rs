@@ -71,7 +71,7 @@ fn retried_command_is_applied_once() {
 }
 
 #[test]
-fn watch_resumes_on_next_node_without_gaps_or_duplicates() {
+fn watcher_gets_each_change_once_despite_failover() {
     let mut cluster = Cluster::of_three();
     let addrs: Vec<_> = cluster.addrs().iter().map(ToString::to_string).collect();
     let mut command = raft_ctl();
@@ -153,15 +153,15 @@ fn writes_fail_only_while_majority_is_down() {
 #[test]
 fn paused_leader_never_serves_stale_read() {
     let cluster = Cluster::with_election_timeout("150ms..300ms");
-    // Keep writes in flight, so that responses from followers queue up while the leader is paused. After resuming, the leader could mistake
-    // them for recent responses.
+    // Keep writes in flight, so that follower responses queue up while the leader is paused. A faulty leader could take these old responses
+    // as proof that it still leads.
     let writers = Writers::start(&cluster.addrs(), "background", 4);
     for round in 0..8 {
         let leader = cluster.leader();
         let (old, new) = (format!("old {round}"), format!("new {round}"));
         cluster.node(leader).set("k", &old);
-        // Open connections to the old leader before pausing it. They send reads after the new leader has acknowledged a new value, some
-        // during the pause and some after it.
+        // Connect to the old leader before pausing it. Reads are sent on these connections once the new leader has acknowledged a new
+        // value: some during the pause, and some after it.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
             assert_eq!(value_in(&connection.request("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));
@@ -197,7 +197,7 @@ fn paused_leader_never_serves_stale_read() {
 
 /// Increments the counter of `thread` exactly once, retrying as needed.
 ///
-/// The stored value has one count per thread, so a read shows whether a write with an unknown outcome was applied.
+/// The stored value has one counter per thread, so a thread can read it to find out whether its last write was applied.
 fn increment(client: &mut Client, thread: usize, mine: u64) {
     let path = format!("/kv/{}?timeout=2s", encoded("counter"));
     loop {
@@ -297,7 +297,7 @@ fn leader_transfers_leadership_if_its_disk_stalls() {
     let old = cluster.leader();
     cluster.node(old).set("before", "1");
     let Some(_saboteur) = FaultInjector::attach(cluster.node(old), "fdatasync:delay_enter=600000000") else { return };
-    // The disk stalls only when a write needs a sync.
+    // Send a write, because the stall only begins with the next disk sync.
     let stuck = set_body("stuck", "2");
     let response = cluster.node(old).request("POST", "/kv?timeout=10s", &stuck);
     assert!([200, 504].contains(&response.status), "{response:?}");
@@ -321,7 +321,7 @@ fn cluster_keeps_leader_when_each_sync_takes_250_ms() {
         };
         saboteurs.push(saboteur);
     }
-    // These two slow writes give any leader change time to finish before the terms are recorded.
+    // Perform two slow writes first, so that any leader change is over before the test reads the nodes' terms.
     for round in 0..2 {
         cluster.node(round).set(&format!("warm/{round}"), "x");
     }

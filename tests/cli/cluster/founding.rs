@@ -8,7 +8,7 @@ use crate::common::{TestNode, eventually, raft_ctl, run};
 
 /// If the two wiped nodes created a new cluster, the acknowledged writes on the third node would be lost.
 #[test]
-fn wiped_majority_creates_no_cluster_if_a_member_has_data() {
+fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
     for survivor_is_late in [false, true] {
         let mut cluster = Cluster::of_three();
         let survivor = cluster.leader();
@@ -111,9 +111,9 @@ fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     assert_no_leader(&cluster, &[0, 1, 2]);
 }
 
-/// A node that never became part of a cluster has no data, so it uses the members from its current command line.
+/// A wiped node that was rejected has stored no member list, so it can be restarted with `--join`.
 #[test]
-fn rejected_empty_node_can_restart_with_join_option() {
+fn wiped_node_can_rejoin_as_new_member() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;

@@ -28,7 +28,7 @@ enum Op {
     Delete {
         existed: Option<bool>,
     },
-    /// Compare-and-swap. If it failed, `outcome` holds the value that the register had.
+    /// Compare-and-swap. On failure, `outcome` holds the register's actual value.
     Cas {
         old: String,
         new: String,
@@ -54,7 +54,7 @@ impl Operation<Register> for Op {
     }
 }
 
-/// Runs a random operation. Returns the operation and whether its outcome is known, or `None` if it certainly had no effect.
+/// Runs a random operation, and returns it with a flag that is true if its outcome is known. Returns `None` if it certainly had no effect.
 fn run_random_operation(
     client: &mut Client,
     rng: &mut ChaCha8Rng,
@@ -104,7 +104,7 @@ fn run_random_operation(
 }
 
 #[test]
-fn history_is_linearizable_under_leader_kills_and_pauses() {
+fn history_is_linearizable_despite_leader_failures() {
     const SEED: u64 = 20_260_103;
     let mut cluster = Cluster::with_election_timeout("200ms..400ms");
     let (addrs, stop, count, epoch) = (cluster.addrs(), AtomicBool::new(false), AtomicUsize::new(0), Instant::now());

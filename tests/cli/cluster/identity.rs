@@ -21,7 +21,7 @@ fn copy(from: &Path, to: &Path) {
 }
 
 #[test]
-fn wiped_data_directory_is_rejected_until_node_is_re_added() {
+fn wiped_node_is_rejected_until_it_is_added_again() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -120,7 +120,7 @@ fn wait_for_voter(cluster: &Cluster, number: usize, name: &str) {
 }
 
 #[test]
-fn cloned_data_directory_is_rejected_without_moved_flag() {
+fn copied_data_directory_is_rejected_by_default() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let victim = (leader + 1) % 3;
@@ -254,7 +254,7 @@ fn cluster_elects_leader_after_hundreds_of_restarts() {
 
 /// Only the operator can know which of two copies of a disk is the right one. `raft-ctl members vouch` records that choice.
 #[test]
-fn operator_can_approve_cloned_disk_while_there_is_no_leader() {
+fn cloned_disk_can_be_approved_without_leader() {
     let mut cluster = Cluster::of_three();
     let leader = cluster.leader();
     let (victim, other) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -321,14 +321,14 @@ fn repeated_connection_failures_are_logged_once() {
         connection.send([0xff; 64]).unwrap();
         drop(connection.until_closed());
     }
-    assert_no_leader(&cluster, &[victim]); // this check takes long enough for many connection attempts
+    assert_no_leader(&cluster, &[victim]); // this check also gives the nodes time for many connection attempts
     for number in [leader, victim] {
         let log = cluster.node(number).process.err.text();
         let lines = |text: &str| log.lines().filter(|line| line.contains(text)).count();
         let names = [Cluster::id(victim), Cluster::id(killed), Cluster::id(leader)];
         for name in names {
             assert!(
-                // A rejection is logged again once the cluster id is known, because the id is part of the message.
+                // The rejection may be logged twice, because the message changes once the cluster id is known.
                 lines(&format!("refused {name}: ")) <= 2 && lines(&format!("cannot connect to {name} ")) <= 3,
                 "{log}"
             );

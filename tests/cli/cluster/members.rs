@@ -14,7 +14,7 @@ fn send_json(addr: SocketAddr, method: &str, path: &str, body: &Value) -> Respon
     http::send_request(addr, method, path, &body).expect("an answer")
 }
 
-/// Returns the command for node `id`, which joins the cluster through the node at `at`.
+/// Returns the command that starts a new node and joins it to the cluster through the address `at`.
 fn joining(cluster: &Cluster, id: &str, at: SocketAddr) -> Command {
     let mut command = node_in(cluster.dir(), id);
     command.arg("--join").arg(at.to_string());
@@ -134,7 +134,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
 }
 
 #[test]
-fn leadership_moves_on_request_shutdown_or_removal() {
+fn leadership_can_be_transferred_to_another_node() {
     let mut cluster = Cluster::with_election_timeout("2s..4s"); // long enough that no node starts an election by itself
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
@@ -199,7 +199,7 @@ fn leadership_moves_on_request_shutdown_or_removal() {
 }
 
 #[test]
-fn member_removal_is_rejected_only_if_majority_would_be_lost() {
+fn removing_member_fails_if_cluster_would_lose_majority() {
     let mut cluster = Cluster::of_three();
     let away = (cluster.leader() + 1) % 3;
     cluster.kill(away);
@@ -251,7 +251,7 @@ fn follower_logs_reason_for_rejecting_entries() {
     let (next, away) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away);
     cluster.node(leader).set("a", "1");
-    // A new leader assumes that every follower has its whole log, so it first sends entries that the restarted node must reject.
+    // A new leader assumes that its followers are up to date. Its first append does not match the restarted node's log, and is rejected.
     run(ctl(cluster.addr(next), &["transfer", &Cluster::id(next)])).expect(0);
     cluster.restart_with(away, &["-vv"]);
     let line = cluster.node(away).process.err.line_with("rejected entries of");

@@ -18,7 +18,7 @@ fn container(dir: &Path, name: &str, variables: &[(&str, &str)]) -> Command {
     command
 }
 
-/// Runs `raft-ctl` on host `from` until it succeeds and `wanted` accepts its output. Returns that output.
+/// Retries `raft-ctl` on the given host until it succeeds and its output satisfies the predicate `wanted`. Returns that output.
 #[track_caller]
 fn retry_ctl(net: &Net, from: u8, nodes: &str, arguments: &[&str], wanted: impl Fn(&str) -> bool) -> String {
     eventually(&format!("{arguments:?}"), || {
@@ -104,7 +104,7 @@ fn node_advertises_reachable_address_when_bound_to_wildcard() {
 }
 
 #[test]
-fn node_warns_about_remote_peers_if_it_listens_on_loopback() {
+fn loopback_only_node_warns_that_peers_cannot_reach_it() {
     let Some(net) = Net::of(2, &["n1", "n2"]) else { return };
     let dir = tempfile::tempdir().unwrap();
     let first = container(dir.path(), "n1", &[("LISTEN", "n1:7001"), ("INSECURE", "yes")]);
@@ -128,8 +128,8 @@ fn node_warns_about_remote_peers_if_it_listens_on_loopback() {
     let warning = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
-    // `replica-node` and `bully-elect` log the same warning. Replicas that cannot reach each other would all become leaders.
-    // Their peer has an unused port, because the `raft-node` would reject them, and they could exit before the warning.
+    // `replica-node` and `bully-elect` must log the same warning, because replicas that cannot reach each other all become leaders. The
+    // peer address is an unused port: a `raft-node` there would reject them, and they might exit before they log the warning.
     let other_tools =
         [("replica", replica_node(), ("PEERS", "http://n1:7003")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7003"))];
     for (name, mut command, (variable, peers)) in other_tools {

@@ -42,7 +42,7 @@ fn followers_serve_reads_but_reject_writes() {
 }
 
 #[test]
-fn read_waits_for_requested_offset_or_times_out() {
+fn read_blocks_until_follower_reaches_requested_offset() {
     let replicas = Replicas::of_three(&["--cut"]);
     let offset = replicas.put(0, "a", "1")["offset"].as_u64().unwrap();
     replicas.get(1, &format!("/key/a?after={offset}&timeout=30s")).expect(200);
@@ -60,7 +60,7 @@ fn read_waits_for_requested_offset_or_times_out() {
 }
 
 #[test]
-fn failover_loses_no_write_with_voting_and_semi_sync() {
+fn semi_sync_failover_loses_no_write_in_voting_mode() {
     let mut replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     for number in 0..20 {
@@ -92,7 +92,7 @@ fn failover_loses_no_write_with_voting_and_semi_sync() {
 }
 
 #[test]
-fn paused_leader_accepts_no_write_after_resuming() {
+fn paused_leader_acknowledges_no_write_after_resuming() {
     let replicas = Replicas::of_three(&["--rule", "vote", "--replication", "semi-sync"]);
     let first = replicas.leader();
     let term = replicas.put(first, "a", "1")["term"].as_u64().unwrap();
@@ -111,7 +111,7 @@ fn paused_leader_accepts_no_write_after_resuming() {
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
         let response = connection.read_response(false).unwrap();
-        // The old leader may accept the write, because old messages suggest that it still has followers. The write then times out (504).
+        // The old leader may try the write, because delayed messages suggest that it still has followers. The write then times out (504).
         assert!(matches!(response.status, 409 | 503 | 504), "{response:?}");
     }
     let fenced = eventually("that it follows", || {
@@ -124,7 +124,7 @@ fn paused_leader_accepts_no_write_after_resuming() {
 
 /// In `async` mode a leader acknowledges a write without waiting for followers, so it must detect by itself that it was replaced.
 #[test]
-fn async_leader_reports_lost_writes_after_pause() {
+fn replaced_leader_reports_lost_writes_in_async_mode() {
     let replicas = Replicas::of_three(&["--rule", "vote"]);
     let first = replicas.leader();
     replicas.put(first, "a", "1");
@@ -133,7 +133,7 @@ fn async_leader_reports_lost_writes_after_pause() {
     let others: Vec<_> = (0..3).filter(|number| *number != first).collect();
     let second = replicas.leader_among(&others);
     replicas.put(second, "a", "2");
-    // These writes are waiting when the old leader resumes. It may read them before or after the messages from its peers.
+    // These writes are queued while the old leader is paused. When it resumes, it may read them before or after its peers' messages.
     let start_request = |method: &str, path: &str, body: &[u8]| {
         let mut connection = Http::connect(replicas.addr(first)).unwrap();
         connection.send(http::request(method, path, &[], body)).unwrap();
@@ -157,13 +157,13 @@ fn async_leader_reports_lost_writes_after_pause() {
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
-    // The old leader may acknowledge some writes, because old messages in its sockets can hide that it was replaced.
+    // The old leader may acknowledge some writes, because it may read older messages before it learns that it was replaced.
     assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {leader_id} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
 
 #[test]
-fn step_down_and_promote_requests_change_leader() {
+fn leader_can_be_changed_through_http_api() {
     let replicas = Replicas::of_three(&[]);
     replicas.put(0, "a", "1");
     let unknown = replicas.request(0, "POST", "/step-down", r#"{"to":"node-9"}"#).expect(404);
@@ -243,7 +243,7 @@ fn leader_hands_over_before_shutdown() {
 }
 
 #[test]
-fn restarted_node_regains_leadership_with_take_over_option() {
+fn restarted_node_regains_leadership_if_takeover_is_enabled() {
     let mut replicas = Replicas::of_three(&["--take-over"]);
     replicas.put(0, "a", "1");
     replicas.kill(0);

@@ -1,4 +1,4 @@
-//! Tests that `replica-node` saves to a file every write that a failover rolls back.
+//! Tests that `replica-node` keeps a file of all writes that are rolled back after a failover.
 
 #![expect(clippy::disallowed_methods, reason = "how long a real process acknowledges is measured by a real clock")]
 
@@ -85,7 +85,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     replicas.partition(&[&[1, 2], &[0], &[0]]);
     replicas.put(0, "lost", "2");
     let second = replicas.leader_among(&[1, 2]);
-    replicas.put(second, "kept", "3"); // without a write of its own, the new leader would yield to node 0
+    replicas.put(second, "kept", "3"); // without this write, the new leader would hand the leadership back to node 0
     // A file in place of the `rejected` directory makes saving fail, as a full disk would.
     let rejected = replicas.data_dir(0).join("rejected");
     fs::write(&rejected, "in the way").unwrap();
@@ -112,7 +112,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
 
 /// With `--rule vote` and `--min-replicas 1`, the lag timeout limits how many writes a failover can lose.
 #[test]
-fn partitioned_leader_stops_acknowledging_after_lag_timeout() {
+fn partitioned_leader_rejects_writes_after_lag_timeout() {
     let lag = Duration::from_millis(400);
     // Retry, because a busy machine may delay the leader in a single run.
     eventually("a leader that stops in time", || {
@@ -121,7 +121,7 @@ fn partitioned_leader_stops_acknowledging_after_lag_timeout() {
     });
 }
 
-/// Partitions a leader whose lag timeout is 400 ms. Returns the time from the partition until its last acknowledged write was sent.
+/// Partitions a leader whose `--lag-timeout` is 400 ms. Returns how long after the partition the last acknowledged write was sent.
 fn time_until_last_acknowledged_write() -> Duration {
     let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);
@@ -131,7 +131,7 @@ fn time_until_last_acknowledged_write() -> Duration {
     let of_first = [first];
     let mut cut = [&of_first[..]; 3];
     cut[first] = &others;
-    // Start the clock at the partition, which is the latest time at which the leader can have had contact with a follower.
+    // Measure from the start of the partition, because the leader's last contact with a follower cannot be later than that.
     replicas.partition(&cut);
     let start = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
@@ -161,13 +161,13 @@ fn time_until_last_acknowledged_write() -> Duration {
 
 /// The node with the lowest id restarts first with an empty directory and becomes leader. The other nodes must keep their data.
 #[test]
-fn wiped_leader_does_not_erase_data_of_followers() {
+fn followers_keep_their_data_if_leader_is_wiped() {
     restart_with_a_wiped_leader(|_| {});
 }
 
 /// A follower that is killed soon after the first write has the data, but not yet the id of the cluster.
 #[test]
-fn wiped_leader_erases_no_data_if_follower_lacks_cluster_id() {
+fn follower_without_cluster_id_keeps_data_if_leader_is_wiped() {
     restart_with_a_wiped_leader(|replicas| drop(fs::remove_file(replicas.data_dir(1).join("cluster.json"))));
 }
 
@@ -220,7 +220,7 @@ fn write_stays_invisible_until_enough_replicas_have_it() {
     assert!(replicas.status(0)["warnings"].to_string().contains("can lose acknowledged writes without --rule vote"));
 }
 
-/// Flips a bit in the first byte of every copy of `word` that a process has in memory.
+/// Corrupts every copy of the string `word` in a process's memory by flipping one bit of its first byte.
 fn flip(pid: u32, word: &str) {
     let memory = fs::OpenOptions::new().read(true).write(true).open(format!("/proc/{pid}/mem")).unwrap();
     let mut found = 0;

@@ -52,7 +52,7 @@ fn node_does_not_count_its_own_url_as_peer() {
 }
 
 #[test]
-fn voting_waits_until_all_peer_names_are_known() {
+fn election_starts_only_after_all_peer_names_are_known() {
     let mut replicas = Replicas::not_started(3, &["--rule", "vote"], true);
     replicas.start(0);
     replicas.start(1);
@@ -73,7 +73,7 @@ fn voting_waits_until_all_peer_names_are_known() {
 }
 
 #[test]
-fn documented_steps_recover_wiped_node() {
+fn wiped_node_can_be_recovered_as_documented() {
     let vote = ["--rule", "vote", "--replication", "semi-sync"];
     let mut replicas = Replicas::of_three(&vote);
     let leader = replicas.leader();
@@ -144,7 +144,7 @@ fn run_and_expect_peer_rejection(command: Command) -> ProcessResult {
 }
 
 #[test]
-fn error_names_setting_that_differs_between_nodes() {
+fn error_shows_which_setting_differs_between_nodes() {
     let mut replicas = Replicas::of_three(&[]);
     replicas.kill(2);
     for (flags, expected) in [
@@ -159,7 +159,7 @@ fn error_names_setting_that_differs_between_nodes() {
         command.args(flags);
         let result =
             run_and_expect_peer_rejection(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
-        // The running node writes the message from its own point of view, so "here" and "there" are swapped.
+        // The error text comes from the running node, so "here" and "there" are swapped compared with `expected`.
         let (theirs, ours) = expected.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
         let swapped = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));
@@ -183,7 +183,7 @@ fn settings_can_be_changed_by_rolling_restart() {
     command.args(["--rule", "highest"]);
     let result = run_and_expect_peer_rejection(command);
     let sides = ["rule is lowest there and highest here", "rule is highest there and lowest here"];
-    assert!(sides.iter().any(|text| result.stderr.contains(text)), "{}", result.stderr); // either node may report it
+    assert!(sides.iter().any(|text| result.stderr.contains(text)), "{}", result.stderr); // either node may be the one that reports the mismatch
 }
 
 #[test]
@@ -196,7 +196,7 @@ fn duplicate_node_name_is_rejected() {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
     run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1"]);
-    // If the peers are given as URLs, the second node named node-1 connects directly to the first.
+    // If the peers are given as URLs, the duplicate node-1 also connects to the original node-1.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in 0..3 {

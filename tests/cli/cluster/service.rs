@@ -123,7 +123,7 @@ fn misconfigured_node_logs_why_it_cannot_connect() {
     let unknown = start_misconfigured("n9", "n1", cluster.addr(0).to_string());
     let log_line = unknown.process.err.line_with("refused");
     assert!(log_line.contains("403") && log_line.contains("n9 is not a member of the cluster of n1"), "{log_line}");
-    // A node that has the address of n1 configured under the name n7.
+    // A node that wrongly expects a peer named n7 at the address of n1.
     let mistaken = start_misconfigured("n2", "n7", cluster.addr(0).to_string());
     let log_line = mistaken.process.err.line_with("refused");
     assert!(

@@ -13,14 +13,14 @@ use std::thread;
 use rustix::process::Signal;
 use tokio::signal::unix::{SignalKind, signal};
 
-/// Name of the environment variable that identifies the test that started a process. Its value is called the mark.
+/// Name of the environment variable that records which test started a process.
 pub(crate) const MARK: &str = "NETBELT_TEST";
 
-/// Shell script that kills leftover test processes. Each line on its stdin is a value of `NETBELT_TEST`, and the script kills the processes
-/// with that value. When stdin closes, it kills all processes whose value starts with `$1`.
+/// Shell script that kills leftover test processes. It reads values of the variable `NETBELT_TEST` from stdin, one per line, and kills the
+/// processes that have each value. When stdin closes, it kills all processes whose value starts with the script's argument.
 ///
-/// The script repeats its scan until two scans in a row find nothing, because a process can start a child during a scan. It stops after 100
-/// scans in case a process cannot be killed.
+/// The script scans the process list until two scans in a row find nothing, because a process can start a child during a scan. It stops
+/// after 100 scans in case a process cannot be killed.
 const GUARD: &str = r#"
 trap '' HUP INT QUIT TERM
 kill_marked() {
@@ -55,7 +55,7 @@ static PROGRAM: LazyLock<Program> = LazyLock::new(|| {
     Program { mark, guard: Mutex::new(guard) }
 });
 
-/// Installs an empty handler for each signal that this process ignores.
+/// Installs an empty handler for each signal that this process ignores, so that child processes do not ignore it too.
 ///
 /// A child inherits ignored signals, but a signal with a handler is reset to its default action in the child. Signals may be ignored
 /// because of `nohup` (SIGHUP), or because a shell started the tests in the background (SIGINT and SIGQUIT).
@@ -66,7 +66,7 @@ fn handle_ignored_signals() {
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime");
     let _context = runtime.enter();
     for number in (1..32).filter(|number| ignored & (1 << (number - 1)) != 0) {
-        // Rust ignores SIGPIPE itself, and resets it in its children.
+        // Skip SIGPIPE: Rust's runtime ignores it, but restores the default action in child processes.
         if number != Signal::PIPE.as_raw() {
             let _ = signal(SignalKind::from_raw(number)); // the handler stays installed after the stream is dropped
         }
@@ -80,8 +80,8 @@ pub(crate) fn mark() -> String {
 
 /// Sets `NETBELT_TEST` on a command so that its processes can be cleaned up, and gives the command its own process group.
 ///
-/// A separate group is needed because a closed terminal sends SIGHUP to the whole group of the test program. Under `nohup`, only the test
-/// program ignores that signal.
+/// Closing the terminal sends SIGHUP to the test program's whole process group. Under `nohup`, the test program would survive, but children
+/// in the same group would not.
 pub(crate) fn adopt(mut command: Command) -> Command {
     command.env(MARK, mark()).process_group(0);
     command

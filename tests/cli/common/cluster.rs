@@ -100,7 +100,7 @@ impl Cluster {
         self.command_with(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
 
-    /// Returns the command that starts node `number` with a custom listen address and data directory.
+    /// Returns the command that starts the given node with a custom listen address and data directory.
     pub(crate) fn command_with(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = self.command_without_peers(number, listen, data_dir);
         for other in (0..self.members.len()).filter(|other| *other != number) {
@@ -109,12 +109,12 @@ impl Cluster {
         command
     }
 
-    /// Returns the command that starts node `number` without any `--peer` options.
+    /// Returns the command that starts the given node without any `--peer` options.
     pub(crate) fn joining(&self, number: usize) -> Command {
         self.command_without_peers(number, &self.addr(number).to_string(), &self.dir.path().join(Self::id(number)))
     }
 
-    /// Returns the command that starts node `number` without peers, with a custom listen address and data directory.
+    /// Returns the command that starts the given node without peers, with a custom listen address and data directory.
     pub(crate) fn command_without_peers(&self, number: usize, listen: &str, data_dir: &Path) -> Command {
         let mut command = raft_node();
         command.args(["--id", &Self::id(number), "--listen", listen, "--json"]);
@@ -140,7 +140,7 @@ impl Cluster {
         self.members.iter().map(|member| member.addr).collect()
     }
 
-    /// Returns node `number`. Panics if the node is not running.
+    /// Returns the node with this index. Panics if the node is not running.
     #[track_caller]
     pub(crate) fn node(&self, number: usize) -> &TestNode {
         self.members[number].node.as_ref().unwrap_or_else(|| panic!("node {number} is down"))
@@ -171,14 +171,14 @@ impl Cluster {
         eventually("the node's port", || self.try_start_with(number, flags));
     }
 
-    /// Waits until all running nodes agree on a leader, and returns the leader's number.
+    /// Waits until all running nodes agree on a leader, and returns the leader's index.
     #[track_caller]
     pub(crate) fn leader(&self) -> usize {
         let up: Vec<_> = (0..self.members.len()).filter(|number| self.members[*number].node.is_some()).collect();
         self.leader_among(&up)
     }
 
-    /// Waits until the nodes in `numbers` agree that one of them is the leader, and returns the leader's number.
+    /// Waits until the given nodes agree that one of them is the leader, and returns the leader's index.
     #[track_caller]
     pub(crate) fn leader_among(&self, numbers: &[usize]) -> usize {
         eventually("a leader that all agree on", || {
@@ -225,7 +225,7 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
     });
 }
 
-/// Asserts that none of the nodes in `numbers` reports a leader during several election timeouts.
+/// Asserts that none of the given nodes reports a leader for several election timeouts.
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
     for _ in 0..120 {

@@ -26,7 +26,7 @@ pub(crate) struct Electors {
 pub(crate) const TIMES: [&str; 6] = ["--heartbeat", "100ms", "--timeout", "1s", "--grace", "300ms"];
 
 impl Electors {
-    /// Creates `count` electors with `flags`, without starting them.
+    /// Creates a cluster of `count` nodes with the given command-line flags, without starting them.
     pub(crate) fn of(count: u64, flags: &[&str]) -> Self {
         Self {
             addrs: (1..=count).map(|id| (id, ([127, 0, 0, 1], reserve_port()).into())).collect(),
@@ -37,7 +37,7 @@ impl Electors {
         }
     }
 
-    /// Sets the command that each elector runs while it is the leader.
+    /// Sets the command that each node runs while it is the leader.
     pub(crate) fn with_command(self, command: &[&str]) -> Self {
         Self { command: command.iter().map(|word| (*word).to_owned()).collect(), ..self }
     }
@@ -62,12 +62,12 @@ impl Electors {
         self.addrs[&id]
     }
 
-    /// Returns the command that starts elector `id`.
+    /// Returns the `bully-elect` command line for the node with this id.
     pub(crate) fn invocation(&self, id: u64) -> Command {
         self.invocation_at(id, self.addrs[&id])
     }
 
-    /// Returns the command that starts elector `id` on `addr`. The other electors still use its original address.
+    /// Returns the command line that starts a node on a different address. The other nodes still use its original address.
     pub(crate) fn invocation_at(&self, id: u64, addr: SocketAddr) -> Command {
         let mut command = bully_elect();
         command.args(["--id", &id.to_string(), "--listen", &addr.to_string(), "--json", "--cut"]);
@@ -87,7 +87,7 @@ impl Electors {
         self.running.insert(id, server);
     }
 
-    /// Returns elector `id`. Panics if the elector is not running.
+    /// Returns the node with this id. Panics if the node is not running.
     #[track_caller]
     pub(crate) fn node(&self, id: u64) -> &Server {
         self.running.get(&id).unwrap_or_else(|| panic!("{id} is down"))
@@ -102,12 +102,12 @@ impl Electors {
         self.running.contains_key(&id)
     }
 
-    /// Kills an elector with SIGKILL.
+    /// Kills a node with SIGKILL.
     pub(crate) fn kill(&mut self, id: u64) {
         drop(self.running.remove(&id));
     }
 
-    /// Stops an elector with SIGTERM and returns its exit code.
+    /// Stops a node with SIGTERM and returns its exit code.
     #[track_caller]
     pub(crate) fn stop(&mut self, id: u64) -> Option<i32> {
         let mut server = self.running.remove(&id).unwrap_or_else(|| panic!("{id} is down"));
@@ -118,7 +118,7 @@ impl Electors {
         status(self.addr(id))
     }
 
-    /// Makes elector `id` ignore `peers`, replacing any earlier list of ignored peers.
+    /// Makes a node ignore the given peers, replacing any earlier list of ignored peers.
     #[track_caller]
     pub(crate) fn cut(&self, id: u64, peers: &[u64]) {
         let peers: Vec<_> = peers.iter().map(u64::to_string).collect();
@@ -127,7 +127,7 @@ impl Electors {
         assert_eq!(response.status, 200, "{response:?}");
     }
 
-    /// Waits until the electors in `ids` agree that one of them is the leader. Returns the leader's ID and term.
+    /// Waits until the given nodes agree that one of them is the leader. Returns the leader's ID and term.
     #[track_caller]
     pub(crate) fn leader_among(&self, ids: &[u64]) -> (u64, u64) {
         eventually("a leader", || {
@@ -149,7 +149,7 @@ impl Electors {
         })
     }
 
-    /// Waits until all running electors report `leader` as their leader, and returns the term.
+    /// Waits until all running nodes agree on the given leader, and returns the term.
     #[track_caller]
     pub(crate) fn wait_for(&self, leader: u64) -> u64 {
         eventually(&format!("{leader} to lead"), || {

@@ -102,13 +102,13 @@ fn clean(mut command: Command) -> Command {
     for variable in VARIABLES {
         command.env_remove(variable);
     }
-    // Keep the files that the tools store between runs out of the user's home directory.
+    // Keep the tools' state files out of the user's home directory.
     command.env("XDG_STATE_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/state"));
     command.env("XDG_DATA_HOME", concat!(env!("CARGO_TARGET_TMPDIR"), "/data"));
     children::adopt(command)
 }
 
-/// Appends the command line of `inner` to the wrapper command `outer`, and copies the environment and working directory of `inner`.
+/// Wraps the command `inner` in the command `outer`. The result has the environment and working directory of `inner`.
 pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer.arg(inner.get_program()).args(inner.get_args());
     for (variable, value) in inner.get_envs() {
@@ -187,8 +187,8 @@ pub(crate) fn raise_priority(process: u32) {
 
 /// Copies an executable by running `install`.
 ///
-/// This process must not open the file for writing. A child that another test starts at the same time would inherit the open file, and
-/// starting the executable would then fail with "text file busy".
+/// Copying in this process would be unsafe: a child that another test spawns meanwhile would inherit the open file, and running the copy
+/// would then fail with "text file busy".
 #[track_caller]
 pub(crate) fn copy_program(from: &Path, to: &Path) {
     let result = Command::new("install").args(["-m", "755"]).args([from, to]).output().expect("install is there");
@@ -210,7 +210,7 @@ pub(crate) fn eventually<T, E: Display>(what: &str, attempt: impl FnMut() -> Res
     within(WAIT_TIMEOUT, what, attempt)
 }
 
-/// Like [`eventually`], but with the timeout `time`.
+/// Like [`eventually`], but with a custom timeout.
 #[track_caller]
 pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: impl FnMut() -> Result<T, E>) -> T {
     let deadline = Instant::now() + time;

@@ -53,9 +53,9 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
                     break Err(failure);
                 }
             }
-            // A paused pool sends no heartbeats, so do not count them as missed.
+            // The pool sends no heartbeats while it is paused, so missed heartbeats are not counted during a pause.
             _ = heartbeat.tick(), if agent.has_heartbeats && agent.paused_at.is_none() => {
-                // Skip the heartbeat if the queue is full, because the queued events also show that the agent is alive.
+                // Skip this heartbeat if the outgoing queue is full, because any queued event also serves as a sign of life.
                 let _ = agent.runner.events.try_send(messages::line(&Event::Heartbeat));
                 missed += 1;
                 if agent.max_missed_heartbeats.is_some_and(|max_missed| missed > max_missed) {
@@ -78,7 +78,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
-    /// Number of missed heartbeats after which the agent terminates its jobs, from [`Setup::patience`].
+    /// The jobs are terminated if more than this many heartbeats from the pool are missed. Set from [`Setup::patience`].
     max_missed_heartbeats: Option<u64>,
     /// True once the pool's first heartbeat has arrived. The pool sends no heartbeats until it has connected to all hosts.
     has_heartbeats: bool,
@@ -118,7 +118,7 @@ impl Agent {
         match order {
             Order::Heartbeat => self.has_heartbeats = true,
             Order::Pause => {
-                groups.pause(); // no job can be in the middle of starting, because this thread spawns all jobs
+                groups.pause(); // cannot race with the start of a job, because this thread spawns all jobs
                 self.paused_at.get_or_insert_with(Instant::now);
             }
             Order::Continue => self.paused_at.take().into_iter().for_each(|since| groups.go_on(since.elapsed())),
@@ -137,7 +137,7 @@ struct Runner {
     events: mpsc::Sender<Vec<u8>>,
     /// Cancelled when the connection has ended.
     closed: CancellationToken,
-    /// True to send output line by line. Off by default, because a slow link would block the jobs and could make them time out.
+    /// True to send output line by line while the job runs. Off by default, because a slow connection could block jobs until they time out.
     is_live: bool,
 }
 
@@ -189,7 +189,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Spawns a command, and retries while the system is out of resources. Stops retrying after `START_TIMEOUT` without any running job.
+    /// Spawns a command, and retries while the system is out of resources. Fails once no other job has been running for `START_TIMEOUT`.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {
@@ -224,7 +224,7 @@ fn start_reader() -> std::io::Result<mpsc::Receiver<Result<Request, Failure>>> {
     Ok(received)
 }
 
-/// Starts the thread that writes events. Writes block during a network partition, so they must not run on the main thread.
+/// Starts the thread that writes events to stdout. A separate thread is needed, because writes block during a network partition.
 fn start_writer(closed: CancellationToken) -> std::io::Result<mpsc::Sender<Vec<u8>>> {
     let (events, mut queue) = mpsc::channel::<Vec<u8>>(OUTPUT_QUEUE / 4);
     threads::spawn("events", move || {

@@ -1,4 +1,4 @@
-//! Connects to a host with ssh, and starts the agent on it.
+//! Connects to a host with ssh, and starts the agent (`worker-pool --remote`) there.
 
 use std::num::NonZeroUsize;
 use std::process::Command;
@@ -19,7 +19,7 @@ use crate::wire::hex;
 const ALIVE_INTERVAL: u64 = 5;
 /// Login timeout in seconds, long enough to type a password.
 const LOGIN_TIMEOUT: u64 = 60;
-/// Maximum number of lines to skip before the agent's first message. The start-up files of the remote shell can print such lines.
+/// Maximum number of lines of shell start-up output to skip before the first message from the remote `worker-pool`.
 const MAX_NOISE: usize = 1000;
 /// The exit code of a shell that cannot find a command.
 const NOT_FOUND: i32 = 127;
@@ -34,7 +34,7 @@ pub(super) struct Connector {
     binary: Option<Arc<Binary>>,
     /// True if ssh may prompt for a password or for confirmation of the host key.
     pub(super) may_prompt: bool,
-    /// Number of missed heartbeats after which the agent terminates its jobs.
+    /// Number of missed heartbeats after which the remote `worker-pool` terminates its jobs.
     pub(super) max_missed_heartbeats: u64,
 }
 
@@ -89,13 +89,13 @@ impl Connector {
         let interval = number("serveraliveinterval ");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
-        // The agent must time out one keepalive interval before ssh does. Its jobs then get SIGTERM before they are retried on another
-        // host.
+        // The remote side must time out one keepalive interval before ssh does, so that its jobs get SIGTERM before they are retried on
+        // another host.
         let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
         Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
     }
 
-    /// Starts an agent on the host. `setup` builds the agent's settings from the host's number of processors.
+    /// Starts `worker-pool --remote` on the host. `setup` is called with the host's processor count and returns the settings to send.
     ///
     /// Fails with `Kind::Unreachable` if ssh cannot log in.
     pub(super) async fn connect(&self, setup: impl FnOnce(NonZeroUsize) -> Setup) -> Result<(Ssh, Setup), Failure> {
@@ -119,7 +119,7 @@ impl Connector {
 
     async fn start_agent(&self) -> Result<Result<(Ssh, NonZeroUsize), Exit>, Failure> {
         let program = self.binary.as_ref().map_or("worker-pool", |binary| &binary.path);
-        // `exit` makes the remote shell turn a crash of the copied executable into an exit code, which ssh passes on.
+        // With the trailing `exit`, the remote shell outlives the program and reports a crash as an exit code, which ssh passes on.
         let mut ssh = self.ssh(&format!("{program} --remote{}", if self.binary.is_some() { "; exit" } else { "" }))?;
         match next_event(&mut ssh).await {
             Ok(Event::Ready { version, processors }) if version == VERSION => {
@@ -187,7 +187,7 @@ impl Connector {
     }
 }
 
-/// Returns the agent's next event. Skips any output of the remote shell's start-up files, even on the same line as the event.
+/// Returns the next event from the remote host. Skips any output of the shell's start-up files, even on the same line as the event.
 async fn next_event(ssh: &mut Ssh) -> Result<Event, ReadError> {
     for _ in 0..MAX_NOISE {
         let line = ssh.output.line(LOGIN_TIMEOUT).await?;

@@ -30,11 +30,11 @@ use crate::tools::worker_pool::workers::{Concurrency, processors};
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
 const ATTEMPTS_UNTIL_DOWN: usize = 3;
-/// If a login fails within this time, it is retried with a password prompt. A slower failure counts as a timeout.
+/// A login that fails within this time may need a password, so it is retried with a prompt. A slower failure counts as a timeout.
 const MAX_REJECTION_TIME: Duration = Duration::from_secs(9);
 /// After this time, the pool reports the hosts that are still connecting.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
-/// The pool's timeout exceeds the agent's by this many heartbeat intervals, so that the agent terminates its jobs first.
+/// The pool waits this many heartbeat intervals longer than a remote host before it times out, so that the host ends its jobs first.
 const EXTRA_HEARTBEATS: u64 = 5;
 
 /// Held while ssh may prompt on the terminal.
@@ -47,7 +47,7 @@ pub(crate) struct HostOptions {
     /// Number of concurrent jobs for hosts that are given without `/JOBS`.
     pub(crate) jobs: Concurrency,
     pub(crate) bring: bool,
-    /// True with `--line-buffer`.
+    /// True if output is printed line by line while a job runs (`--line-buffer`).
     pub(crate) is_live: bool,
     pub(crate) workdir: Option<PathBuf>,
     pub(crate) limits: Limits,
@@ -198,9 +198,9 @@ impl Hosts {
 
     /// Waits for a free slot on the host with the least load. Returns `None` if all hosts are down.
     ///
-    /// A retry avoids `last`, the host of its previous attempt, if another host is connected.
+    /// `last` is the host of the job's previous attempt. It is avoided if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
-        // A retried job skips the queue. Otherwise it could block the queue while the only free slots are on the host that it avoids.
+        // Retries bypass the queue. A retry avoids its previous host, so it would block the queue if only that host had free slots.
         let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {
@@ -277,7 +277,7 @@ impl Connections {
     }
 }
 
-/// Serves the connection to one host, and reconnects if it fails.
+/// Runs the connection to one host, and reconnects if the connection fails.
 struct HostSupervisor<S> {
     hosts: Arc<Hosts>,
     index: usize,

@@ -1,4 +1,4 @@
-//! Sends jobs to an agent and receives their results, all on one connection.
+//! Sends jobs to a remote host and receives their results over a single connection.
 
 use std::cell::RefCell;
 use std::collections::HashMap;
@@ -21,10 +21,10 @@ use crate::tools::worker_pool::ending::{AttemptResult, JobError, Status};
 #[derive(Clone, Debug)]
 pub(crate) struct Link(mpsc::Sender<Submission>);
 
-/// Sends the jobs of a connection to ssh, and receives their results. Dropping it marks the connection's running jobs as lost.
+/// Exchanges jobs and results with one ssh process. When this value is dropped, the running jobs are reported as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
-    /// This field is dropped first, so that the connection is already closed when its lost jobs are retried.
+    /// Declared first so that it is dropped first. The queue must be closed before lost jobs are retried.
     queue: mpsc::Receiver<Submission>,
     running: RefCell<HashMap<u64, mpsc::Sender<Event>>>,
 }
@@ -137,7 +137,7 @@ async fn send(
     }
 }
 
-/// Routes each event to its job. If one job's output cannot be printed yet, the events of all jobs on this host are delayed.
+/// Forwards each received event to its job. A job that cannot print its output yet blocks the events of all other jobs on this host.
 async fn receive(
     running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>,
     from: &mut Output,
@@ -155,7 +155,7 @@ async fn receive(
             Event::Ready { .. } | Event::Accepted | Event::Heartbeat => None,
         };
         if let Some(job) = job {
-            let _ = job.send(event).await; // fails only if the job already ended because its output could not be stored
+            let _ = job.send(event).await; // fails only if the job has ended early after an error in storing its output
         }
     }
 }

@@ -1,4 +1,4 @@
-//! Parses the hosts of `-S`.
+//! Parses the host arguments of the `-S` option.
 
 use std::num::NonZeroUsize;
 

@@ -11,10 +11,10 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 use crate::tools::worker_pool::ending::Status;
 
-/// Protocol version, which must match on both sides. Increase the final number whenever the messages change.
+/// Protocol version, which must match on both sides. Increase the number after the `+` whenever the messages change.
 pub(super) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
-/// Maximum length of a message. It fits the longest command that Linux can start (6 MiB) after Base64 encoding.
+/// Maximum message length in bytes. Enough for the longest command line that Linux allows (6 MiB), encoded as Base64.
 pub(super) const MAX_LINE: usize = 16 << 20;
 
 /// A message from the pool to the agent.
@@ -26,7 +26,7 @@ pub(super) enum Request {
     Setup { setup: Setup },
 }
 
-/// A control message that applies to the agent and all its jobs.
+/// A control message that affects all jobs on the remote host.
 #[derive(Clone, Copy, Debug, Deserialize, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub(super) enum Order {
@@ -37,7 +37,7 @@ pub(super) enum Order {
     Kill,
 }
 
-/// The settings that the pool sends to the agent before the first job.
+/// The settings that the pool sends to a remote host before the first job.
 #[derive(Clone, Debug, Deserialize, Serialize)]
 pub(super) struct Setup {
     /// Maximum number of concurrent jobs.
@@ -45,9 +45,9 @@ pub(super) struct Setup {
     pub(super) timeout: Option<Duration>,
     pub(super) grace: Duration,
     pub(super) workdir_base64: Option<Base64>,
-    /// If true, the agent sends output line by line. If false, it sends the output after the job finishes.
+    /// If true, output is sent line by line while a job runs. If false, it is sent after the job finishes.
     pub(super) is_live: bool,
-    /// Number of missed heartbeats after which the agent terminates its jobs.
+    /// Number of missed heartbeats after which the remote host terminates its jobs.
     pub(super) patience: u64,
 }
 

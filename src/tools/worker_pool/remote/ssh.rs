@@ -13,7 +13,7 @@ use tokio::time::{Instant, sleep, timeout};
 use super::messages::{HEARTBEAT, MAX_LINE};
 use crate::pool::files;
 
-/// Shell script that ignores terminal and termination signals and then starts ssh. ssh keeps ignoring these signals.
+/// Shell script that starts ssh with SIGHUP, SIGINT, SIGQUIT, SIGTERM and SIGTSTP ignored.
 ///
 /// ssh shares the pool's process group so that it can prompt for a password. It must survive signals to that group, because the pool still
 /// needs the results of the running jobs.
@@ -53,7 +53,7 @@ pub(super) struct Exit {
     pub(super) message: Option<String>,
 }
 
-/// Kills ssh when it is dropped.
+/// The ssh child process, which is killed when this value is dropped.
 #[derive(Debug)]
 struct Process {
     child: Child,
@@ -98,8 +98,8 @@ impl Ssh {
 }
 
 impl Output {
-    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. The time that this process spends suspended (Ctrl-Z)
-    /// counts as only one interval.
+    /// Reads a line. Times out after `max_missed` heartbeat intervals without data. A suspension of this process (Ctrl-Z) counts as one
+    /// interval, however long it lasts.
     pub(super) async fn line(&mut self, max_missed: u64) -> Result<Vec<u8>, ReadError> {
         let (mut line, mut missed) = (Vec::new(), 0);
         while !line.ends_with(b"\n") {
