@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds and runs all tests. Arguments are passed to cargo test.
+# Runs all the tests. Builds what it needs; arguments go to cargo test.
 set -eu
 name=test.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -7,19 +7,19 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
-# Raise the priority, because tests with time limits fail if other programs use all the CPU time. This works only as root.
+# Tests of time limits fail if other programs take all the processor time. Only root may change that.
 renice -n -10 -p $$ >/dev/null 2>&1 || true
-# Make the kernel kill each test program when cargo exits, even if cargo is killed.
+# A test program ends with cargo, also if cargo is killed.
 if setpriv --pdeathsig KILL true 2>/dev/null; then
     host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
     export "CARGO_TARGET_${host}_RUNNER=setpriv --pdeathsig KILL"
 fi
-# Unblock all signals. The programs under test would inherit a blocked SIGTERM, and could then not be stopped.
+# The programs under test inherit blocked signals, and a program that blocks SIGTERM cannot be stopped.
 clean=''
 if [ -n "$(sed -n 's/^SigBlk:[[:space:]0]*//p' /proc/self/status 2>/dev/null)" ] && env --default-signal true 2>/dev/null; then
     clean='env --default-signal'
 fi
-# Use four threads per processor, because the CLI tests mostly wait for processes and timeouts.
+# Most tests that start programs wait: for processes, and for time-outs.
 wait_threads=${RUST_TEST_THREADS:-$((4 * $(nproc)))}
 if [ $# -gt 0 ]; then
     # shellcheck disable=SC2086
@@ -27,31 +27,21 @@ if [ $# -gt 0 ]; then
 fi
 
 cargo test --locked --no-run
-# Run the other tests at low priority while the CLI tests run. The simulations take longest, so they get their own background job.
-logs=$(mktemp -d)
-pids=''
+# The simulations use the processor time that the programs under test leave.
+others=$(mktemp)
+# shellcheck disable=SC2086
+nice -n 15 $clean cargo test --locked --no-fail-fast --lib --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
+pid=$!
 # shellcheck disable=SC2317
 end_others() {
-    # shellcheck disable=SC2086
-    kill $pids 2>/dev/null || true
-    rm -rf "$logs"
+    kill "$pid" 2>/dev/null || true
+    rm -f "$others"
 }
 end_with end_others
-# beside NAME ARGUMENT...: runs cargo test with these arguments in the background.
-beside() {
-    log=$logs/$1
-    shift
-    # shellcheck disable=SC2086
-    nice -n 15 $clean cargo test --locked --no-fail-fast "$@" >"$log" 2>&1 &
-    pids="$pids $!"
-}
-beside simulations --test protocols
-beside libraries --lib --test gossip --test storms --test tidy
-beside documentation --doc
 result=0
 # shellcheck disable=SC2086
 RUST_TEST_THREADS=$wait_threads $clean cargo test --locked --test cli || result=$?
-for pid in $pids; do wait "$pid" || result=$?; done
-pids=''
-cat "$logs"/*
+wait "$pid" || result=$?
+cat "$others"
+cargo test --locked --doc || result=$?
 exit "$result"
