@@ -33,7 +33,7 @@ use crate::sync::{Copies, Keep};
 pub struct Args {
     #[command(subcommand)]
     pub(super) what: Command,
-    /// Where in DIR the user is, if DIR was left out
+    /// Path of the working directory below DIR. sync-peer sets this option itself if the user omits DIR
     #[arg(long, global = true, hide = true, value_name = "PATH")]
     pub(super) below: Option<OsString>,
     #[command(flatten)]
