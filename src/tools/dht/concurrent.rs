@@ -13,7 +13,7 @@ use crate::cli::Failure;
 const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Initial and minimum number of concurrent requests.
 const MIN_CONCURRENCY: usize = 2;
-/// Concurrency is reduced if a request takes this long. Such a delay indicates a rate limit, so additional requests would time out.
+/// If a request takes this long, fewer requests are run at once. Such a delay indicates a rate limit, so more requests would time out.
 const SLOW: Duration = Duration::from_secs(4);
 
 /// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure. The error then includes the number

@@ -14,7 +14,7 @@ use crate::tools::dht::concurrent::run_all;
 use crate::tools::dht::node::NodeHandle;
 use crate::tools::dht::{files, large_value};
 
-/// How often `dht-node --keep` stores a value again. Nodes delete a value after two hours (BEP 44), so one renewal may fail.
+/// How often `dht-node --keep` stores a value again. Nodes delete a value after two hours (BEP 44), so it survives one failed renewal.
 const DHT_RENEWAL: Duration = Duration::from_secs(45 * 60);
 /// Delay before `dht-node --keep` retries a value that it failed to store.
 const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
         let mut state = node.bootstrap_state().subscribe();
         let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue without other nodes
     }
-    // Newer versions of values that were found in the network, but could not be saved to the file.
+    // If the network has a newer version of a value, that version is appended to the file. This list holds those for which that failed.
     let mut unsaved = Vec::new();
     loop {
         let next_round = Instant::now() + DHT_RENEWAL;

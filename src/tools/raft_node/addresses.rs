@@ -47,7 +47,8 @@ impl Args {
         if let Some(own) = named {
             return ServerAddress::Said(own.addr.clone());
         }
-        // If the peers' IDs are host names, this node's ID may be one too. Advertise the ID if it resolves to this computer.
+        // A `--peer` entry without an ID uses its host name as the ID. If there is such an entry, this node's ID may be a host name too.
+        // Advertise the ID if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
             let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;
@@ -60,8 +61,8 @@ impl Args {
         ServerAddress::Listening(addr)
     }
 
-    /// Fails if the `--join` address is this node's own address, because the join would never finish. Also fails if the node at that
-    /// address cannot reach this node.
+    /// Checks the `--join` address. Fails if it is this node's own address, because the join would never finish. Also fails if the member
+    /// at the `--join` address could not connect back to this node.
     pub(super) async fn check_join(&self, addr: SocketAddr, place: &ServerAddress) -> Result<(), Failure> {
         let Some(join) = &self.join else { return Ok(()) };
         let option = origin::name("--join", "JOIN");

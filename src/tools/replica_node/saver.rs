@@ -57,7 +57,7 @@ impl Saver {
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // Retry until the task succeeds. A new task means that the leader has changed, so it replaces the failing task.
+            // Retry until the task succeeds. If another task arrives meanwhile, the leader has changed, so switch to the new task.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {

@@ -169,8 +169,8 @@ fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
 }
 
-/// Waits until `peers` have the current files on their disks. An empty `peers` means all trusted peers. With `reachable`, waits for all
-/// connected peers instead.
+/// Waits until the devices in `peers` have the current files on their disks. If `peers` is empty, waits for all trusted peers. If
+/// `reachable` is true, ignores `peers` and waits for the peers that are connected.
 async fn wait(
     home: &Home,
     peers: &[DeviceId],
@@ -227,7 +227,8 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
-        // Warn early about files that cannot be synchronised. While other files keep changing, the command keeps waiting and does not fail.
+        // Files that cannot be synchronised make the command fail only when the wait ends. The wait continues while other files keep
+        // changing, so print a warning early.
         if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {

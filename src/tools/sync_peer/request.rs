@@ -28,8 +28,8 @@ pub(super) enum Request {
     Watch {
         after: u64,
     },
-    /// Waits until `peers` are in sync. An empty list means all connected peers. `yes_delete` is the number of file deletions that the user
-    /// has confirmed.
+    /// Waits until `peers` are in sync. An empty list means all connected peers. With `yes_delete`, the user confirms in advance that up to
+    /// that many files may be deleted.
     Wait {
         peers: Vec<String>,
         yes_delete: Option<usize>,
@@ -165,8 +165,8 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
-                // Without `--at`, undo the last change. Two kinds of change are not in the event log: the corruption of a file, and a
-                // deletion that awaits confirmation.
+                // Without `--at`, undo the last change of the path. Usually the event log has that change. But it records neither the
+                // corruption of a file nor a deletion that awaits confirmation, so look for these two first.
                 let unlogged = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],

@@ -211,7 +211,7 @@ struct Report {
     megabytes_per_s: Option<f64>,
     schedule: Option<RateCheck>,
     stall: Option<Stall>,
-    /// Bytes that the server has read, with `--server-result`.
+    /// Number of bytes that the server reports to have read. Set only with `--server-result`.
     reported: Option<u64>,
 }
 

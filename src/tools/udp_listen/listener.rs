@@ -97,7 +97,8 @@ impl<'a> Listener<'a> {
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // A closed stdout is an error only if datagrams are printed there. In other cases, the reader may need only the listen address.
+        // A closed stdout is an error only if datagrams are printed there. If they are not, the program that reads stdout may close it as
+        // soon as it has read the listen address.
         let prints_to_stdout = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut stdout_closed = pin!(closed::stdout());
         loop {
@@ -115,7 +116,7 @@ impl<'a> Listener<'a> {
                 () = tick(&mut stats) => self.interval()?,
                 () = &mut failed => return Ok(End::Output),
                 () = &mut stdout_closed, if prints_to_stdout => return Err(Failure::new(Kind::ClosedPipe, "")),
-                // Keep receiving until the output buffer is full or no datagram is waiting. Only then pass the output to the writer.
+                // Receiving takes priority over writing. The writer gets the output only when the buffer is full or no datagram is waiting.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
                     self.sink.handle(&self.socket, &datagram);
                 }), if self.pending.len() < UDP_CHUNK_BYTES => {

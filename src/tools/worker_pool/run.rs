@@ -168,8 +168,8 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     printer.conclude(outcome, control.signal)
 }
 
-/// Connects to the remote hosts (`-S`). The ssh processes ignore signals, so this function first installs signal handlers that let it kill
-/// them.
+/// Connects to the remote hosts (`-S`). Installs the signal handlers first: the ssh processes ignore signals, so after a signal this
+/// process must stay alive to kill them.
 async fn connect(
     options: &Options,
     print_notice: impl Fn(&str),

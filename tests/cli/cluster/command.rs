@@ -252,7 +252,7 @@ fn commands_never_overlap_in_quorum_mode() {
     never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
 }
 
-/// Without `--quorum`, the network must stay intact, and a term may repeat after a node is killed. So terms are not checked.
+/// Without `--quorum`, a partition allows two leaders, so this test causes none. It does not check terms, which may repeat after a kill.
 #[test]
 fn commands_never_overlap_in_default_mode() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
@@ -415,7 +415,7 @@ fn leader_does_not_yield_to_unreachable_node() {
     let before = log();
     let anywhere = ([127, 0, 0, 1], 0).into();
     let _unreachable = Server::start(electors.invocation_at(3, anywhere));
-    // Node 3 requests leadership with every heartbeat. Wait until the leader logs that it ignores node 3.
+    // No peer can connect to node 3, whose heartbeats request the leadership. Wait until the leader logs that it ignores node 3.
     eventually("that the leader ignores the node", || {
         let log = electors.node(2).process.err.text();
         if log.contains("so it ignores the messages of 3") { Ok(()) } else { Err(log) }

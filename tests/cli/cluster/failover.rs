@@ -52,7 +52,7 @@ fn retried_command_is_applied_once() {
     let response = append(cluster.addr(first), 1, "first");
     let between = append(cluster.addr(leader), 2, "second");
     for number in 0..3 {
-        // Each snapshot must cover the first write. It need not cover the second, which a follower may not have applied yet.
+        // Each node's snapshot must include the first write. It may lack the second write, which a follower may not have applied yet.
         let taken = cluster.node(number).request("POST", "/snapshot", "").expect(200).json();
         assert!(taken["snapshotIndex"].as_u64() > Some(2), "{taken}");
     }

@@ -127,7 +127,7 @@ fn rate_option_limits_message_count() {
         let summary = bench(&server, &["--rate", "1000", "--conns", "4", "--duration", "500ms"]);
         assert_eq!(summary["rate"], 1000.0);
         let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
-        // The count can include messages that were due before the measurement began, by at most the maximum latency (`max_us`).
+        // A message that was scheduled before the measurement may be answered during it. So add the maximum latency to the measured time.
         let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
         assert!(messages <= (seconds + due_before) * 1000.0 + 5.0, "{summary}");
         if messages > 300.0 { Ok(()) } else { Err(summary) }
@@ -219,7 +219,7 @@ fn summary_shows_time_of_last_reply_if_server_crashes() {
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.2);
         server.process.kill();
-        // The next `interval` event may have been requested before the kill, so use the second event.
+        // The next progress report (`interval` event) may have been requested before the server was killed, so use the one after it.
         let intervals = || bench.out.events().into_iter().filter(|event| event["event"] == "interval");
         let before = intervals().count();
         let killed = eventually("an interval after the end", || {

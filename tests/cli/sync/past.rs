@@ -31,7 +31,7 @@ fn pair(
         writeln!(child.stdin.take().unwrap(), "{answer}").unwrap();
         child
     };
-    // The first process prints its address, so that the test does not need discovery.
+    // The first process prints its address. The test passes that address to the second process, so peer discovery is not needed.
     let mut first = start(&dirs[0], &["--listen", "127.0.0.1:0", "--no-discovery"], answers[0]);
     let mut out = std::io::BufReader::new(first.stdout.take().unwrap());
     let mut line = String::new();
@@ -160,7 +160,7 @@ impl FolderWithHistory {
         let peers = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 3);
         let past = Self { folder, _peers: peers };
-        // When a file is overwritten locally, only the other peer keeps the old version.
+        // When the user overwrites a file, that peer cannot save the old version. Only the other peer does, when it applies the change.
         past.change(0, || fs::write(a.join("list"), "one\ntwo\nthree\nfour\n").unwrap());
         past.change(1, || fs::write(b.join("list"), "zero\none\n2\nthree\nfour\n").unwrap());
         past.change(0, || fs::remove_dir_all(a.join("d")).unwrap());

@@ -61,7 +61,7 @@ pub enum Body {
     },
     /// A snapshot chunk for a follower that needs entries which the leader has compacted (Raft §7, InstallSnapshot RPC).
     InstallSnapshot(InstallSnapshot),
-    /// The response to [`Body::InstallSnapshot`]. The final chunk is acknowledged with `Appended` instead.
+    /// The response to a chunk of a snapshot ([`Body::InstallSnapshot`]), except to the final chunk, which is answered with `Appended`.
     Installing {
         /// The last entry that the snapshot replaces; identifies the snapshot.
         last: Position,
@@ -115,12 +115,12 @@ pub struct Round(pub u64);
 pub enum AppendOutcome {
     /// The follower's log matches the leader's log up to this index.
     Matched(Index),
-    /// The follower's log does not contain the entry `prev`.
+    /// The follower rejected the append, because its log lacks the entry that precedes the new entries (`prev`).
     Conflict {
         /// The `prev` of the rejected append.
         prev: Position,
-        /// Index from which the leader should resend (Raft §5.3). This is the index of the follower's first entry with `term`. If the
-        /// follower's log is too short, it is the index after the follower's last entry.
+        /// Index from which the leader should resend (Raft §5.3). If the follower has a conflicting entry, this is the index of its first
+        /// entry of the same term. If the follower's log is too short, this is the index after its last entry.
         first: Index,
         /// Term of the follower's entry at the index of `prev`. `None` if the follower's log is too short.
         term: Option<Term>,
@@ -176,7 +176,7 @@ pub enum Event {
     Dropped { tickets: Vec<Ticket> },
     /// The request was rejected and had no effect.
     Refused { ticket: Ticket, why: Refusal },
-    /// The leader stepped down during a leadership transfer, either because of the transfer or for another reason.
+    /// Ends a leadership transfer: this node has stopped being the leader. The cause may be the transfer or something else.
     SteppedDown { ticket: Ticket },
     /// The latest configuration in the log changed.
     ConfigurationChanged(Configuration),
@@ -229,7 +229,7 @@ pub enum Timer {
     Flush,
     /// Applies the next batch of committed entries.
     Apply,
-    /// Removes the next batch of entries that a snapshot has replaced.
+    /// Removes from the log the next batch of old entries, which a snapshot has made unnecessary.
     Compact,
     /// Persists the commit index.
     Note,

@@ -245,7 +245,7 @@ impl Replica {
         matches!(&self.role, Role::Follower(follower) if follower.incoming.is_some())
     }
 
-    /// Returns true while a rollback waits for the application to save the affected writes in a file.
+    /// Returns true if this follower must roll back writes that its leader lacks, and waits for the application to save them in a file.
     pub const fn is_diverged(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.diverged.is_some())
     }

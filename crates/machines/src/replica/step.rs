@@ -88,8 +88,8 @@ impl Replica {
         }
     }
 
-    /// Returns true if `peer` is a member of the cluster. If some member has no known name yet, an unknown `peer` is recorded as that
-    /// member.
+    /// Returns true if `peer` is a member of the cluster. Some members may be configured by address only, so their names are unknown until
+    /// they connect. While such a member remains, an unknown `peer` is recorded as that member.
     pub(super) fn introduce(&mut self, peer: NodeId) -> bool {
         if self.peers.contains_key(&peer) {
             return true;
@@ -102,8 +102,8 @@ impl Replica {
         true
     }
 
-    /// Removes one unnamed peer, whose address has turned out to be a duplicate. This may lower the majority, which is safe because that
-    /// peer was never a separate node.
+    /// Reduces the number of peers with unknown names by one, because a configured address turned out to belong to a node that is already
+    /// counted. This may lower the majority, which is safe because the removed peer was never a separate node.
     fn forget_unnamed(&mut self) {
         if self.unnamed > 0 && self.config.unnamed > 0 {
             self.unnamed -= 1;

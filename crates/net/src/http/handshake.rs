@@ -1,12 +1,13 @@
 //! The handshake in which two nodes verify each other's identity during a connection [upgrade](super::upgrade). It applies to all nodes
 //! that have a data directory, whatever their protocol.
 //!
-//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged. So every
-//! response contains the [`hello`](super::hello) headers, even a rejection. If either node has a new data directory, the response is a 503.
-//! New nodes use its headers to confirm each other's identity.
+//! Each side checks the other against its [known peers](crate::net::identity::known_peers) before any message is exchanged. Every response,
+//! even a rejection, therefore contains the [`hello`](super::hello) headers. If either node has a new, empty data directory, the response
+//! is a 503. Nodes that are forming a new cluster confirm each other's identity from the headers of that 503.
 //!
-//! Each start of a node has a random id. A node requests such an id with the `knows` header, and the peer sends it in the `start` header.
-//! If the request comes in a rejection, the dialling node retries with the `start` header.
+//! A node generates a random id each time it starts. To detect an outdated copy of a data directory, a node names in `netbelt-knows` the
+//! start of its peer that it remembers. The peer returns the id of that start in `netbelt-start`. If the dialling node is asked for an id
+//! in a rejection, it dials again and includes the id.
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
@@ -30,7 +31,7 @@ pub(super) struct Handshake<'a> {
     to: NodeId,
     /// Whether this node's data directory was new when the handshake started.
     was_new: bool,
-    /// Each start of this node has a number and a random id. If the peer has requested such an id, this is the start's number.
+    /// As proof of identity, the peer may ask for the random id of an earlier start of this node. This is that start's sequence number.
     requested_boot: Option<u64>,
 }
 
@@ -72,7 +73,8 @@ impl<'a> Handshake<'a> {
     }
 }
 
-/// Records the result of dialling `to`. Returns true for an expected error that needs no log line: a 409 while the data directory is new.
+/// Records the result of dialling `to`. Returns true if the error need not be logged. That is the case for a 409 (identity conflict), which
+/// is expected while this node's data directory is new and empty.
 pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -110,7 +112,7 @@ pub(super) fn verify_peer(
 
 /// Records that this node has rejected the peer `from`, and builds the error response.
 pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
-    // Do not record the rejection if the peer can still prove its identity in a retry.
+    // A peer that looks like an outdated copy may retry with the id of an earlier start as proof. If so, do not record the rejection yet.
     if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
         known.turn_away(from.as_str(), rejected);
     }
@@ -125,7 +127,8 @@ pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: 
     error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
 }
 
-/// Returns the identity headers with which to accept a verified peer. Fails with a 503 response if either node's data directory is new.
+/// Returns this node's identity headers, for the response that accepts a verified peer. If either node has a new, empty data directory,
+/// returns a 503 response as the error instead.
 pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {

@@ -15,8 +15,8 @@ impl History {
         self.digest_with(&[])
     }
 
-    /// Predicts the result of `digest` after adding the event sequences in `chains`. Each sequence is given as (predecessor of its first
-    /// event, its last event).
+    /// Returns the hash that `digest` would return if more events were added. Each element of `chains` describes one sequence of added
+    /// events by two ids: the event just before the sequence (if any), and the last event of the sequence.
     pub fn digest_with(&self, chains: &[(Option<EventId>, EventId)]) -> EventId {
         let mut last: BTreeSet<_> = self.last_events().collect();
         for (before, end) in chains {
@@ -60,7 +60,7 @@ impl History {
         entries.into_iter().any(|node| matches!(node.entry, Entry::File { content: other, .. } if other == content))
     }
 
-    /// Returns the latest event that has this entry at `path`. Ignores permissions and modification times.
+    /// Returns the latest event that set `path` to `entry`. The comparison ignores permissions and modification times.
     pub fn find(&self, path: &RelPath, entry: &Entry) -> Option<EventId> {
         let has_entry = |record: &&Record| {
             record.path == *path && record.node.as_ref().is_some_and(|node| node.entry.is_alike(entry))

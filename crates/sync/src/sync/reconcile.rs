@@ -19,14 +19,14 @@ const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
 /// Time within which a user is expected to notice a mistake. If old versions are kept at least this long, deletions by peers need no
 /// confirmation.
 const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// Maximum number of staged files that are flushed individually. For more files, flushing the whole file system is faster.
+/// New content is first written to temporary files. Up to this many are flushed one by one. For more, flushing the file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The steps that bring the disk up to date with the changes of all peers. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
 pub(super) struct Plan {
     steps: VecDeque<Step>,
-    /// All paths that this plan updates. Those in `incomplete` or `changed` need another plan afterwards.
+    /// All paths that this plan updates. A path needs another plan afterwards if it is also in the field `incomplete` or `changed`.
     paths: BTreeSet<RelPath>,
     /// Paths whose step could not be executed.
     incomplete: BTreeSet<RelPath>,
@@ -147,8 +147,8 @@ impl<F: FileSystem> Engine<F> {
             }
             Err(error) => {
                 if is_absent(&error) {
-                    // A parent directory is missing, so rescan the ancestors. Skip those with a pending scan, because rescheduling would
-                    // postpone it.
+                    // A parent directory is missing, so schedule a scan of each ancestor. Skip an ancestor whose scan is already scheduled,
+                    // because scheduling the scan again would postpone it.
                     let ancestors =
                         path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
@@ -169,7 +169,8 @@ impl<F: FileSystem> Engine<F> {
     /// Plans the next steps. Returns false if no path is ready.
     fn make_plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
-            self.shared.judge_held_again(); // no file awaits confirmation, and deleting directories needs none
+            // Only deleted files need the user's confirmation. No file is waiting for it, so check any waiting directories again.
+            self.shared.judge_held_again();
         }
         self.recreate_held_directories();
         // Allow permission changes on a directory that cannot be listed, because they may make it readable.
@@ -187,7 +188,7 @@ impl<F: FileSystem> Engine<F> {
                 && !self.scanner.is_below_unlisted(path)
                 && (self.shared.path_errors.get(path).is_none_or(|error| error.is_retrying) || gets_permissions(path))
         };
-        // A missing parent directory can only be created after its path has been scanned.
+        // Writing a path also creates its missing parent directories. So the path must wait while any of them waits, such as for a scan.
         let has_directory = |path: &RelPath| {
             let is_there =
                 |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.on_disk.entry.is_directory());
@@ -204,7 +205,7 @@ impl<F: FileSystem> Engine<F> {
         if judge_removals(&mut self.shared, &steps) == Verdict::Hold {
             incomplete.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
         }
-        // If a rename was dropped from the plan, its source path needs a new step.
+        // The steps in `incomplete` were removed from the plan. If one is a rename, its source path must be planned again.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
         let incomplete = incomplete.into_iter().filter_map(moved).collect();
         self.plan = Plan {
@@ -217,7 +218,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Recreates a deleted directory if a peer adds a file to it while the deletion is waiting for confirmation.
+    /// Recreates a locally deleted directory if a peer adds a file to it before the user has confirmed the deletion.
     fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
         if shared.deletes.held.is_empty() {
@@ -259,13 +260,13 @@ impl<F: FileSystem> Engine<F> {
         if self.installer.staged.contains_key(path) {
             return None;
         }
-        // The content may have just become available, in a newly written file or in the version store.
+        // No temporary file is ready for this path, but its content may have just arrived: in another file, or as a saved old version.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.path_errors.contains_key(path);
         Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
-    /// Retries the paths whose content has become available locally.
+    /// Retries the paths that were waiting for file content which the installer has just written to the disk.
     pub(super) fn report_available(&mut self) {
         for available in std::mem::take(&mut self.installer.available) {
             match available {
@@ -291,8 +292,8 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // Take over the temporary file of another path with the same content. That path may never be installed, for example after a
-            // case conflict, so waiting for it is not safe.
+            // Another path may already have a temporary file with the same content. If that path is not part of these steps, take the file
+            // over. Waiting is not safe: that path may never be written, for example if its name differs from another only in case.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -321,7 +322,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Removes the temporary file that was prepared for `path`, unless another path needs the same content.
+    /// Releases the temporary file that holds the new content for `path`. Passes it to a path that needs the same content, or removes it.
     fn unstage(&mut self, path: &RelPath) {
         let Some(Staged { temp, content, .. }) = self.installer.staged.remove(path) else { return };
         if !self.fetches.hand_over(&mut self.shared, content, &temp) {
@@ -330,8 +331,9 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Decides whether deletions by peers need local confirmation. The user has already confirmed them on the deleting peer, so this is enough
-/// if old versions are kept for long. Deletions that awaited confirmation before a restart still need it.
+/// Decides whether the local user must confirm deletions that come from peers. The user of the deleting peer has already confirmed them. A
+/// second confirmation is unnecessary if the deleted files stay restorable here for at least `SAFE_AGE`. Deletions that were waiting for
+/// confirmation before a restart still need it.
 fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });

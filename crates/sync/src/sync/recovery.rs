@@ -10,8 +10,8 @@ use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Rescues a user's file that a crash left in the temporary directory. If its content was published before, the file moves to the version
-/// store. Otherwise, the file holds an unpublished change and is renamed to `rescued-N`.
+/// Rescues a user's file that a crash left in the temporary directory. If peers know its content from a published change, the file joins
+/// the saved old versions. Otherwise, the file holds an unpublished change and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
@@ -67,7 +67,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
     let (unfinished, mut placed) =
         (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
     if shared.lost_power {
-        placed.clear(); // these renames may have been lost in the power failure
+        placed.clear(); // a power failure may have undone the renames that put these new files in place
     }
     for path in &unfinished {
         let new = placed.get(path);
@@ -79,15 +79,16 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
                 && (is_in_store(shared, path, &known).unwrap_or(true)
                     || is_moved(shared, path, &known, &unfinished, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
-                // The user's file was not replaced, or the replacement was undone because the user had just edited it. If it was briefly
-                // replaced, the next edit supersedes both the old and the new version.
+                // The crash interrupted an update of this path, but the user's file was not replaced, or was put back because the user had
+                // just edited it. If the new version was briefly in place, record that the user's next edit supersedes both versions.
                 let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
                 let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
                 let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
                 shared.index.put(path.clone(), IndexEntry { on_disk, ..known });
                 continue;
             }
-            // The engine moved this version away, so later local changes at the path are not based on it.
+            // Before the crash, the engine moved the indexed file away from this path. A file that appears here later is therefore not an
+            // edit of the indexed file.
             shared.index.mark_unknown(path);
             shared.index.record_origin(&shared.history, path, &known);
             shared.todo.wanted.insert(path.clone());
@@ -95,7 +96,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             shared.with_all_below(path).into_iter().for_each(|below| shared.recheck(below));
         }
         if let Some(new) = new {
-            // The new version reached the disk before the crash, so any later local change is based on that version.
+            // The engine put a new version at this path before the crash. Index it, so that later local changes count as edits of it.
             shared.index.put(path.clone(), new.clone());
             shared.todo.wanted.insert(path.clone());
             shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
@@ -119,7 +120,7 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
         }
         shared.todo.wanted.insert(path.clone());
         shared.index.unfinished.remove(&path);
-        let Some(entry) = entry else { continue }; // the event is a deletion, so the path gets no index entry
+        let Some(entry) = entry else { continue }; // a deletion has no entry, so there is nothing to add to the index
         let on_disk = OnDisk { entry, base: vec![id] };
         shared
             .index
@@ -128,8 +129,8 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     }
 }
 
-/// Returns true if the indexed version of a file is in the version store, which proves that the engine replaced or deleted the file. For a
-/// large file, ignores the chunks that it shares with newer versions.
+/// Returns true if the file that the index lists at `path` is among the saved old versions. This proves that the engine replaced or deleted
+/// the file. For a large file, the chunks that also occur in a newer version need not be among the saved ones.
 fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;
@@ -141,7 +142,7 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
-            // If a version has no local chunk list, it was never on this disk and cannot have replaced the file.
+            // Without a local list of its chunks, the newer version was never on this disk, so it cannot have replaced the file.
             let newer = shared.store.manifest(&shared.disk, newer)?;
             newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }
@@ -150,7 +151,8 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     unshared_chunks.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
 }
 
-/// Returns true if the engine moved the indexed file to another path in `unfinished`.
+/// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. The new name is searched among
+/// the paths that the engine was changing (`unfinished`) and the files that it had already put in place (`placed`).
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,

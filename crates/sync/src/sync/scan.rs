@@ -103,7 +103,8 @@ impl<F: FileSystem> Scanner<F> {
         self.classify(shared, path, entry, stamp, Some(from));
     }
 
-    /// Adds an entry that the user did not change to the index, without publishing it. Also queues the path for pending remote changes.
+    /// Records in the index an entry that is not a user's change, and sends no event to peers. Also queues the path, so that any changes
+    /// from peers are applied to it.
     fn index_without_publishing(
         &mut self,
         shared: &mut Shared<F>,
@@ -179,7 +180,8 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // Skip a file that a program is still writing. Checking it now would postpone the check that is already scheduled.
+                    // If a program is still writing the file, a later check is already scheduled. Skip the file, because checking it here
+                    // would postpone that later check.
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
@@ -330,8 +332,8 @@ impl<F: FileSystem> Scanner<F> {
         self.finish_hashing(shared, hashing)
     }
 
-    /// Queues a scanned entry for publishing if the user changed it. Unchanged files, files that peers already have, and leftovers from a
-    /// crash are only added to the index.
+    /// Decides whether a scanned entry is a change by the user, and if so queues it for sending to peers. Other entries only go into the
+    /// index: unchanged files, files that peers already have, and files that sync-peer itself left behind in a crash.
     fn classify(&mut self, shared: &mut Shared<F>, path: &RelPath, entry: Entry, stamp: Stamp, from: Option<RelPath>) {
         if !entry.is_directory() {
             self.clear_path_error(shared, path);
@@ -347,7 +349,8 @@ impl<F: FileSystem> Scanner<F> {
                 before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
                     || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
             });
-            // If a peer's new content is about to overwrite the file, do not publish the changed permissions or mtime.
+            // The content is unchanged. If the permissions and mtime are unchanged too, update the index and publish nothing. Do the same
+            // if a peer's change is about to replace or delete the file.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
                 let on_disk = OnDisk {
                     entry: if is_touched { entry } else { known.on_disk.entry.clone() },
@@ -373,7 +376,8 @@ impl<F: FileSystem> Scanner<F> {
                 return;
             }
         } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
-            // The user overwrote a version that peers still have. Publish the change, so that the old version causes no conflict.
+            // The user overwrote a version that is still current on the peers. Fall through and publish the change. Otherwise, the
+            // overwritten version would remain and cause a conflict.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let on_disk = OnDisk { entry, base: tree.heads(path) };
@@ -408,7 +412,7 @@ impl<F: FileSystem> Scanner<F> {
             }
         }
         if is_apart {
-            // The disk or the index may have lost recent writes, so it is unknown which version the user replaced.
+            // After a power failure, the disk or the index may lack recent writes. It is then unknown which version the user edited.
             shared.index.remove(path);
             shared.recovery.unknown_base.insert(path.clone());
         }
@@ -440,12 +444,12 @@ impl<F: FileSystem> Scanner<F> {
         if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
         }
-        // Do not publish a deletion in two cases:
-        // - The file may be missing because of an incomplete backup or a power failure. It is then downloaded again.
+        // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:
+        // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
         let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
-            // Check the children separately, because the user may have deleted them.
+            // This path is not published as deleted, but the user may have deleted paths below it. So check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
                 shared.todo.checks.entry(below).or_insert(check);
             }
@@ -460,7 +464,7 @@ impl<F: FileSystem> Scanner<F> {
         }
     }
 
-    /// Classifies a fully hashed file. If the file changed during the read, schedules a retry instead.
+    /// Checks whether a file that was just hashed is a change by the user. If the file changed during the read, schedules a retry instead.
     fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
         let Hashing { path, hasher, stamp, check, .. } = hashing;
         let is_same = matches!(shared.disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat) == stamp);
@@ -583,7 +587,8 @@ impl<F: FileSystem> Scanner<F> {
 impl<F: FileSystem> Engine<F> {
     /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
     pub fn touch(&mut self, path: RelPath, is_closed: bool) {
-        self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path); // new rules must apply to files created right afterwards
+        // If the ignore file was saved, reload its rules first, so that they apply to files that are created right afterwards.
+        self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path);
         let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
         self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
     }
@@ -598,7 +603,7 @@ impl<F: FileSystem> Engine<F> {
         self.shared.todo.scan(self.shared.clock.now, directory);
     }
 
-    /// Notifies the engine that a file was closed after writing, or renamed to this path, no later than `by`.
+    /// Notifies the engine that, at or before the time `by`, a program closed `path` after writing or renamed a file to `path`.
     pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
         self.shared.has_new_rules |= IgnoreRules::are_at(&path);
         let now = self.shared.clock.now;
@@ -629,7 +634,7 @@ impl<F: FileSystem> Engine<F> {
             return Ok(true);
         }
         let now = self.shared.clock.now;
-        // Clear the errors of files in `.sync` if the last retry caused no new error.
+        // Forget the error of a file in `.sync` once a retry has run and a whole backoff period has passed without a new error.
         self.shared
             .path_errors
             .retain(|path, path_error| !path.is_private() || path_error.retry_at > now || !path_error.is_retrying);

@@ -19,8 +19,8 @@ pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
     /// Rejected events of read-only devices, with their authors and sequence numbers.
     rejected: BTreeMap<EventId, (Author, u64)>,
-    /// For each read-only author, the sequence number up to which its events are accepted anyway, because a device with write access has
-    /// built on them.
+    /// Events of a read-only device are normally rejected. They must be accepted if a change by a device with write access depends on them.
+    /// This map holds, for each such read-only author, the sequence number of the last event to accept.
     adopted: BTreeMap<Author, u64>,
 }
 
@@ -35,7 +35,7 @@ impl Rights {
         if may_only_read(author.device) {
             return Some(author.device);
         }
-        // A read-only peer could sign with a new key, so reject events of unknown authors that it relays.
+        // If the sender is read-only, accept only events by known authors. Otherwise, the sender could sign its own changes with a new key.
         let is_known = author.device == shared.author.device || self.access.contains_key(&author.device);
         (may_only_read(from) && !is_known).then_some(from)
     }
@@ -51,7 +51,8 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.send(Message::Settled(access_mark(access)));
-                peer.last_sent_digest = None; // peers of the first release mistake the access notice for a digest, so resend the real digest
+                // A peer that runs netbelt's first release mistakes this message for a hash of the events. So send the real hash again.
+                peer.last_sent_digest = None;
             }
         }
         if !self.rejected.is_empty() {
@@ -108,7 +109,8 @@ impl Rights {
         if shared.history.get(&last).is_some() {
             return Ok(Ok(()));
         }
-        // If the directory is a copy or has lost its event log, the received file versions may already be on the disk.
+        // During recovery, the disk may hold file versions that the event log lacks: the directory may be a copy, or may have lost its log.
+        // Record the paths of the received events, because their versions may already be on the disk.
         if shared.is_recovering && (shared.lost_power || shared.index.indexed_events.is_none()) {
             let paths = batch.events.iter().map(|event| event.change.path.clone());
             shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
@@ -129,7 +131,7 @@ impl Rights {
         }
         let (number, ids) = (shared.log.batches(), batch.events.iter().map(|event| event.id).collect::<Vec<_>>());
         if let Err(error) = shared.log.append(&shared.disk, text) {
-            // The batch is requested again when space is available.
+            // The event log cannot be written, so drop this batch of events. It is requested again when the disk has space.
             shared.record_error(log, &error);
             return Ok(Ok(()));
         }
@@ -151,7 +153,8 @@ impl Rights {
         Ok(Ok(()))
     }
 
-    /// Switches to a new directory id. Called when peers have unknown events under the current id, as after restoring a backup.
+    /// Switches to a new id for writing this directory's events. This is needed if a peer sends events that carry the current id but are
+    /// missing from the local log. That happens, for example, after the directory was restored from a backup.
     fn switch_incarnation<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         shared.author.incarnation = shared.next_incarnation;
         shared.notices.push_back(Notice::Reborn { incarnation: shared.next_incarnation });
@@ -185,7 +188,8 @@ impl<F: FileSystem> Engine<F> {
         self.fetches.request_missing_small(&mut self.shared);
     }
 
-    /// Returns true if both directories are idle and have the same files, apart from rejected changes of the peer.
+    /// Returns true if this directory and `peer` are both idle and have the same files. Changes that `peer` sent and that were rejected,
+    /// because they come from a read-only device, do not count as a difference.
     pub fn is_in_step(&self, peer: DeviceId) -> bool {
         self.is_idle
             && is_fully_installed(&self.shared)
@@ -227,7 +231,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
-                // Keep the end marker (`Followed`) when clearing the queue, so that the peer stops waiting for the cancelled files.
+                // The peer waits for file contents until it receives `Followed`. So if the queue holds that message, keep it when clearing.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
@@ -290,7 +294,7 @@ impl<F: FileSystem> Engine<F> {
             }
             Message::Settled(digest) => {
                 peer.settled = Some(digest);
-                // The peer may have obtained contents that it lacked before.
+                // The peer's state has changed, so it may have file contents that it could not supply before. Request those again.
                 peer.clear_failures();
                 self.fetches.request_missing_small(&mut self.shared);
             }
@@ -299,8 +303,9 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Returns a special digest for `Message::Settled` that notifies a peer of its access rights. This avoids a new message type, which peers
-/// of the first release would reject. Those peers see only a digest mismatch until the next real digest arrives.
+/// Encodes a peer's access rights as a special value for `Message::Settled`, which normally carries a hash of the sender's events. A new
+/// message type would be rejected by peers that run netbelt's first release. Those peers take the value for a hash that differs from their
+/// own, until the next real hash arrives.
 fn access_mark(access: Access) -> EventId {
     let text = match access {
         Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
@@ -454,8 +459,8 @@ pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Notifies each peer that this engine is idle (`Settled`), but only if the local state has changed. The receiver then retries its failed
-/// requests, so repeated notices would cause an endless loop if both peers lack a file.
+/// Sends `Settled` to each peer, to report that this engine is idle. Sends it again only after the local state has changed. The reason:
+/// each `Settled` makes the receiver retry its failed requests, so two peers that both lack a file would loop for ever.
 pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

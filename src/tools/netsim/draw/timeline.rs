@@ -27,7 +27,7 @@ pub(super) struct Timeline {
     pub(super) isolations: Vec<Partition>,
     pub(super) arrows: Vec<Arrow>,
     pub(super) marks: Vec<Mark>,
-    /// The lines of a script, as (step, line number, text).
+    /// The lines of a script, as (position on the time axis, line number, text). For a script, the time axis counts steps.
     pub(super) lines: Vec<(f64, usize, String)>,
     /// A copy of a node's log after each change.
     pub(super) logs: Vec<LogAt>,
@@ -207,7 +207,7 @@ impl Timeline {
         known.map(|(_, _, index)| *index).max().unwrap_or(0)
     }
 
-    /// Returns the first step of a script line, or its last step if `end` is true.
+    /// Returns the position on the time axis at which script line `line` begins. If `end` is true, returns the position at which it ends.
     pub(super) fn step_of_line(&self, line: usize, end: bool) -> Option<f64> {
         let place = self.lines.iter().position(|(_, number, _)| *number >= line)?;
         Some(if end { self.lines.get(place + 1).map_or(self.to, |next| next.0 - 1.0) } else { self.lines[place].0 })

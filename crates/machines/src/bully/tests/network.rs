@@ -132,7 +132,7 @@ impl Network {
         self.step(id, Input::Started);
     }
 
-    /// Crashes the node. Its pending disk writes are lost, and its watchdog stops the child process.
+    /// Crashes the node. Its pending disk writes are lost. If it runs a child process as the leader, its watchdog stops that process.
     pub(crate) fn crash(&mut self, id: u64) {
         let id = Id(id);
         let node = self.nodes.get_mut(&id).unwrap();
@@ -259,7 +259,8 @@ impl Network {
             (node.command, node.has_unreported_exit) = (None, true);
         }
         if node.paused_until <= tick && std::mem::take(&mut node.has_unreported_exit) {
-            // If the watchdog stopped the child process while the leader was paused, the leader must step down even if it has a majority.
+            // The watchdog may have stopped the child process while this node was paused. If the node is still the leader, it must then
+            // step down, even if a majority follows it.
             let leads = node.host.as_ref().is_some_and(|host| host.machine().role() == RoleName::Leader);
             if leads && node.pending_term.is_none() {
                 self.step(id, Input::Requested(Command::Lose { rest: Duration::ZERO }));

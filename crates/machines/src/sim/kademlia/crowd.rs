@@ -13,7 +13,7 @@ use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
 const CONTACTS_PER_RESPONSE: usize = 8;
-/// UDP port that attackers advertise in fake contacts for the first target id. Each further target uses the next port.
+/// In a fake contact, the UDP port shows which target id is attacked. This is the port for the first target; later targets count up.
 const FIRST_PORT: u16 = 10_000;
 /// Maximum number of attacked ids. Each id needs its own UDP port.
 pub const MOST_TARGETS: usize = 50_000;
@@ -48,8 +48,7 @@ impl Crowd {
         Some(self.liars[place].1)
     }
 
-    /// Returns the false response of `node` to a query that arrived at address `at`. Returns `None` if the node does not lie about this
-    /// query.
+    /// Returns the forged response of `node` to a query that arrived at address `at`. Returns `None` if `node` should respond honestly.
     pub(super) fn answer(&mut self, node: Node, at: Endpoint, from: Endpoint, message: &Message) -> Option<Message> {
         let Body::Query(Query { method, .. }) = &message.body else { return None };
         let liar = self.find(node)?;

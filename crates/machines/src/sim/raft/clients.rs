@@ -143,7 +143,8 @@ impl Clients {
         self.clients[client].names.last().expect("it has one").clone().into()
     }
 
-    /// Gives a client a new id after the cluster has evicted its session. Half of the ids get the optional suffix `;since=VERSION`.
+    /// Gives a client a new id after the cluster has evicted its session. An id may end in `;since=` and the store's current version. Every
+    /// second id does, so that both forms are tested.
     fn rename(&mut self, world: &World<RaftKv>, client: usize) {
         let number = self.clients[client].names.len();
         let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();

@@ -39,7 +39,7 @@ pub struct Report {
     pub is_lost: bool,
 }
 
-/// A node's progress in forming the cluster. All fields except `vouched` are stored in its simulated data directory.
+/// A node's simulated data directory, with its progress in forming the cluster. Only the field `vouched` is lost in a crash.
 #[derive(Default)]
 struct Directory {
     incarnation: u64,

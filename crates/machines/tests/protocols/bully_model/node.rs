@@ -84,7 +84,8 @@ impl ModelNode {
     }
 
     pub(crate) fn step(&mut self, input: Input<Bully>, outputs: &mut Vec<Output>) {
-        // Apart from jumps, the clock stays at one second after the start: past the start-up delay, but before any timeout.
+        // Time does not pass in this model, except in jumps of whole hours. Every input after `Started` arrives one second past the hour.
+        // That is after the start-up delay, but before any timeout.
         let second = Duration::from_secs(u64::from(!matches!(input, Input::Started)));
         let now = Time::after_epoch(Duration::from_secs(3600) * u32::from(self.hours) + second);
         let mut effects = Effects::new();

@@ -88,8 +88,8 @@ fn has_committed_entries(raft: &Raft, state: &State) -> bool {
     raft.log().contains(last) || raft.log().base().index > last.index
 }
 
-/// Returns true if the committed entries are on the disks of a majority. A majority of any node's member list is enough, because the nodes'
-/// lists differ during a membership change.
+/// Returns true if the committed entries are on the disks of a majority of the members. During a membership change, the nodes have
+/// different member lists. A majority of just one of these lists is then enough.
 fn committed_entries_are_durable(state: &State) -> bool {
     let holders = state.nodes.iter().map(|node| node.durable()).filter(|raft| has_committed_entries(raft, state));
     let holders: BTreeSet<_> = holders.map(|raft| raft.config().id).collect();

@@ -43,7 +43,7 @@ impl Members {
     /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
     ///
     /// # Errors
-    /// Fails if the removal of a member cannot be saved to disk.
+    /// Fails if `configuration` lacks a former member, and the record of that removal cannot be saved to disk.
     pub fn new(
         id: NodeId,
         configuration: Configuration,

@@ -200,7 +200,7 @@ impl History {
         Self { changes: BTreeMap::new(), members: BTreeSet::new() }
     }
 
-    /// Adds the changes that `node` has, and copies its current members.
+    /// Adds the changes that `node` has applied to this history, and replaces the member list with that of `node`.
     async fn gather(&mut self, node: &TestNode) {
         let seen = node.handle.inspect(|machine| {
             let changes = machine.changes();
@@ -298,7 +298,7 @@ impl Chaos {
         for _ in 0..4 {
             let known: Vec<_> = self.requests.keys().cloned().collect();
             let write = if !known.is_empty() && self.below(4) == 0 {
-                known[self.below(known.len())].clone() // without an idempotency key, a retry may be applied twice
+                known[self.below(known.len())].clone() // retry an earlier write; without an idempotency key, it may be applied twice
             } else {
                 let (write, log) = self.fresh();
                 if let TestWrite::Delete(number) = write {
@@ -343,7 +343,7 @@ impl Chaos {
         let large = format!("{number}:{}", "\u{1}".repeat(40 << 10));
         self.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
         let answers = self.nodes[0].exhaust(Memory::Answers);
-        // The write is applied although no memory is left for its response. The response must therefore not report a failure.
+        // The memory budget for responses is used up, but this write is still applied. So its response must not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
         let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
         self.requests

@@ -32,8 +32,8 @@ impl Log {
     /// # Errors
     ///
     /// [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and [`Error::SegmentBytes`] leave the
-    /// segments unchanged, even if they occur during iteration. A full disk causes [`Error::NoSpace`] for an existing log only if its last
-    /// segment file is too short.
+    /// segments unchanged, even if they occur during iteration. An existing log can normally be opened on a full disk. It fails with
+    /// [`Error::NoSpace`] only if its last segment file is too short and must be extended.
     pub fn open(dir: &Path, options: Options) -> Result<Recovery, Error> {
         if !Options::is_valid_segment_size(options.segment_bytes) {
             return Err(Error::SegmentBytes { given: options.segment_bytes });

@@ -34,7 +34,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     assert_eq!(net.agreed().len(), 2);
 }
 
-/// Regression: the other peers waited forever for the read-only peer to have the same files.
+/// Regression: if a read-only peer had local edits, the other peers waited for ever for its files to match theirs.
 #[test]
 fn sync_completes_even_if_read_only_peer_has_edits() {
     let mut net = Net::new(3);
@@ -156,7 +156,7 @@ fn peer_reports_error_if_file_content_is_unavailable() {
     assert_eq!((net.agreed().len(), net.troubles().len()), (1, 0));
 }
 
-/// Regression: a peer that requested events again never received the `Followed` message, and kept waiting for file contents.
+/// Regression: if a peer requested events again during a transfer, it never received the end marker (`Followed`) and kept waiting.
 #[test]
 fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
     let mut net = Net::new(2);
@@ -200,7 +200,7 @@ fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     let is_in_step = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_in_step(id(1));
     let is_lacking = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_lacking(id(1));
     assert!(!is_in_step(&net) && is_lacking(&net));
-    // A peer that has not processed the latest events is not reported as lacking files.
+    // While peer 1 has not processed the latest events, it counts neither as in sync nor as unable to write files.
     net.peers[1].sleeps_until = net.now + SHORT;
     net.save(0, "b", "text");
     net.run(SHORT / 2);
@@ -210,7 +210,7 @@ fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     net.peers[1].disk.set_error(path("a"), None);
     assert!(net.run_until(LONG, is_in_step));
     assert_eq!(net.agreed().len(), 2);
-    // A peer is not in sync either while a mass deletion is waiting for confirmation.
+    // Second case: peer 0 has a mass deletion that its user has not confirmed, so peer 1 must not report it as in sync.
     let net = net_with_held_deletion();
     assert!(!net.peers[1].engine.as_ref().unwrap().is_in_step(id(0)));
 }

@@ -229,7 +229,7 @@ fn peer_detects_offline_deletion_after_power_failure() {
     assert_eq!(net.agreed(), files(&[("c", "c")]));
 }
 
-/// Regression: the file ended up under both the old name and the new name.
+/// Regression: a file that was renamed between a power failure and the restart ended up under both its old and its new name.
 #[test]
 fn peer_detects_offline_rename_after_power_failure() {
     let mut net = Net::new(2);
@@ -515,7 +515,7 @@ fn new_peer_receives_thousands_of_small_files() {
     assert_eq!(net.tree(1).len(), 6050, "{:?}", net.state());
 }
 
-/// Regression: the deleted file returned as a conflict copy that no peer could fetch.
+/// Regression: a file that the user had replaced with a directory came back as a conflict copy, which no peer could fetch.
 #[test]
 fn replacing_a_file_with_a_directory_deletes_the_file() {
     for steps in 0..8 {
@@ -588,7 +588,7 @@ fn deleting_many_temporary_files_needs_no_confirmation() {
     assert_eq!(net.agreed(), files(&[("text", "1")]));
 }
 
-/// Regression: the second rename within a minute was mistaken for a mass deletion.
+/// Regression: if a large directory was renamed twice within a minute, the second rename was mistaken for a mass deletion.
 #[test]
 fn large_directory_can_be_renamed_repeatedly() {
     let mut net = Net::new(2);

@@ -16,7 +16,7 @@ fn ignoring_case() -> Net {
     net_with_quirks(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() })
 }
 
-/// Regression: the renamed file was deleted on the case-insensitive disk, and on all peers after a restart.
+/// Regression: changing only the case of a file's name deleted it on a case-insensitive disk, and after a restart on all peers.
 #[test]
 fn name_case_can_be_changed_on_case_insensitive_disk() {
     for peer in 0..2 {

@@ -252,7 +252,7 @@ fn new_cluster_does_not_start_if_any_node_has_data() {
         assert!(why.contains(text), "{why}");
     }
     assert!(known.is_new());
-    // A node with data also prevents the start if it is not in the list of peers, for example because it joined later.
+    // Second case: n4 has data but is not a listed peer, for example because it joined later. It must still prevent a new cluster.
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     drop(known.meet("n4", &hello(Some(99), 9), None).unwrap_err());
@@ -292,7 +292,8 @@ fn new_node_keeps_waiting_if_peer_runs_old_version() {
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
-/// A peer must not be mistaken for a copy just because it restarted more than 256 times between two connections.
+/// A node sends the ids of only its last 256 starts. If it restarted more often between two connections, its data directory must still not
+/// be mistaken for an outdated copy.
 #[test]
 fn peer_is_accepted_after_hundreds_of_restarts() {
     let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
