@@ -93,7 +93,8 @@ fn requests_time_out_if_disk_stalls() {
 fn write_is_not_acknowledged_after_disk_error() {
     // `at` selects which call fails: 1 is the first call after strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // Retry if the injected error comes too early. On a busy computer, an extra disk write for the commit index can cause this.
+        // Each client write normally makes one such system call. On a busy computer, the node may make an extra call to store the commit
+        // index. The injected error then hits an earlier client write than intended, so the attempt is repeated.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {
@@ -105,8 +106,8 @@ fn write_is_not_acknowledged_after_disk_error() {
     }
 }
 
-/// Makes system call `call` fail with `error` on use number `at`, and writes keys until then. Checks the node's error message, and its data
-/// after a restart. Returns the number of acknowledged writes, or `None` if strace is unavailable.
+/// Makes the system call `call` fail with `error` at invocation number `at`, and writes keys until a write fails. Checks the node's error
+/// message. Then restarts the node and checks its data. Returns the number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
     let mut node = TestNode::alone(dir.path());

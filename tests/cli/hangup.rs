@@ -39,7 +39,7 @@ fn server_under_nohup_survives_sighup() {
     }
 }
 
-/// This must pass even under `nohup`, because the test harness resets the signal actions of its child processes.
+/// This test passes even if the tests run under `nohup`, because the test harness resets the signal actions of the servers that it starts.
 #[test]
 fn server_without_nohup_exits_on_sighup() {
     let dir = tempfile::tempdir().unwrap();

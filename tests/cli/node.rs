@@ -246,7 +246,7 @@ fn node_remembers_its_peers_after_restart() {
     node.request("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
 }
 
-/// The node refuses to start, because a mistake in `--peer` could otherwise split the cluster.
+/// `--peer` names a node that is not a member of the stored cluster. Starting with such a mistake could split the cluster.
 #[test]
 fn node_refuses_to_start_if_peer_is_not_cluster_member() {
     let dir = temp();

@@ -40,7 +40,7 @@ struct Rumours<const BUG: u8> {
     next_at: Option<Time>,
     /// All numbers that the scenario has issued, plus the initial zero.
     issued_numbers: BTreeSet<u64>,
-    /// The most recent gossiped number seen on each node since that node last started.
+    /// The number that each node had at the previous check. A node's entry is removed when the node crashes.
     last_numbers: BTreeMap<SocketAddr, u64>,
     /// The largest number on any node when the faults ended.
     largest_at_heal: u64,
@@ -148,8 +148,8 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.largest_at_heal = world.machines().map(GossipNode::largest).max().unwrap_or_default();
     }
 
-    /// Returns true if all nodes agree on a number that is at least the largest number when the faults ended. The agreed number can be
-    /// larger, because a larger number may still have been in flight.
+    /// Returns true if all nodes agree on one number, and it is at least the largest number that any node had when the faults ended. It can
+    /// be larger, because a message with a larger number may have been in flight at that time.
     fn has_recovered(&self, world: &World<GossipNode<BUG>>) -> bool {
         let numbers: BTreeSet<_> = world.machines().map(GossipNode::largest).collect();
         numbers.len() == 1 && numbers.first() >= Some(&self.largest_at_heal)

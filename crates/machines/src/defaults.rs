@@ -21,8 +21,8 @@ pub const SNAPSHOT_PAUSE: Duration = Duration::from_millis(4);
 /// Maximum number of backups that a node sends concurrently. Each backup keeps the old version of every value that is overwritten while it
 /// runs, so it may need as much memory as the whole store.
 pub const MAX_BACKUPS: usize = 2;
-/// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk. A leader with a stalled
-/// disk is still replaced within a few seconds.
+/// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk, but short enough that a
+/// leader with a stalled disk is replaced within a few seconds.
 pub const DISK_STALL_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Heartbeat interval of bully-elect. It causes little traffic, and two heartbeats fit into a leader's lease.
@@ -99,7 +99,7 @@ pub const DRAIN: Duration = Duration::from_secs(5);
 pub const ECHO_MAX_CONNECTIONS: usize = 10_000;
 /// Read buffer size of an echo connection. Large messages need few system calls, and the buffer still fits into a core's cache.
 pub const ECHO_READ: usize = 128 << 10;
-/// Maximum total bytes that an echo server buffers for incomplete frames and unread echoes, over all connections.
+/// Maximum bytes that an echo server buffers over all connections: incomplete frames, and echoes that the clients have not read yet.
 pub const MAX_HELD: usize = 256 << 20;
 
 /// Datagrams received per system call. Enough to amortise the call, and few enough to stay in the processor cache.

@@ -38,7 +38,8 @@ pub(super) struct CommandSpec {
     pub(super) ack_timeout: Duration,
     /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
     pub(super) prints_on_stderr: bool,
-    /// True if this process adopts orphans and had no children at startup. All its children except the guard then belong to the command.
+    /// True if this process adopts orphaned descendants, and had no child processes at startup. In that case, every child process other
+    /// than the guard is a process of the user's command.
     pub(super) adopts_orphans: bool,
 }
 
@@ -220,7 +221,8 @@ async fn next_line(lines: &mut BufReader<OwnedReadHalf>, line: &mut Vec<u8>) -> 
     std::str::from_utf8(&line).ok()?.trim_end().parse().ok()
 }
 
-/// Reaps adopted orphans that have exited. Call this only after the guard process has been reaped, because it reaps any child.
+/// Reaps the orphaned processes that this process has adopted, if they have exited. The caller must reap the guard process first, because
+/// this function reaps every child that has exited.
 fn reap_orphans() {
     while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
 }

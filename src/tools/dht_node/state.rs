@@ -84,7 +84,8 @@ impl StateFile {
             Some(_) => {
                 let text = fs::read(path).map_err(failed)?;
                 read(&text).or_else(|why| {
-                    // Keep a copy, because the user may have passed an unrelated file by mistake.
+                    // The file cannot be parsed and will be overwritten. Keep a copy, because the user may have passed an unrelated file by
+                    // mistake.
                     let mut aside = path.as_os_str().to_owned();
                     aside.push(".damaged");
                     fs::write(&aside, &text).map_err(failed)?;

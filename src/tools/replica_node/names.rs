@@ -53,8 +53,8 @@ impl NameDiscovery {
         self.store_names(args, own)
     }
 
-    /// Deletes the stored IDs of the peers' data directories, which only `--rule vote` keeps up to date. Stale IDs would later make this
-    /// node reject a peer that has replaced its directory.
+    /// Deletes the stored IDs of the peers' data directories. A node that runs without `--rule vote` does not keep these IDs up to date. At
+    /// a later start with `--rule vote`, a stale ID would make this node reject a peer that has replaced its directory.
     pub(super) fn forget_directories(&self) {
         let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = KnownPeers::forget(dir.path()) {
@@ -75,8 +75,8 @@ impl NameDiscovery {
         }
     }
 
-    /// Asks each unnamed peer for its name once. A duplicate ID or an incompatible version is fatal only on the first call (`is_first`). On
-    /// later calls, such an error may be temporary.
+    /// Sends one name request to each peer whose name is unknown. If `is_first` is true, fails if a peer has this node's ID or runs an
+    /// incompatible version. Later calls only log these errors, because they may be temporary.
     async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, lookup) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);

@@ -54,7 +54,8 @@ impl Sink {
         // The final datagram of `udp-send --stamp` is only a header with the end flag. A longer datagram with that flag is ordinary data.
         let stamp = Stamp::read(datagram.bytes).filter(|stamp| !stamp.is_end || datagram.len == STAMP_BYTES);
         if let Some(stamp) = &stamp {
-            // The first stamped datagram has no kernel timestamp, because timestamps are enabled on demand. Use the current time instead.
+            // Kernel timestamps are enabled only after the first datagram from `udp-send --stamp` has arrived. For a datagram without a
+            // kernel timestamp, use the current time.
             self.runs.take(stamp, datagram.from, datagram.at.or_else(|| Some(now())));
             if stamp.is_end {
                 return;

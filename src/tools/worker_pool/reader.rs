@@ -86,7 +86,7 @@ pub(super) fn count_ahead(count: Count, bar: &ProgressBar, intake: &Arc<Intake>,
     let (bar, intake, on_thread) = (bar.clone(), Arc::clone(intake), Arc::clone(work));
     let counting = move || count.jobs().into_iter().for_each(|jobs| set_total(&bar, jobs, &intake, &on_thread));
     if work.halt.is_percentage() {
-        return counting(); // count synchronously, because `--halt` needs the total before the first failure
+        return counting(); // count on this thread, because a `--halt` percentage needs the total before any job fails
     }
     if let Err(error) = threads::spawn("count", counting) {
         tracing::debug!("cannot count the jobs in advance: {error}");

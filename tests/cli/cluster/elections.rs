@@ -106,8 +106,8 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
             connection.send(request("GET", "/leader", &[], b"")).unwrap();
         }
         electors.node(3).process.signal("CONT");
-        // Node 3 may be re-elected while it answers the four requests. An election takes two rounds of messages, so at least the first
-        // response must be 503.
+        // The resumed node 3 must respond with 503 until it is re-elected, which may happen during these four requests. An election takes
+        // two rounds of messages, so it cannot finish before the first response.
         let responses: Vec<_> =
             connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
         assert_eq!(responses[0].status, 503, "{responses:?}");

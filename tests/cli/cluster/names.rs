@@ -128,8 +128,9 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
     let warning = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
-    // `replica-node` and `bully-elect` must log the same warning, because replicas that cannot reach each other all become leaders. The
-    // peer address is an unused port: a `raft-node` there would reject them, and they might exit before they log the warning.
+    // `replica-node` and `bully-elect` must also warn that their peer cannot reach them, because isolated replicas all become leaders.
+    // Their peer address is a port on which nothing listens. If it were the port of the `raft-node`, that node would reject them, and they
+    // might exit before they log the warning.
     let other_tools =
         [("replica", replica_node(), ("PEERS", "http://n1:7003")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7003"))];
     for (name, mut command, (variable, peers)) in other_tools {

@@ -58,7 +58,7 @@ fn node_halts_without_data_loss_when_disk_is_full() {
 #[test]
 fn node_compacts_log_in_reserved_space_when_disk_is_full() {
     let dir = tempfile::tempdir().unwrap();
-    // The disk has space for three log segments of 16 MiB, and for the 16 MiB that the node reserves for a full disk.
+    // The disk holds three log segments of 16 MiB, plus 16 MiB that the node reserves so that it can compact its log when the disk is full.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "68m") else { return };
     let flags = ["--backlog", "1GiB"]; // so large that only the full disk can trigger a snapshot
     let mut node = Server::start(command_in(&mount.0, &flags));

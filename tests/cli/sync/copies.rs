@@ -70,7 +70,7 @@ fn backup_copies_are_removed_if_incoming_file_needs_space() {
     folder.agree("both to have both", |tree| tree.len() == 2);
 }
 
-/// Also checks that `sync-peer restore` needs no restart, and that `sync-peer forget` erases a file's backup copy.
+/// `sync-peer restore` must work without a restart of the peer. `sync-peer forget` must erase the backup copy of a file.
 #[test]
 fn file_can_be_restored_after_mass_deletion() {
     let folder = Folder::of(1);

@@ -21,7 +21,8 @@ fn path_of(object: &Value) -> Vec<u8> {
     }
 }
 
-/// If two processes have the same peer id, each one's connection to a third peer displaces the other's. The warnings must explain this.
+/// If two processes have the same peer id, a third peer keeps replacing its connection to one of them with a connection to the other. The
+/// logged warnings must explain the cause.
 #[test]
 fn peers_warn_if_two_processes_use_same_id() {
     let folder = Folder::of(2);
@@ -255,7 +256,7 @@ fn wait_command_fails_if_no_peer_is_connected() {
     result.expect(3).expect_stderr(&["no peer is connected to"]);
 }
 
-/// The warning contains a command that corrects the folder name. Both peers must log this command, and the command must work.
+/// Both peers must log a warning with the command that corrects the folder name, and that command must work.
 #[test]
 fn peers_warn_if_their_folder_names_differ() {
     let folder = Folder::of(2);

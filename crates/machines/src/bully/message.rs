@@ -13,8 +13,8 @@ pub struct Message {
 }
 
 /// Content of a message. The names ELECTION, ANSWER and COORDINATOR come from the textbooks (Coulouris et al., *Distributed Systems*,
-/// §15.3). Garcia-Molina's paper has a probe, its response and NewCoordinator instead. In quorum mode, `Claim` (vote request) and `Promise`
-/// (vote) replace the paper's Halt message, and ensure one leader per term.
+/// §15.3). Garcia-Molina's paper uses a probe, a response to the probe, and NewCoordinator instead. The paper also has a Halt message. In
+/// quorum mode, `Claim` (vote request) and `Promise` (vote) replace Halt, and ensure one leader per term.
 ///
 /// Each `sent` field is a time on the clock of the candidate or leader. Responses return it unchanged, and no other node interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
@@ -24,8 +24,8 @@ pub enum Body {
     Election,
     /// Response to `Election` from a higher-ranked node, which continues the election itself.
     Answer,
-    /// Non-binding consent to an `Election` (a pre-vote grant). The sender is a higher-ranked node that cannot be a candidate at the moment
-    /// or, in quorum mode, any node that would vote for the candidate.
+    /// A pre-vote grant: the sender responds to `Election` with its non-binding consent. A higher-ranked node sends this if it cannot be a
+    /// candidate at the moment. In quorum mode, every node that would vote for the candidate sends it.
     Willing,
     /// Vote request for the term of the message (quorum mode only).
     Claim { sent: Time },
@@ -88,7 +88,8 @@ impl Reason {
         Self::CommandLost,
     ];
 
-    /// Returns the name of this reason in printed events. Some names contain "higher" or "lower", depending on which id wins under `rule`.
+    /// Returns the name of this reason in printed events. `rule` decides whether the highest or the lowest id wins, and so selects between
+    /// names such as `higher-id-started` and `lower-id-started`.
     pub const fn name(self, rule: Rule) -> &'static str {
         match (self, rule) {
             (Self::Start, _) => "start",

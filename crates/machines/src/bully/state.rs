@@ -21,7 +21,8 @@ pub struct Bully {
     pub(super) peers: BTreeMap<Id, Peer>,
     /// The node does not vote before this time, because the current leader's lease may still be valid (quorum mode only).
     pub(super) no_vote_until: Time,
-    /// Peers whose term this node must still learn before it may vote. Filled only if the node starts with an empty disk in quorum mode.
+    /// Peers that have not reported their term yet. In quorum mode, a node that starts with an empty disk may have lost its votes, so it
+    /// must learn the term of every peer before it votes. In all other cases, this set is empty.
     pub(super) awaited_peers: BTreeSet<Id>,
     /// The node starts no election before this time, because it has just started or resigned.
     pub(super) no_election_until: Time,

@@ -73,7 +73,7 @@ pub(super) struct Unresponsive(BTreeMap<Endpoint, (Time, u8)>);
 impl Unresponsive {
     /// How long searches skip an unresponsive address, even if other nodes list it.
     const SKIP_DURATION: Duration = Duration::from_secs(60);
-    /// Consecutive timeouts after which an address is skipped. A single timeout may just be a lost datagram.
+    /// Searches skip an address after this many consecutive timeouts. A single timeout may just be a lost datagram.
     const MIN_TIMEOUTS: u8 = 2;
     const CAPACITY: usize = 1024;
 

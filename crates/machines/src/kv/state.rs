@@ -41,7 +41,7 @@ impl State {
                 (outcome, change)
             }
             Known::Answered(outcome) if operation.can_have(&outcome) => (outcome, None),
-            Known::Answered(_) => (Outcome::NameTaken, None), // the id was reused for a different operation, and the checksums collide
+            Known::Answered(_) => (Outcome::NameTaken, None), // a different operation reuses the request id and has the same checksum
             Known::Failed => (self.fail_again(&operation), None),
             Known::Forgotten => (Outcome::Forgotten, None),
             Known::NameForgotten => (Outcome::NameForgotten, None),
@@ -68,8 +68,8 @@ impl State {
         }
     }
 
-    /// Returns the outcome for a retry of an operation whose condition failed. The retry fails too, even if the condition has become true.
-    /// The outcome includes the key's current value only if the condition is still false.
+    /// Returns the outcome for a retry of a conditional write that failed at its first attempt. The retry always fails too. If the
+    /// condition is still false, the outcome includes the key's current value. If it has become true, the outcome is `FailedEarlier`.
     fn fail_again(&self, operation: &Operation) -> Outcome {
         let (Operation::Set { key, condition, .. } | Operation::Delete { key, condition }) = operation else {
             return Outcome::FailedEarlier;
@@ -103,7 +103,8 @@ impl State {
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
     }
 
-    /// Returns this state with a new cluster id. Skips many store versions, so that new writes cannot reuse those of the old cluster.
+    /// Returns this state with a new cluster id. The store's version jumps far ahead, so that no new write gets a version number that the
+    /// old cluster has used.
     #[must_use]
     pub fn moved_to(mut self, cluster: u64) -> Self {
         self.store.skip_versions();

@@ -114,7 +114,7 @@ impl Raft {
         out: &mut Effects<Self>,
     ) {
         if !granted {
-            return; // The caller has already adopted any newer term. The election timer triggers the retry.
+            return; // A rejection needs no action: the caller has adopted any newer term, and the election timer triggers a retry.
         }
         let next_term = self.term().next();
         let current_term = self.term();
@@ -178,8 +178,8 @@ impl Raft {
         }
     }
 
-    /// Returns true if a message from the leader arrived within the minimum election timeout (thesis §4.2.3). Also returns true if this
-    /// node is the leader, because a leader steps down when it loses its majority.
+    /// Returns true if a message from the leader arrived within the minimum election timeout (thesis §4.2.3). A leader counts itself as
+    /// active, because it would have stepped down if it had lost its majority.
     pub(super) fn has_active_leader(&self, now: Time) -> bool {
         self.config.check_quorum
             && !mutant!("no_stickiness")

@@ -13,7 +13,8 @@ pub(super) struct LeaderReads {
     pub(super) round: Round,
     /// Reads that wait for the next round of heartbeats.
     pub(super) pending: Vec<Reader>,
-    /// Rounds of heartbeats that no majority has acknowledged yet, oldest first. Each holds the commit index at its start and its reads.
+    /// Rounds of heartbeats that no majority has acknowledged yet, oldest first. Each entry holds the round's number, the commit index when
+    /// the round started, and the reads that wait for the round.
     pub(super) rounds: VecDeque<(Round, Index, Vec<Reader>)>,
 }
 
@@ -25,7 +26,8 @@ pub(super) enum Reader {
 }
 
 impl LeaderReads {
-    /// Removes all waiting reads, and returns the ids of the local ones. Followers cancel their own reads when they see the leader change.
+    /// Removes all waiting reads, and returns the ids of those that this node's own clients requested. The reads that followers forwarded
+    /// are dropped, because a follower cancels its reads when the leader changes.
     pub(super) fn take_local(&mut self) -> Vec<Ticket> {
         let waiting = self.rounds.drain(..).flat_map(|(_, _, readers)| readers).chain(self.pending.drain(..));
         waiting

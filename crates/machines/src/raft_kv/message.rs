@@ -82,7 +82,7 @@ pub enum Answer {
     Version(u64),
     /// The request succeeded and has no result value.
     Done,
-    /// The view is open. The node closes the view if no chunk is requested for `BACKUP_IDLE_TIMEOUT` (30 s).
+    /// A view (a frozen image of the store) was opened. The node closes it if no chunk is requested for `BACKUP_IDLE_TIMEOUT` (30 s).
     View(OpenedView),
     /// The next chunk of a view. `None` means that all chunks have been read and the view is closed.
     Chunk(Option<Bytes>),
@@ -146,7 +146,8 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// Returns true if the error may be reported without waiting for pending disk writes, because a slow disk may be its cause.
+    /// A response normally waits until the pending disk writes have finished. Returns true if this error is reported immediately instead,
+    /// because a slow disk may have caused it.
     pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -164,7 +165,8 @@ pub enum Event {
     /// this term.
     SnapshotRefused { from: NodeId, why: SnapshotError },
     Changed {
-        /// Version of the latest change. [`RaftKv::changes`](super::RaftKv::changes) up to this version may be sent to clients.
+        /// Version of the latest change to the store. The application may send clients all changes up to this version, which it reads with
+        /// [`RaftKv::changes`](super::RaftKv::changes).
         through: u64,
     },
     /// The role, the term or the known leader changed.

@@ -20,7 +20,7 @@ impl Replica {
         (self.lag.last, self.lag.bytes) = (last, bytes);
         let Role::Follower(follower) = &self.role else { return };
         if follower.diverged.is_some() {
-            return; // a rollback is pending, and its writes are still being saved to a file
+            return; // this node must first finish a rollback, and is still saving the discarded writes to a file
         }
         if !self.log.had(prev) || self.differs() {
             return self.send_histories(from, epoch, out);
@@ -88,8 +88,9 @@ impl Replica {
         self.send(to, body, out);
     }
 
-    /// Starts to roll back the entries after `fork`, which the leader lacks. The writes in these entries are first saved to a file. If some
-    /// entries are already compacted, [`Replica::end_copy`] saves their values later instead.
+    /// Starts to roll back the entries after `fork`, the last entry that this log shares with the leader's log. The writes in the discarded
+    /// entries are first saved to a file. If some of these entries are already compacted, nothing is saved yet. [`Replica::end_copy`] then
+    /// saves the affected values when a full copy of the leader's state has arrived.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
         let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)).collect();
@@ -105,9 +106,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Warns the leader that a rollback would discard this node's writes. The leader may then step down if it has no writes of its own.
-    /// Returns true if the rollback must still wait for the leader's response. It waits for at most one election timeout, because older
-    /// netbelt versions do not respond. Always returns false with `Rule::Vote`.
+    /// Warns the leader that a rollback would discard this node's writes, so that a leader without writes of its own can step down. Returns
+    /// true if this node must postpone the rollback until the leader responds. Older netbelt versions never respond, so the wait ends after
+    /// one election timeout. With `Rule::Vote`, sends no warning and returns false.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };
@@ -128,8 +129,9 @@ impl Replica {
         Some(RejectedWrite { position: entry.position, operation, acknowledged })
     }
 
-    /// Rolls back the state and the in-memory log to `fork`, once the affected writes are saved in a file. The entries stay on disk until
-    /// the next append overwrites them. If the node restarts before that append, it repeats the rollback.
+    /// Finishes a rollback after the discarded writes have been saved to a file. Resets the state and the in-memory log to `fork`, the last
+    /// entry shared with the leader. The discarded entries stay on disk until the next append overwrites them. If the node restarts before
+    /// that append, it repeats the rollback.
     pub(super) fn on_saved(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         if follower.diverged != Some(Diverged { fork }) {

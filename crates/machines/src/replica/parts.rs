@@ -28,8 +28,9 @@ pub(super) enum Work {
     Read { key: Bytes, after: Offset },
     /// Waits until another node is the leader.
     StepDown,
-    /// Waits until this node is the leader. `may_lose` is the number of entries that a peer has and this node lacks. `is_certain` is true
-    /// if `may_lose` is exact, which is the case when the old leader or a majority approves the promotion.
+    /// Waits until this node is the leader. `may_lose` is the number of log entries that the promotion may lose, because a peer has them
+    /// and this node does not. `is_certain` is true if that number is exact. It is exact if the old leader or a majority approves the
+    /// promotion.
     Promote { may_lose: u64, is_certain: bool },
     /// Waits until the followers have reported the hashes of their state at offset `at`.
     Verify { at: Option<Offset> },
@@ -51,7 +52,7 @@ pub(super) struct UndoList {
     entries: VecDeque<Undo>,
     /// Size of the old values in `entries`.
     bytes: u64,
-    /// Size of the old values in `entries`, plus the size of those that `forget_oldest` has dropped.
+    /// Running total of the sizes of the old values. Unlike `bytes`, it does not decrease when `forget_oldest` drops a value.
     total: u64,
 }
 
@@ -138,7 +139,7 @@ pub(super) struct Hashing {
     pub(super) own: Option<(Position, StateHash)>,
     /// Latest hash of the leader's state, from a `Hash` entry in the log.
     pub(super) expected: Option<(Offset, StateHash)>,
-    /// Time when the leader finished its own hash and started to wait for the followers' hashes.
+    /// Time when the leader finished hashing its own state. Since then, it has been waiting for the followers to report their hashes.
     pub(super) waiting_since: Option<Time>,
     /// The hashes that followers have reported to this leader, and the position at which they were computed.
     pub(super) follower_hashes: (Position, BTreeMap<NodeId, StateHash>),
@@ -156,7 +157,8 @@ impl Hashing {
         self.running.is_some()
     }
 
-    /// Discards the hashes of states after `offset`. If a hash in progress is aborted, returns its view, which the caller must close.
+    /// Discards every state hash that covers log entries after `offset`, even an unfinished hash. For an unfinished hash, returns the view
+    /// of the store that it was reading. The caller must close that view.
     pub(super) fn discard_after(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);

@@ -102,7 +102,8 @@ struct Uploads {
     by_size: BTreeMap<(usize, u64), CancellationToken>,
     /// Bytes that aborted uploads have not released yet.
     evicted_bytes: usize,
-    /// Total bytes that uploads are waiting to reserve. This count keeps two uploads from both relying on the same freed memory.
+    /// Total bytes that uploads are waiting to reserve. Without this count, two waiting uploads could both rely on the memory that one
+    /// aborted upload is about to release.
     awaited_bytes: usize,
 }
 

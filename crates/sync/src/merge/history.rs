@@ -15,8 +15,8 @@ use super::record::{EventStatus, Record};
 use super::summary::Known;
 use super::tree::Tree;
 
-/// The maximum number of event chains (branches) in the summary of known events that is sent to peers. Older chains are omitted, so peers
-/// resend their events.
+/// Maximum number of branches (chains of one author's events) in the summary with which a device reports its known events to a peer. The
+/// summary omits the oldest branches beyond this limit, so the peer sends their events again.
 const MAX_BRANCHES: usize = 1000;
 
 /// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
@@ -73,7 +73,7 @@ pub enum NotAdded {
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
         event: EventId,
-        /// The unknown event, which `event` names in `prev` or in `replaces`.
+        /// The id of the unknown event. `event` refers to this id in its field `prev` or `replaces`.
         missing: EventId,
     },
     /// An event does not follow its predecessor (`prev`): its author or sequence number is wrong. A retry does not help.
@@ -96,7 +96,8 @@ impl History {
         added
     }
 
-    /// Adds a batch without updating the tree. The caller must call [`Self::settle`] after the last batch, before it reads the tree.
+    /// Adds a batch, but does not update the file tree. After the last batch, the caller must call [`Self::settle`] before reading the
+    /// tree.
     pub fn add_more(&mut self, mut batch: Batch) -> Result<Added, NotAdded> {
         batch.events.drain(..self.count_known(&batch));
         let (last, replaces) = self.dependencies(&batch.events)?;
@@ -110,7 +111,7 @@ impl History {
         Ok(Added { new, forked })
     }
 
-    /// Updates the tree with the events that were added since the last update.
+    /// Updates the file tree with the events that were added since the last update.
     pub fn settle(&mut self) {
         self.tree.update();
     }
@@ -125,8 +126,8 @@ impl History {
         batch.events.iter().take_while(|event| self.number(&event.id).is_some()).count()
     }
 
-    /// Looks up the local numbers of the events on which `events` depend. Returns the predecessor of the first event, and a list of
-    /// replaced events for each event.
+    /// Looks up the local numbers of the events on which `events` depend. The first result is the predecessor of the first event. The
+    /// second result lists, for each of `events`, the events that it replaces.
     fn dependencies(&self, events: &[Event]) -> Result<(Option<u32>, Vec<EventNumbers>), NotAdded> {
         let number =
             |event: &Event, id: &EventId| self.number(id).ok_or(NotAdded::Gap { event: event.id, missing: *id });
@@ -141,8 +142,8 @@ impl History {
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
-    /// Returns the branch for the event that follows event `last`, and creates the branch if necessary. The flag is true if the branch is
-    /// new and the author already had one.
+    /// Returns the branch to which the successor of event `last` belongs, and creates that branch if necessary. Also returns true if this
+    /// forks the author's events, which means that the branch is new and the author already had another branch.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
             let Position { branch, index } = self.origins[last as usize].position;
@@ -244,8 +245,9 @@ impl History {
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
-    /// Returns true if a peer's summary of its events (`theirs`) lists events of `author` that this history lacks. For the local author,
-    /// this means that the local directory was restored or copied. The engine then adds those events, and continues under a new author id.
+    /// Returns true if a peer has events of `author` that this history lacks. `theirs` is the peer's summary of its events. If a peer has
+    /// unknown events of this device itself, then this device's directory was restored or copied. In that case, the engine adds those
+    /// events and continues under a new author id.
     pub fn lacks(&self, theirs: &Known, author: Author) -> bool {
         theirs.0.get(&author).is_some_and(|ids| ids.iter().any(|id| self.number(id).is_none()))
     }
@@ -276,10 +278,10 @@ impl History {
         paths.iter().map(|path| (path, past(path))).collect()
     }
 
-    /// Returns the content ids of the old versions that all peers must erase, because a delete event has the `forget` flag.
+    /// Returns the content ids that all peers must erase from their old versions. A delete event with the `forget` flag requests this.
     ///
-    /// A version is kept if another path had the same content at or after the time of the deletion. Paths that had the content only
-    /// earlier, such as an editor's temporary file, are ignored.
+    /// Content is not erased if another path had the same content at the time of the deletion or later. An earlier use of the content, such
+    /// as an editor's temporary file, does not prevent the erasure.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
@@ -311,7 +313,8 @@ impl History {
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
     }
 
-    /// Returns the non-empty current files that have the same content as an erased old version. `forgotten` lists the erased paths.
+    /// The `forget` command erases the old versions of the paths in `forgotten`. Returns the current files that still have the content of
+    /// one of those versions. Empty files are omitted.
     pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();

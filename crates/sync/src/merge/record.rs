@@ -28,7 +28,7 @@ pub(super) struct Record {
 pub(super) enum EventStatus {
     /// No other event replaces this event.
     Head,
-    /// This event lost a conflict, and the winner was later replaced. This event's file remains as a conflict copy.
+    /// This event lost a conflict, and a user then changed or deleted the winning version. The losing version remains as a conflict copy.
     ConflictCopy,
     /// A user had this version on the disk, and changed or deleted it.
     Replaced,

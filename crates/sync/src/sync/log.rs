@@ -275,7 +275,7 @@ fn add(
     Ok(text.len())
 }
 
-/// Like `add`, but fails if the text ends with an incomplete batch.
+/// Adds the batches in `text` to `history`, and their positions to `places`. Fails if the last batch is incomplete.
 fn add_whole(
     file: &RelPath,
     text: &[u8],

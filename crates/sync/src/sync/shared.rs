@@ -51,11 +51,12 @@ pub struct Clock {
 /// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// Paths that the engine may have overwritten just before the crash. Each maps to the events of the previous version, if known.
+    /// After a crash: the paths at which the engine may have written a version without recording it in the index. Each path maps to the
+    /// events of its previous version, if they are known.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unreadable: BTreeSet<RelPath>,
-    /// Locally changed paths where it is unknown which version the user edited. Their changes must not replace any other version.
+    /// Paths that the user has changed, starting from an unknown version. Such a change is published without replacing any other version.
     pub(super) unknown_base: BTreeSet<RelPath>,
 }
 
@@ -93,7 +94,8 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) has_to_forget: bool,
     /// Earliest time for the next periodic save of the index.
     pub(super) save_at: Time,
-    /// Spare directory id. It replaces `author.incarnation` if a copy of this directory turns out to have used the same id.
+    /// An unused id for this directory. If a copy of the directory turns out to use the current id (`author.incarnation`) too, the engine
+    /// switches to this id.
     pub(super) next_incarnation: u64,
     /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
@@ -109,8 +111,8 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // If the OS reported a full disk, free space. If the engine only found that a download would not fit, free space only if there are
-        // backup copies of current files to remove.
+        // A "disk full" error comes either from the OS, or from the engine's own check that a download would not fit. An error from the OS
+        // always triggers a clean-up. The engine's own error does so only if there are backup copies of current files to remove.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
@@ -146,8 +148,8 @@ impl<F: FileSystem> Shared<F> {
         RelPath::private(&format!("tmp/{}", self.next_temp))
     }
 
-    /// Returns an unused temporary path for a user's file that is being replaced. After a crash, files at such paths are rescued instead of
-    /// removed.
+    /// Returns an unused temporary path to which a user's file is moved while the engine replaces it. After a crash, the engine deletes
+    /// ordinary temporary files, but preserves the files at these paths.
     pub(super) fn new_aside(&mut self) -> RelPath {
         self.next_temp += 1;
         RelPath::private(&format!("tmp/x{}", self.next_temp))
@@ -204,7 +206,8 @@ impl<F: FileSystem> Shared<F> {
             self.disk.find(path).is_ok_and(|stat| stat.is_some_and(is_it))
         };
         let is_missing = |(path, _): (&RelPath, &IndexEntry)| !matches!(self.disk.find(path), Ok(Some(_)));
-        // Check that a file is missing, because the device also changes if the user copies all files to a new disk.
+        // A new device number alone does not prove an unmount, because the user may have copied all files to a new disk. So at least one of
+        // the directory's indexed files must also be missing.
         let known = || self.index.range(directory).filter(is_in_it);
         known().any(is_missing) && !known().any(is_same)
     }
@@ -214,7 +217,8 @@ impl<F: FileSystem> Shared<F> {
         known.on_disk.base.iter().any(|event| self.history.is_live(event))
     }
 
-    /// Appends changes to the event log, without sending them. The inner error means that the disk is full and the event log is unchanged.
+    /// Appends changes to the event log, but does not send them to peers. Returns `Ok(Err(_))` if the disk is full. The event log is then
+    /// unchanged.
     pub(super) fn write_events(&mut self, mut changes: Vec<Change>) -> io::Result<Result<Vec<Batch>, io::Error>> {
         let (before, mut after, mut batches) = (self.log.batches(), self.history.tip(self.author), Vec::new());
         if mutant!("sync_sequence_used_twice") {
@@ -260,8 +264,8 @@ impl<F: FileSystem> Shared<F> {
         self.todo.recheck(self.clock.now, path);
     }
 
-    /// Schedules a scan of a path that a program may be writing. Keeps the time of a pending scan, so that repeated calls cannot postpone
-    /// it.
+    /// Schedules a scan of a path that a program may be writing. Does nothing if a scan of the path is already scheduled, so that repeated
+    /// calls cannot postpone the scan.
     pub(super) fn touch(&mut self, path: RelPath) {
         if !self.todo.checks.contains_key(&path) {
             self.todo.schedule_check(self.clock.now, path, Writer::MayWrite);
@@ -279,7 +283,7 @@ impl<F: FileSystem> Shared<F> {
         self.is_recovering && self.lost_power
     }
 
-    /// Returns the number of events that the index includes, or `None` during the recovery from a power failure.
+    /// Returns the number of events whose changes the index reflects. Returns `None` while the engine recovers from a power failure.
     pub(super) fn indexed_events(&self) -> Option<usize> {
         (!self.may_have_lost_writes()).then(|| self.history.count())
     }
@@ -314,10 +318,11 @@ impl<F: FileSystem> Shared<F> {
         }
     }
 
-    /// Publishes changes that are not on the disk yet and will be installed later. The inner error means that the disk is full and nothing
-    /// was published.
+    /// Publishes changes to the peers before the engine applies them to the local files. Returns `Ok(Err(_))` if the disk is full. Nothing
+    /// is published in that case.
     pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
-        // Update the event count in the index first, or crash recovery would assume that these changes are already on the disk.
+        // The index stores an event count. Crash recovery assumes that this device's events beyond that count are already applied to the
+        // files. These changes are not applied yet, so first save the largest possible count.
         if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
@@ -385,7 +390,8 @@ impl<F: FileSystem> Shared<F> {
         verdict
     }
 
-    /// Checks again whether the unconfirmed deletions form a mass deletion. Counts them together, because each part alone may be too small.
+    /// Schedules a new check of all deletions that wait for the user's confirmation. They are checked together, because a part of them
+    /// alone may be too small to count as a mass deletion.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
             self.recheck(path.clone());

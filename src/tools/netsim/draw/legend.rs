@@ -22,7 +22,7 @@ impl Picture<'_> {
         for (kind, stroke, name) in colour::kinds(&window.words) {
             let arrows = || window.arrows.iter().filter(|arrow| arrow.kind == kind);
             if arrows().next().is_some() {
-                // The legend's count of appends excludes their replies, which carry no entries.
+                // Count the arrows of this kind. Replies to appends are not counted, because they carry no entries.
                 let count = arrows().filter(|arrow| kind != Kind::Append || !arrow.reply).count();
                 let dash = if kind == Kind::PreVote { " stroke-dasharray=\"6 3\"" } else { "" };
                 let number = if kind == Kind::Append && window.arrows.iter().any(|arrow| arrow.entries.is_some()) {

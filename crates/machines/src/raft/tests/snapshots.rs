@@ -117,7 +117,7 @@ fn recovery_ignores_incomplete_snapshot() {
     assert_eq!(recovery.push(chunk("stray")), Recovered::Nothing);
     assert_eq!(recovery.push(begin(7)), Recovered::Begun);
     assert_eq!(recovery.push(chunk("a")), Recovered::Chunk(Bytes::from_static(b"a")));
-    // The follower abandons the snapshot, because the leader sends entries again.
+    // An `Append` record in the middle of a snapshot means that the follower abandoned the snapshot and received entries instead.
     assert_eq!(recovery.push(Record::Append(entries(1, &[1]))), Recovered::Nothing);
     assert_eq!(recovery.push(chunk("b")), Recovered::Nothing);
     assert_eq!(recovery.push(Record::SnapshotEnd), Recovered::Nothing);
@@ -243,7 +243,8 @@ fn leader_restarts_snapshot_transfer_after_timeout() {
     assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
 }
 
-/// Snapshots of a large state are rare. Without a memory limit, the log could use as much memory as the state itself.
+/// A node with a large state rarely takes a snapshot, so its log grows long. Without a memory limit, the log could use as much memory as
+/// the state itself.
 #[test]
 fn node_frees_old_entries_if_log_exceeds_memory_limit() {
     let mut node = TestNode::with(3, vec![hard_state_record(1, None)]);

@@ -144,7 +144,7 @@ impl Swarm {
         self.step(node, Input::Requested(command));
     }
 
-    /// Removes and returns the events that nodes have emitted since the last call, except [`Event::Queried`].
+    /// Removes and returns the events that nodes have emitted since the last call. The simulator does not record [`Event::Queried`].
     pub fn take_told(&mut self) -> Vec<(Node, Event)> {
         std::mem::take(&mut self.emitted)
     }

@@ -5,8 +5,8 @@
 //! them. The replay compensates for three differences:
 //!
 //! - etcd starts in term 0 with a snapshot of term 1. netbelt does not allow this, so the snapshot gets term 0.
-//! - etcd's leader sends a new commit index immediately, but netbelt's waits for the next append or heartbeat. The replay fires a
-//!   heartbeat.
+//! - etcd's leader sends a new commit index immediately. netbelt's leader sends it with the next append or heartbeat, so the replay
+//!   fires a heartbeat.
 //! - etcd batches proposals until its output is read. The replay flushes each proposal immediately.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -169,8 +169,8 @@ impl TestNode {
         format!("{number}: {role} ({voter}) Term:{} Lead:{lead}", self.raft.hard_state().current_term.0)
     }
 
-    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. The leader is omitted, because
-    /// etcd advances the leader's match index after the disk sync, and netbelt before it.
+    /// Formats each follower's match index like etcd's `status` command, without the flow-control fields. The leader's own match index is
+    /// omitted, because it differs: etcd advances it after the disk sync, but netbelt advances it before the sync.
     fn matched(&self) -> Vec<String> {
         let followers = self.raft.progress().into_iter().flatten();
         followers.map(|(id, progress)| format!("{}: match={}", number_of(*id), progress.match_index.0)).collect()
@@ -276,7 +276,7 @@ impl Cluster {
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
             let mut node = TestNode { raft, now: Time::ZERO, ready: Vec::new(), sent_commit: base };
             if voters.len() > 1 {
-                node.step(Input::Started); // skipped for a single voter, which would elect itself before the `campaign` command
+                node.step(Input::Started); // a single voter is not started, because it would elect itself before the `campaign` command
                 node.ready.clear();
             }
             self.nodes.push(node);

@@ -205,7 +205,8 @@ impl ModelNode {
         node.finish_step(outputs)
     }
 
-    /// Updates the node's hash, and returns the node with its `outputs`. Disks that recover to the same state get the same hash.
+    /// Updates the node's hash, and returns the node with its `outputs`. The hash covers the state that the node would recover from its
+    /// disk, instead of the individual records.
     fn finish_step(mut self, outputs: Vec<Output>) -> Step {
         let disk =
             (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);

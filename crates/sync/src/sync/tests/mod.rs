@@ -14,7 +14,7 @@ use std::time::Duration;
 
 /// Enough time for a change to reach all peers.
 const SHORT: Duration = Duration::from_secs(2);
-/// Enough time to synchronise even a file that may still be open for writing.
+/// Enough time for a change to reach all peers, even if the engine first waits because a program may still be writing the file.
 const LONG: Duration = Duration::from_secs(20);
 
 fn files(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {

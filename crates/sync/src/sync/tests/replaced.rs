@@ -21,7 +21,7 @@ enum Edit {
     Link,
     /// Both peers save the same text.
     SaveTheSame,
-    /// Peer 1 saves a different text. The conflict copy may already exist when the user overwrites the file.
+    /// Both peers save different texts. Peer 1 may already have made the conflict copy when it is killed and its user overwrites the file.
     Conflict,
 }
 
@@ -111,7 +111,8 @@ fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>
     Outcome { failure: (!is_right).then(wrong), has_finished, has_replaced: seen == Some(new) }
 }
 
-/// Kills peer 1 after 0, 1, 2, ... disk operations, until it finishes its work before the kill.
+/// Repeats each edit, and kills peer 1 after 0, 1, 2, ... disk operations. Stops once peer 1 has finished installing the edit before it is
+/// killed.
 #[track_caller]
 fn kill_at_every_moment(edits: &[Edit], quirks: Quirks) {
     let mut wrong = Vec::new();

@@ -29,8 +29,8 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
-    /// True if this node is an initial member of its cluster, and so must contact its peers before it first takes part. `peers.json`
-    /// records whether it has done so. False in a directory from an older netbelt version.
+    /// True if this node is an initial member of its cluster. Such a node must contact its peers before it first takes part, and
+    /// `peers.json` records whether it has done so. This field is false if an older netbelt version created the directory.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }

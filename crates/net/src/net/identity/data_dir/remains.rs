@@ -79,8 +79,9 @@ impl Remains {
         let _ = fs::remove_dir_all(self.path.join(STAGING)); // on failure, the next `take` removes the files
     }
 
-    /// Replaces the directory's content with the prepared log, which then defines the cluster's members. `incarnation` becomes the
-    /// directory's id. Moves the old content to the subdirectory `before`, and returns its path.
+    /// Replaces the directory's content with the log that the caller has written to the path from `new_log`. That log then defines the
+    /// cluster's members, and `incarnation` becomes the directory's id. The old content moves to the subdirectory `before`. Returns the
+    /// path of that subdirectory.
     ///
     /// # Errors
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.

@@ -69,7 +69,7 @@ impl Bootstrap {
         self.peers = peers;
     }
 
-    /// Records the result of the latest contact with `peer`. Ignores a node outside the peer list, unless that node has data.
+    /// Records the result of the latest contact with `peer`. For a node that is not in the peer list, records only the status `HasData`.
     pub(super) fn record_status(&mut self, peer: &str, status: PeerStatus) {
         let is_peer = self.peers.contains(peer);
         if is_peer || (matches!(status, PeerStatus::HasData(_)) && self.statuses.len() < MAX_KNOWN_PEERS) {
@@ -77,7 +77,8 @@ impl Bootstrap {
         }
     }
 
-    /// Returns true if `peer` has confirmed this node's identity or reported that it has data. A later outage does not undo either.
+    /// Returns true if `peer` has confirmed this node's identity, or has reported that it has data. Such a status remains valid if the peer
+    /// becomes unreachable later.
     pub(super) fn has_definite_status(&self, peer: &str) -> bool {
         matches!(self.statuses.get(peer), Some(PeerStatus::Vouched(_) | PeerStatus::HasData(_)))
     }
@@ -145,7 +146,7 @@ impl Bootstrap {
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
         let message = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
-        // A rejection means that the configuration is wrong, so do not advise the user to start without the peer.
+        // If a peer has rejected this node, the configuration is wrong. In that case, omit the advice on starting without the peer.
         if is_rejected {
             message
         } else {

@@ -15,7 +15,8 @@ pub struct Hello {
     pub incarnation: RandomId,
     /// The random ids of the sender's most recent starts.
     pub starts: BootHistory,
-    /// The id of an earlier start of the sender that is too old to be in `starts`. Sent if the receiver has seen no later start.
+    /// The random id of one older start of the sender. Each start of a node gets such an id, but `starts` holds only the recent ones. This
+    /// field is set if the last start that the receiver knows of is older than those.
     pub proof: Option<Boot>,
     /// False while the sender is a new node that still waits for its peers. `None` if the sender runs an older version.
     pub has_begun: Option<bool>,
@@ -23,11 +24,12 @@ pub struct Hello {
     pub knows: Option<Known>,
 }
 
-/// The identity that a node has stored for a peer. The text form is the directory id and an optional start count: `3c.. 17`.
+/// The identity that a node has stored for a peer: the id of the peer's data directory and, optionally, how many times the peer has
+/// started. The text form is `3c.. 17`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Known {
     pub incarnation: RandomId,
-    /// Sequence number of the peer's latest start that this node knows.
+    /// How many times the peer has started, as far as this node knows.
     pub start: Option<u64>,
 }
 
@@ -51,13 +53,14 @@ impl FromStr for Known {
 }
 
 impl Hello {
-    /// Returns true if this message contains `start`, which proves that the sender's data directory has a record of that start.
+    /// Each start of a node gets a random id. Returns true if this message contains the id `start`, which proves that the sender's data
+    /// directory has recorded that start.
     pub fn proves(&self, start: Boot) -> bool {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Returns true if the id of the sender's start with this number must be requested separately. That is so if the start is too old to be
-    /// in `starts`, and `proof` is `None`.
+    /// Returns true if a retry could still prove that the sender's data directory has recorded its start number `start`. This is the case
+    /// if that start is older than all entries of `starts`, and the message has no `proof` yet.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }
