@@ -60,8 +60,8 @@ impl Period {
         self.measure_in_rows(unit, output, start, done, None, |_| Ok(())).await
     }
 
-    /// Like `measure`, but also calls `row` with the elapsed seconds at the interval `every`. The caller must report the last interval
-    /// itself, because `row` is not called for it.
+    /// Like `measure`, but also calls `row` periodically with the elapsed seconds. `every` is the time between these calls. `row` is not
+    /// called at the end of the measurement, so the caller must report the last interval itself.
     pub async fn measure_in_rows(
         &self,
         unit: &str,

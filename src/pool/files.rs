@@ -16,7 +16,8 @@ use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
 /// The original limit of open files, which commands inherit. Set only if the pool has raised the limit.
 static ORIGINAL: OnceLock<Rlimit> = OnceLock::new();
-/// Opening a file takes the read lock. Spawning a command takes the write lock, because it temporarily lowers the limit of open files.
+/// Prevents threads from opening files while a command is spawned, because the spawn temporarily lowers the limit of open files. Opening a
+/// file takes the read lock, and spawning takes the write lock.
 static OPENING: RwLock<()> = RwLock::new(());
 
 /// Returns how many more files this process can open.

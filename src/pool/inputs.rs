@@ -148,7 +148,7 @@ impl Inputs {
         &self.names
     }
 
-    /// Returns an object that computes the total number of jobs. Only the object from the first call can do so.
+    /// Returns a `Count`, which computes the total number of jobs. Call this only once: a second `Count` reports the total as unknown.
     pub fn counter(&mut self) -> Count {
         Count {
             lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),

@@ -8,9 +8,10 @@ use std::num::NonZeroUsize;
 
 use rustix::process::{Resource, getrlimit, getuid};
 
-/// Number of processes reserved for each job. Extra worker threads may use only the part of the process limit that is not reserved.
+/// Number of processes reserved for each job. The pool starts more than one worker thread only if the process limit leaves room for that.
 const PROCESSES_PER_JOB: usize = 8;
-/// Number of processes that the user's other programs may need. A process limit is ignored if it is high enough for these and all jobs.
+/// Number of processes that the user's other programs may need. The pool ignores a process limit that exceeds this number plus the
+/// processes reserved for all jobs.
 const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
@@ -39,7 +40,7 @@ impl Share {
     fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
         let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
         let capacity = capacity.saturating_sub(fixed + 1);
-        // If the limit allows at most one process per job, keep the requested number of jobs. Each job then waits until it can be started.
+        // With fewer than two processes per job, do not reduce the number of jobs. Each job instead waits until its process can start.
         let jobs = if per_job < 2 {
             workers
         } else {

@@ -8,7 +8,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub struct Size(Arc<watch::Sender<usize>>);
 
-/// Special pool size that signals a shutdown. It wakes all inactive workers so that they can exit. The size cannot change afterwards.
+/// Special value of the pool size that signals a shutdown. It activates all workers, so that they can exit. This value is never replaced.
 const ALL: usize = usize::MAX;
 
 impl Size {
@@ -27,7 +27,8 @@ impl Size {
     }
 }
 
-/// Blocks a worker while it is inactive. If any worker exits, its `WorkerGate` wakes all inactive workers, so that they can exit too.
+/// Blocks a worker whose number is above the current pool size. When any worker exits, dropping its gate wakes all blocked workers, so that
+/// they can exit too.
 pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,

@@ -16,7 +16,7 @@ fn fixture_path(name: &str) -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-rooms").join(name)
 }
 
-/// Returns every key with its value and version, as listed by the earlier build.
+/// Returns the value and version of each key in the test data. They come from `list.jsonl`, which an earlier build of netbelt wrote.
 fn list() -> BTreeMap<String, (String, u64)> {
     let lines = fs::read_to_string(fixture_path("list.jsonl")).unwrap();
     let text = |item: &Value, name: &str| item[name].as_str().unwrap().to_owned();

@@ -65,7 +65,7 @@ impl Bench {
         for number in 0..shared.load.connections {
             let client = Client { number, shared: Arc::clone(&shared) };
             let stop = stop.clone();
-            // Worker threads and result counters are both assigned round-robin, so all clients on one thread share the same counters.
+            // Clients are assigned round-robin both to threads and to sets of result counters. So all clients on one thread share one set.
             workers.spawn(async move {
                 stop.run_until_cancelled_owned(client.run()).await;
             });

@@ -43,7 +43,8 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    // If the closest nodes reject the item and keep an older version, searches end there. Copies on more distant nodes would be useless.
+    // The closest nodes may all reject the item and keep an older version. A search would then stop at those nodes, so it would never find
+    // copies on more distant nodes.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
@@ -86,7 +87,7 @@ pub(super) async fn parts(
     })
 }
 
-/// Returns the required number of copies. Unless `min_copies` is given, this is the default or the number of nodes in `places`, if lower.
+/// Returns `min_copies` if it is given. Otherwise returns `DHT_MIN_COPIES` or the number of nodes in `places`, whichever is lower.
 pub(super) fn required_copies(min_copies: Option<usize>, places: &[Place]) -> usize {
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }

@@ -17,8 +17,8 @@ use crate::tools::node::names;
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
 /// response per follower. The delay exceeds the commit time of a fast local cluster, and is negligible if the followers are far away.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
-/// Maximum delay before a node saves its commit index on disk. The saved index lets a node that restarts alone serve all but the latest
-/// commits. Saving costs at most a few syncs per second.
+/// Maximum delay before a node saves its commit index on disk. After a restart, the node can serve the data up to the saved index without
+/// contacting other nodes. Saving costs at most a few syncs per second.
 const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 
 /// Run one node of a replicated key-value store (Raft)

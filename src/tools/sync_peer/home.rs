@@ -147,7 +147,8 @@ impl Home {
         Err(format!("the folder names '{ours}' and '{theirs}' are different: {advice}"))
     }
 
-    /// Locks the directory and returns the start parameters for the engine. A copied or restored directory gets a new random `incarnation`.
+    /// Locks the directory and returns the start parameters for the engine. If the directory was copied or restored, it gets a new random
+    /// id (`incarnation`), which distinguishes it from the original.
     pub(super) fn lock_for_engine(&self) -> Result<(DirLock, Life), Failure> {
         let lock = lock(&self.root)?;
         hide_from_git(&self.root)?;
@@ -155,7 +156,9 @@ impl Home {
         let at = fs::metadata(&self.root).map_err(|error| path_error("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
-            write(&boot, b"elsewhere\n", 0o600)?; // the disk may have been unplugged, which can lose data like a power failure
+            // The device number has changed without a clean shutdown, so the disk may have been unplugged and lost data. Store an invalid
+            // boot id, so that this is treated as a power failure.
+            write(&boot, b"elsewhere\n", 0o600)?;
         }
         if (folder.inode, folder.device) != (at.ino(), at.dev()) {
             (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), crate::tools::entropy()?);
@@ -169,7 +172,7 @@ impl Home {
         Ok((DirLock { _lock: lock, boot }, life))
     }
 
-    /// Records that the file check after a power failure is complete. Until this is called, every start repeats that check.
+    /// After a power failure, the engine checks all files at every start until this method records that the check is complete.
     pub(super) fn mark_recovered(&self) -> Result<(), Failure> {
         write(&self.root.join(".sync/boot"), &boot_id(), 0o600)
     }
@@ -257,7 +260,8 @@ impl DirLock {
     /// Records a clean shutdown and releases the lock.
     pub(super) fn release(self) {
         if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
-            let _ = fs::remove_file(&self.boot); // if this fails, all files are checked unnecessarily after the next reboot
+            // If the removal fails, the next reboot looks like a power failure. That only causes an unnecessary check of all files.
+            let _ = fs::remove_file(&self.boot);
         }
     }
 }

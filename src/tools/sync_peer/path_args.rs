@@ -23,8 +23,9 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let names_one = |args: &Args| matches!(args.what, Command::Init { .. }) || is_prepared(args.what.dir());
     let here = std::env::current_dir().unwrap_or_default();
     let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
-    // Check whether the user gave DIR: a synchronised directory, or an absolute path outside `root`. Counting the arguments is not enough,
-    // because a script may pass DIR and omit the next argument.
+    // Check whether the user gave DIR. Counting the arguments is not enough, because a script may pass DIR and omit the next argument. An
+    // argument counts as DIR if it is a synchronised directory or an absolute path outside `root`. For `run` and `once`, any absolute path
+    // counts.
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
         let word = Path::new(word);
@@ -66,8 +67,8 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     let Ok(rest) = Path::new(path).strip_prefix(dir) else { return whole };
     let rest = normalise(rest, path);
     match (&whole, &rest) {
-        // The prefix `dir/` can mean the synchronised directory, or a subdirectory with the same name. Prefer the subdirectory if it ever
-        // existed.
+        // The argument `dir/x` is ambiguous: it can mean `x` in the synchronised directory, or `x` in a subdirectory that is also named
+        // `dir`. Choose the second meaning if the event log contains that path or a path below it.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
             let paths = read_log(dir, false)?.paths();
             let is_known =
@@ -97,7 +98,7 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     Ok(found)
 }
 
-/// Rejects a path that is the synchronised directory itself, because a script may pass the directory twice by mistake.
+/// Fails if `found` is the synchronised directory itself. A script may have passed the directory by mistake as both DIR and the path.
 fn reject_root(found: RelPath, given: &OsStr) -> Result<RelPath, Failure> {
     if found.is_root() {
         let why = format!("'{}' is the directory itself: use . for all of its files", given.to_string_lossy());

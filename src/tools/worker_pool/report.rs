@@ -141,8 +141,8 @@ impl Printer {
         }
         let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
-        // Each job's output must end with a newline, or the progress bar overwrites its last line. `is_hidden` is called here, because it
-        // would deadlock inside `suspend`.
+        // While the progress bar is visible, each job's output must end with a newline, or the bar overwrites its last line. Decide this
+        // before calling `bar.suspend`, because `bar.is_hidden` would deadlock inside that call.
         let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
         let bar = self.bar.clone();
         bar.suspend(|| {
@@ -262,7 +262,7 @@ impl Printer {
         }
     }
 
-    /// Returns the part of the summary line that lists the lost jobs and hosts.
+    /// Returns the part of the summary line that lists the jobs and remote hosts that were lost through connection failures.
     fn losses(&self) -> String {
         let mut text = String::new();
         if !self.lost.is_empty() {

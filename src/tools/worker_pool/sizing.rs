@@ -10,7 +10,8 @@ use crate::pool::{Pool, files, process};
 use super::job::Work;
 use super::options::Options;
 
-/// Number of workers created at start-up with `--workers FILE`, so that the pool can grow. Each idle worker uses over a kilobyte.
+/// With `--workers FILE`, the user can raise the number of workers while the pool runs. The pool therefore creates at least this many
+/// workers at start-up. Each idle worker uses over a kilobyte of memory.
 const FOLLOWED_WORKERS: usize = 1024;
 /// Number of threads that start in addition to the worker threads: the reader and the printer.
 const HELPERS: usize = 2;
@@ -32,7 +33,7 @@ pub(super) fn pool_for(options: &Options, workers: NonZeroUsize, work: &Work) ->
     Ok(pool.open_at_most(jobs))
 }
 
-/// Configures the pool from the options. With `--workers FILE`, adds idle workers in case the number in the file increases.
+/// Configures the pool from the options. With `--workers FILE`, creates spare workers, because the user may raise the count in FILE later.
 fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
     let mut pool = match &work.workers_file {
         Some(followed) => {
@@ -57,8 +58,8 @@ const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
 /// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Shrinks the pool to fit the open-file limit. Returns the pool and its thread count. A finished job needs files until its result is
-/// printed, because long output is stored in temporary files.
+/// Shrinks the pool to fit the limit of open files. Returns the pool and its thread count. A finished job still counts against the limit
+/// until its result is printed, because long output is stored in temporary files.
 fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
@@ -75,7 +76,8 @@ fn fit_to_file_limit(
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // Raise the file limit only if the pool's own files fit under the original limit, which applies again while a job is spawned.
+    // While a job is spawned, the pool temporarily restores the original limit of open files. So raise the limit only if the files that the
+    // pool needs without any job fit under the original limit.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }
@@ -97,7 +99,8 @@ fn fit_to_file_limit(
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// Minimum worker count for sizing the `--keep-order` window with `--workers FILE`, because the pool can then grow later.
+/// The `--keep-order` window limits the number of unprinted results, and depends on the number of workers. With `--workers FILE`, that
+/// number can grow later, so the window is sized for at least this many workers.
 const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 const RESIZABLE_WORKERS: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

@@ -99,7 +99,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
         false => Ok(()),
     });
 
-    // Restart n1, so that it has only the entries that remain on disk.
+    // Restart n1, so that it drops the log entries in its memory. It then lacks the entries of the deleted segment.
     assert_eq!(first.stop().code(), Some(0));
     let mut first = TestNode::start(node_in(dir.path(), "n1"));
     first.wait_healthy();
@@ -251,7 +251,8 @@ fn follower_logs_reason_for_rejecting_entries() {
     let (next, away) = ((leader + 1) % 3, (leader + 2) % 3);
     cluster.kill(away);
     cluster.node(leader).set("a", "1");
-    // A new leader assumes that its followers are up to date. Its first append does not match the restarted node's log, and is rejected.
+    // Change the leader while one node is down and lacks an entry. The new leader assumes that its followers are up to date. So its first
+    // append does not match the log of the restarted node, which rejects it.
     run(ctl(cluster.addr(next), &["transfer", &Cluster::id(next)])).expect(0);
     cluster.restart_with(away, &["-vv"]);
     let line = cluster.node(away).process.err.line_with("rejected entries of");

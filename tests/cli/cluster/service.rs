@@ -130,7 +130,7 @@ fn misconfigured_node_logs_why_it_cannot_connect() {
         log_line.contains("421") && log_line.contains("this is n1, not n7") && log_line.contains("--peer"),
         "{log_line}"
     );
-    // Nodes whose peer address is a closed port, or a server that never responds.
+    // Start two nodes with a wrong address for n1. One address is a closed port, and the other is a server that never responds.
     let elsewhere = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let addr = elsewhere.local_addr().unwrap();
     let lost = start_misconfigured("n4", "n1", format!("127.0.0.1:{}", reserve_port()));

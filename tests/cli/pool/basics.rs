@@ -154,7 +154,7 @@ fn pool_stops_reading_input_while_queue_is_full() {
     let made = eventually("a reader that waits", || {
         same = if made() == last { same + 1 } else { 0 };
         last = made().or(last);
-        // Before the writer blocks, the pipe and the pool's read buffer take 64 lines each. The job queue takes a few more.
+        // The producer blocks when all buffers are full: 64 lines each in the pipe and the pool's read buffer, and a few queued jobs.
         last.filter(|_| same > 30).ok_or(format!("{last:?}"))
     });
     assert!((4..=200).contains(&made), "{made} lines were taken");

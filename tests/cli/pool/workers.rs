@@ -27,7 +27,7 @@ fn worker_count_is_reloaded_when_its_file_changes() {
     let (jobs, summary) = jobs_and_summary(&run_pool_in(dir.path(), seq(40), &arguments).expect(0));
     assert_eq!(summary["ok"], 40);
     assert!(jobs.iter().all(|job| job["worker"].as_u64() <= Some(2)), "{jobs:?}");
-    // Skip the first five jobs, because a worker may have received its next job before the count was lowered.
+    // The later jobs must run one at a time. Skip the first five, which may have been assigned before the number of workers fell to 1.
     assert!(
         jobs[5..].iter().all(|job| job["worker"] == 1 && job["stdout"].as_str().unwrap().trim() == "1"),
         "{jobs:?}"

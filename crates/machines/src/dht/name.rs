@@ -33,12 +33,12 @@ pub struct Address {
     pub name: Name,
 }
 
-/// A reference to an item, parsed from user input. The form of the text selects the variant.
+/// The user's description of the item to look up. Each variant corresponds to one format of the user's text.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// `KEY/NAME`.
     Address(Address),
-    /// 64 hexadecimal digits: the public key of an owner, whose items may have arbitrary salts.
+    /// 64 hexadecimal digits: the public key that signs a mutable item. The text does not give the item's salt, which can be arbitrary.
     Key([u8; 32]),
     /// 40 hexadecimal digits: the id of an item.
     Target(Id),

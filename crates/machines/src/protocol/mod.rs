@@ -176,8 +176,8 @@ pub enum Effect<P: Protocol> {
     CancelTimer(P::Timer),
     /// Report an event to the local application.
     Emit(P::Event),
-    /// Send this message immediately if other messages are waiting for a disk write. If no write is pending, drop the message, because the
-    /// next regular message makes it redundant.
+    /// Send this message only while a disk write is pending, without waiting for that write. If no write is pending, the message is
+    /// dropped: the regular messages are then not delayed, so this one is redundant.
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),

@@ -19,8 +19,9 @@ const APPEND_WINDOW: usize = 16;
 const APPEND_WINDOW_BYTES: usize = 8 << 20;
 /// Bytes of log entries that stay in memory after a snapshot has replaced them, so that a slightly lagging follower needs no snapshot.
 const RETAINED_BYTES: usize = 4 << 20;
-/// Maximum size of the log in memory, counting each entry as its command plus 16 bytes. The log may exceed the limit to keep entries that a
-/// follower still needs. Without a limit, the log could grow as large as the application's data between two snapshots.
+/// Maximum size of the log in memory. Each entry counts as the size of its command plus 16 bytes. The log may exceed the limit to keep
+/// entries that a follower still needs. The limit is needed because, between two snapshots, the log can grow as large as the application's
+/// data.
 const LOG_MEMORY_BYTES: usize = 64 << 20;
 /// Maximum number of entries applied in one step. This takes a few milliseconds, much less than a heartbeat interval.
 const APPLY_BATCH: u64 = 4096;
@@ -48,8 +49,8 @@ pub struct Config {
     pub window: Window,
     /// Bytes of entries that stay in memory after a snapshot has replaced them, for followers that lag slightly.
     pub retained_bytes: usize,
-    /// Memory limit for the log. Above the limit, applied entries are removed even without a snapshot, unless a reachable follower still
-    /// needs them. A follower that needs a removed entry receives a snapshot.
+    /// Memory limit for the log. Above the limit, the node removes applied entries from memory without waiting for a snapshot. It keeps the
+    /// entries that a reachable follower still needs. A follower that needs a removed entry receives a snapshot.
     pub memory_bytes: usize,
     /// Maximum number of entries that are applied in one step.
     pub apply_batch: u64,

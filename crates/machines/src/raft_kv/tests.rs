@@ -57,8 +57,8 @@ fn flush_and_count_entries(node: &mut RaftKv) -> usize {
     node.raft().log().len()
 }
 
-/// The duplicate request arrives after the leader has stepped down. A rejection would report a failure to the client, although the original
-/// request can still be committed (simulation seed 974).
+/// A forwarded write arrives a second time, after the leader has stepped down. The node must not reject the duplicate. The client would see
+/// a failure, although the original write can still be committed (simulation seed 974).
 #[test]
 fn node_ignores_duplicate_of_forwarded_write() {
     let mut node = leader();
@@ -96,7 +96,7 @@ fn single_node_cluster_responds_to_write() {
     assert!(answered && node.requests_in_hand() == 0);
 }
 
-/// The error must not be `NoLeader`, because the node is still the leader.
+/// A leader that cannot reach a majority is still the leader, so the read must fail with a timeout and not with `NoLeader`.
 #[test]
 fn read_times_out_if_leader_cannot_reach_majority() {
     let mut node = leader();
@@ -182,7 +182,7 @@ fn first_leader_sets_permanent_cluster_id() {
     assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
 }
 
-/// The upgrade command would crash any member that still runs an older netbelt.
+/// The leader may append the log entry that upgrades the cluster only when all members support it. An older netbelt would crash on it.
 #[test]
 fn cluster_upgrade_waits_until_all_members_are_ready() {
     let mut node = leader();
@@ -386,7 +386,7 @@ fn follower_rejects_damaged_snapshot_chunk() {
         assert_eq!(follower.rejections.len(), 1);
         assert!(!follower.node.raft().is_taking_snapshot());
 
-        // The leader's retries add nothing to the log, and the rejection is reported only once.
+        // The leader sends the rejected snapshot again. The follower must not store it, and must not report a second rejection.
         assert!(!follower.install(2, bad_number, bad, done));
         assert!(!follower.install(2, 0, &parts[0], false));
         let kept = follower.records[before..].iter().filter(|record| !matches!(record, Record::HardState(_)));

@@ -171,7 +171,8 @@ impl Replica {
         waiting
     }
 
-    /// Returns the result of the latest hash comparison, or `None` if the hashes were computed before offset `at`.
+    /// Returns this node's latest state hash, and for each follower that has reported whether its hash is equal. Returns `None` if this
+    /// node has no hash yet, or if its latest hash is of a log offset below `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
         let reported = if self.hashing.follower_hashes.0 == hashed_at {

@@ -250,7 +250,8 @@ impl Replica {
                 self.send(leader, Body::HandOver, out);
             }
             (_, None) => {
-                let is_certain = self.config.rule == Rule::Vote; // a majority of voters confirms that this log is up to date
+                // With voting, the promotion cannot lose entries, because a majority must confirm that this node's log is up to date.
+                let is_certain = self.config.rule == Rule::Vote;
                 self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
                 match self.config.rule {
                     Rule::Vote if self.may_start_election() => self.start_pre_vote(now, Reason::Promoted, out),
@@ -258,7 +259,7 @@ impl Replica {
                     Rule::Lowest | Rule::Highest if self.may_start_election() && self.has_waited_for_peers(now) => {
                         self.become_leader(now, Reason::Promoted, out);
                     }
-                    // Wait for the election timeout, so that the live peers can first report how far their logs reach.
+                    // Do not become the leader before the election timeout, so that the live peers can first report their log ends.
                     Rule::Lowest | Rule::Highest => {}
                 }
             }

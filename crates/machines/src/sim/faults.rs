@@ -68,7 +68,7 @@ impl Kind {
 /// Number of injected faults of each kind.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Tally {
-    /// Counts in the order of [`Kind::ALL`]. This is an array because some counts change with every message.
+    /// The count for each kind in [`Kind::ALL`], in that order. An array is used for speed, because some counts change with every message.
     shared: [u64; Kind::ALL.len()],
     own: BTreeMap<&'static str, u64>,
 }

@@ -89,8 +89,8 @@ impl EventStream {
     }
 }
 
-/// A TCP stream that detects when the client of an event stream half-closes the connection. `flush` then fails. hyper notices this at once,
-/// because it flushes whenever the socket wakes its task.
+/// A TCP stream whose `flush` fails once the client of an event stream has half-closed the connection. hyper sees the failure at once,
+/// because it calls `flush` whenever the socket wakes its task.
 #[derive(Debug)]
 pub(super) struct HangupAware {
     stream: TcpStream,

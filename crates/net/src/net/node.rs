@@ -11,7 +11,7 @@ use netbelt_machines::defaults::DRAIN;
 use netbelt_machines::protocol::Protocol;
 
 /// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First, `on_stop` runs. Second, `server` gets up to [`DRAIN`] to
-/// finish its requests; it must watch `stop` itself. The driver stops last, because those requests need it.
+/// finish its open requests. The driver stops last, because those requests need it. `server` must detect the cancellation of `stop` itself.
 ///
 /// If the disk is full, calls `halt` and drops all further input. The node's state can still be inspected until `stop` is cancelled. Writes
 /// that did not reach the disk are never acknowledged.

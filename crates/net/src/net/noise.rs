@@ -12,7 +12,7 @@ use snow::{Builder, HandshakeState, StatelessTransportState};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 
-/// Uses AES because processors accelerate it in hardware.
+/// The Noise handshake pattern and its algorithms. The cipher is AES, because processors accelerate it in hardware.
 const PATTERN: &str = "Noise_XX_25519_AESGCM_SHA256";
 /// Maximum size of a handshake message in bytes.
 const MAX_MESSAGE_BYTES: usize = 4096;
@@ -30,7 +30,7 @@ pub enum End {
 
 /// The data that this side presents in a handshake.
 pub struct Introduction<'a> {
-    /// Protocol name and version, which both sides send first. The length must be the same in all versions.
+    /// Protocol name and version, which both sides send first. This text must have the same length in every version of the protocol.
     pub protocol: &'a str,
     pub key: &'a SigningKey,
     /// Application data for the peer, sent encrypted.
@@ -70,8 +70,8 @@ pub struct CompletedHandshake<T> {
 #[deprecated = "renamed to `CompletedHandshake`"]
 pub type Shaken<T> = CompletedHandshake<T>;
 
-/// Performs the handshake. `admit` receives the peer's key and hello, and may reject the peer with a reason. A responder sends this reason
-/// to the initiator.
+/// Performs the handshake. `admit` receives the peer's key and application data (`hello`), and may reject the peer with a reason. If this
+/// side is the responder, it sends that reason to the peer.
 pub async fn shake_hands<T>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     end: End,

@@ -23,7 +23,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
         Self { given, reported: BTreeMap::new(), partitioned: BTreeSet::new() }
     }
 
-    /// Records the address that an accepted `peer` reported. Returns true if the address is valid and new.
+    /// Records the address that `peer` reported for itself when it connected to this node. Returns true if the address is valid and new.
     pub fn called(&mut self, peer: P, addr: &str) -> bool {
         is_addr(addr) && self.reported.insert(peer, addr.to_owned()).is_none_or(|before| before != addr)
     }

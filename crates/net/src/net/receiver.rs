@@ -1,6 +1,7 @@
 //! Receives many datagrams with one system call (`recvmmsg`), optionally with their kernel timestamps and destinations.
 //!
-//! `UDP_GRO` is much faster, but is not used because the kernel counts a lost bundle of 64 datagrams as a single drop.
+//! The socket option `UDP_GRO`, with which the kernel bundles datagrams, would be much faster. It is not used, because the kernel would
+//! count a lost bundle of 64 datagrams as a single dropped datagram.
 
 use std::io::{self, IoSliceMut};
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
@@ -28,7 +29,7 @@ pub struct Datagram<'a> {
     pub from: SocketAddr,
     /// Kernel receive timestamp, as time since 1970. Requires [`Details::Time`] or higher.
     pub at: Option<Duration>,
-    /// Destination address. Requires [`Details::Destination`] or higher.
+    /// Destination address. Present only if the receiver uses [`Details::Destination`] or a more detailed level.
     pub to: Option<Destination>,
     /// Remaining TTL or hop limit. Requires [`Details::Header`].
     pub hops: Option<u8>,
@@ -98,7 +99,7 @@ impl Source {
         }
     }
 
-    /// Returns a buffer of exactly the size of the control message. The kernel rejects a larger one.
+    /// Returns a buffer for the control message that sets this source address. The size is exact, as the kernel rejects a larger one.
     pub(crate) fn control_space(&self) -> Vec<u8> {
         match self {
             Self::V4(_) => cmsg_space!(in_pktinfo),

@@ -12,7 +12,8 @@ use super::tree::Tree;
 pub enum Moment {
     /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// Includes all events up to this one, in order of arrival. Extends to the last event with the same author and timestamp.
+    /// Includes the events that arrived at this peer up to and including the given event. If later events have the same author and
+    /// timestamp as the given event, the cut-off moves to the last of them.
     After(EventId),
     /// Includes the events that arrived at this peer before this event.
     Before(EventId),

@@ -13,7 +13,7 @@ pub const PRIVATE: &[u8] = b".sync";
 /// The maximum length of a file name that file systems accept, in bytes.
 pub const MAX_NAME: usize = 255;
 
-/// The maximum length of a path, in bytes. This is far more than the 4096 bytes that one system call accepts.
+/// The maximum length of a path, in bytes. For comparison, a single system call accepts a path of only 4096 bytes.
 pub const MAX_PATH: usize = 32 * 1024;
 
 /// The maximum depth of nested directories. Each level costs time and memory on every peer that receives the path.

@@ -16,8 +16,8 @@ use netbelt_machines::mutant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     pub entry: Entry,
-    /// The events that produced this entry, which its next change will replace. For an entry from a peer, these are the `heads` of the step
-    /// that wrote it. For a local change, this is the event that recorded the change.
+    /// The events that produced this entry. The next local change of the entry replaces these events. For an entry from a peer, they are
+    /// the `heads` of the step that wrote the entry. For a local change, the list holds the event that recorded the change.
     pub base: Vec<EventId>,
 }
 
@@ -145,13 +145,13 @@ struct Slot<'a> {
     want: Option<&'a Entry>,
     /// The entry on the disk before the first step.
     have: Option<&'a OnDisk>,
-    /// Index of the path whose obsolete file has the right content and can be renamed to this path.
+    /// Index of another path whose obsolete file has the content that this path needs. That file can be renamed to this path.
     source: Option<usize>,
     /// Index of the path to which this path's old file can be renamed. The inverse of `source`.
     target: Option<usize>,
     /// True if a planned step has moved the old file away.
     is_emptied: bool,
-    /// True if a planned step has put the new entry in place.
+    /// True if one of the steps planned so far creates the new entry at this path.
     is_filled: bool,
 }
 
@@ -197,7 +197,8 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Makes room for a new directory. Renames the existing file if it is needed at a free path, and otherwise removes it.
+    /// Plans to move or remove the file at path number `nth`, so that a directory can be created there. The file is moved if another path
+    /// needs its content, has no entry yet, and lies in an existing directory. Otherwise the file is removed.
     fn clear(&mut self, nth: usize) {
         let Slot { path, target, .. } = self.slots[nth];
         let Some(was) = self.slots[nth].have() else { return };
@@ -214,8 +215,9 @@ impl<D: Disk> Planner<'_, D> {
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
 
-    /// Plans the chain of renames that includes path number `nth`, so that each file moves away before another takes its path. If the chain
-    /// is a cycle, one file is overwritten and later restored from the stored old versions.
+    /// Plans a chain of renames, such as `a` to `b` and `b` to `c`, that includes path number `nth`. Each file moves away before another
+    /// file takes its path. If the renames form a cycle, one file is overwritten. Its content is then restored from the stored old
+    /// versions.
     fn fill_chain(&mut self, nth: usize) {
         if self.slots[nth].is_filled {
             return;
@@ -228,7 +230,8 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
-            // Copy instead of renaming if the source path still needs its old file, because its new version is not written yet.
+            // Rename the source file only if its path is deleted or is refilled by another rename. Otherwise copy it, because the source
+            // path must keep its old file until its new version is written.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),

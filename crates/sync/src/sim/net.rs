@@ -267,7 +267,7 @@ impl Net {
         engines.flat_map(Engine::waiting).map(ToString::to_string).collect()
     }
 
-    /// Returns true if the peer's list of notices (`told`) reports that it has sent a change.
+    /// Returns true if the peer's engine has reported that it sent a change (`Notice::Sent`).
     pub fn has_published(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }

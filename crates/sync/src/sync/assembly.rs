@@ -27,7 +27,7 @@ pub(super) struct Assembly<F: FileSystem> {
     pub(super) wanted: BTreeMap<ChunkId, Vec<Range<u64>>>,
     pub(super) manifest: Option<Manifest>,
     pub(super) unsynced: u64,
-    /// Number of unsynced bytes at the time when the last background flush started.
+    /// The value that `unsynced` had when the last background flush of the temporary file started.
     pub(super) flush_started_at: u64,
 }
 

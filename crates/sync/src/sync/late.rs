@@ -7,8 +7,8 @@ use crate::merge::{Change, ContentId};
 /// Unpublished writes to files that the engine had already replaced or deleted.
 #[derive(Default)]
 pub(super) struct LateWrites {
-    /// Content ids of replaced files that a program may have modified afterwards.
+    /// Content ids of replaced files that must be checked, because a program may have written to them after they were replaced.
     pub(super) suspects: BTreeSet<ContentId>,
-    /// Verified modifications of replaced files, ready to be published.
+    /// Changes that the check of `suspects` has found. They are ready to be published as events.
     pub(super) changes: Vec<Change>,
 }

@@ -111,12 +111,12 @@ pub struct Engine<F: FileSystem> {
     refetch_at: Time,
     /// When to check again whether a program still has replaced files open.
     replaced_check_at: Time,
-    /// When to remove expired entries from the maps of recently changed files.
+    /// When to next discard the expired rate limits and install times that the engine keeps for recently changed files.
     prune_at: Time,
-    /// True if the user's permission to delete many files applies only to the current scan.
+    /// True if the user has confirmed a mass deletion in advance, and that confirmation expires when the current scan ends.
     allowance_ends_with_scan: bool,
     is_idle: bool,
-    /// The index version and the number of event batches at the last [`Notice::Idle`].
+    /// The version of the file index and the number of event batches at the last [`Notice::Idle`]. The notice repeats only if they change.
     last_idle_versions: Option<(u64, usize)>,
 }
 
@@ -148,12 +148,13 @@ impl<F: FileSystem> Engine<F> {
         let (rules, bad_rules) = IgnoreRules::read(&disk)?;
         let mut wanted = InstallQueue::default();
         wanted.extend(history.take_changed());
-        // Also queue indexed files that are missing from the merged tree, such as obsolete conflict copies. No event would trigger their
-        // removal. Both lists are sorted by path.
+        // Also queue the removal of files that are in the index but not in the merged tree, such as obsolete conflict copies. No event
+        // would trigger their removal. The index and the tree are both sorted by path.
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
-            // Keep a file if the event log lacks its events. This can happen after the index was restored from a backup.
+            // Do not remove a file if the events that produced it are missing from the event log. This can happen after the index was
+            // restored from a backup.
             let is_known = || known.on_disk.base.iter().all(|id| history.get(id).is_some());
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
@@ -225,7 +226,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(engine)
     }
 
-    /// Sets the access rights of devices. The rights also apply to disconnected devices, because other peers relay their events.
+    /// Sets the access rights of devices. A device's rights matter even while it is disconnected, because other peers relay its events.
     pub fn allow(&mut self, devices: BTreeMap<DeviceId, Access>) {
         self.rights.change(&mut self.shared, devices);
         if self.is_idle {
@@ -233,7 +234,8 @@ impl<F: FileSystem> Engine<F> {
         }
     }
 
-    /// Sets how long old file versions are kept. With a short retention or little space, mass deletions by peers need local confirmation.
+    /// Sets how long old file versions are kept, and how much space they may use. If these limits are too low to undo a peer's mass
+    /// deletion, the local user must confirm that deletion.
     pub const fn keep_old_versions(&mut self, keep: Keep) {
         self.shared.keep = keep;
     }
@@ -304,7 +306,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(has_published)
     }
 
-    /// Moves the backup copies of changed and deleted files to the version store, and retries the updates that need their content.
+    /// When a file has been changed or deleted, its backup copy holds an old version. Moves such copies to the store of old versions, and
+    /// retries the file updates that were waiting for their content.
     pub(super) fn retire_copies(&mut self) {
         let stored = keep_copies::retire(&mut self.shared);
         self.installer.available.extend(stored.into_iter().map(Available::Stored));
@@ -316,8 +319,8 @@ impl<F: FileSystem> Engine<F> {
         self.shared.has_new_rules = true;
     }
 
-    /// Reloads the ignore rules and starts a full scan. Ignored files stay unchanged on all peers. A missing file that is no longer ignored
-    /// is downloaded instead of being treated as deleted.
+    /// Reloads the ignore rules and starts a full scan. A file that becomes ignored is not deleted or changed on any peer. If a file stops
+    /// being ignored and is missing on this disk, it is downloaded instead of being treated as deleted.
     fn read_rules(&mut self) -> io::Result<()> {
         match IgnoreRules::read(&self.shared.disk) {
             Ok((rules, bad)) => {
@@ -424,7 +427,8 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // Merge permission changes only while in sync with a peer, because a later change of the same files may not have arrived yet.
+        // Merge a `chmod` with a concurrent edit of the same file only while this device is in sync with a peer. At other times, a later
+        // change of that file may not have arrived yet.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
             let combined = permissions::combine(&self.shared);
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
@@ -432,8 +436,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes paths from the index if they have been unreadable since a power failure. Such files may be damaged or lost, and must not
-    /// overwrite or delete the peers' copies when they become readable again.
+    /// Removes the paths that have been unreadable since a power failure from the index. These files may be damaged or lost. Without an
+    /// index entry, they cannot overwrite or delete the peers' copies when they become readable again.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -466,7 +470,7 @@ impl<F: FileSystem> Engine<F> {
         self.fetches.needs_drain()
     }
 
-    /// Returns true if all changes have been published or applied, except at paths that cannot be synchronised at present.
+    /// Returns true if all local changes are published and all peers' changes are applied. Ignores paths that cannot be synchronised.
     pub fn is_settled(&self) -> bool {
         // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
         let lacks = |at: RelPath| self.shared.path_errors.contains_key(&at) && self.shared.index.get(&at).is_none();

@@ -16,7 +16,8 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of rejected event chains per peer. An honest device starts a new chain only when its directory is copied or restored.
+/// Maximum number of separate sequences of rejected events that are tracked per peer. An honest device's events form one sequence, and a
+/// new sequence starts only when its directory is copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
 /// Time to wait for a response from a peer, which may be suspended. Afterwards, the open requests go to other peers.
@@ -41,7 +42,7 @@ pub(super) struct Peer {
     timed_out: BTreeSet<ContentId>,
     /// Rejected sequences of events from this peer, each as (event before the sequence, last event of the sequence).
     pub(super) rejected_chains: Vec<(Option<EventId>, EventId)>,
-    /// Contents and manifests that were requested from the peer and have not arrived.
+    /// Ids of the small files and chunk lists that were requested from the peer and have not arrived.
     in_flight: BTreeSet<ContentId>,
     /// Chunks that were requested from the peer and have not arrived, with their lengths. The responses arrive in this order.
     chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
@@ -51,7 +52,8 @@ pub(super) struct Peer {
     pub(super) settled: Option<EventId>,
     /// True if the peer treats this directory as read-only.
     pub(super) ignores_changes: bool,
-    /// Digest in the last `Message::Settled` sent to the peer, and the index version at that time.
+    /// The digest of the local events that was last sent to the peer (`Message::Settled`), and the version of the file index at that time.
+    /// The message is sent again only when one of the two changes.
     pub(super) last_sent_digest: Option<(EventId, u64)>,
 }
 
@@ -78,12 +80,13 @@ impl Peer {
         // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
             self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
-            self.rejected_chains.clear(); // the peer will resend the rejected events in response to this message
+            // `Known` lists the events that this device has. The peer responds with all other events, including those rejected earlier.
+            self.rejected_chains.clear();
         }
         self.priority_queue.push_back(message);
     }
 
-    /// Requests a content or its manifest, unless the same request is already in flight.
+    /// Sends `message`, a request for a small file or a chunk list, unless a request for `content` is already in flight.
     pub(super) fn request(&mut self, now: Time, content: ContentId, message: Message) {
         self.start_timeout(now);
         if self.in_flight.insert(content) {
@@ -117,13 +120,13 @@ impl Peer {
         self.last_activity = now;
     }
 
-    /// Records that a requested content or manifest has arrived.
+    /// Records that a requested small file or chunk list has arrived.
     pub(super) fn on_response(&mut self, content: ContentId) {
         self.in_flight.remove(&content);
     }
 
-    /// Records that a chunk has arrived. If the chunk has the wrong hash, the peer's copy of the file is damaged, and the method returns
-    /// that file's content id.
+    /// Records that a chunk with the hash `chunk` has arrived. If another hash was expected, the peer's copy of the file is damaged.
+    /// Returns the content id of the file in that case.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }
@@ -169,7 +172,8 @@ impl Peer {
         is_late
     }
 
-    /// Records that a batch of events from this peer was rejected. Returns false if the peer has exceeded `MAX_REJECTED_CHAINS`.
+    /// Records that a batch of events from this peer was rejected. Returns false if the peer's rejected events form more than
+    /// `MAX_REJECTED_CHAINS` separate sequences.
     pub(super) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
         if let Some((_, last)) = self.rejected_chains.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;

@@ -11,11 +11,11 @@ const MAX_AUTO_ARROWS: usize = 150;
 const MAX_MARKS: usize = 200;
 /// Maximum number of arrows in an automatically selected time range, not counting heartbeats and replies to appends.
 const MAX_AUTO_NON_ROUTINE: usize = 90;
-/// Maximum length of an automatically selected time range, as a multiple of the median message delay. Otherwise arrows look vertical.
+/// An automatically selected time range spans at most this many median message delays. In a longer range, the arrows would look vertical.
 const MAX_AUTO_LENGTH_IN_DELAYS: f64 = 120.0;
-/// Lower and upper bound on the maximum length of an automatically selected time range, in microseconds.
+/// The length limit that results from `MAX_AUTO_LENGTH_IN_DELAYS` is clamped to this range, in microseconds.
 const AUTO_LENGTH_BOUNDS: [f64; 2] = [120e3, 2e6];
-/// Margin on each side of an automatically selected time range, as a fraction of the range's maximum length.
+/// Extra time that is drawn before and after an automatically selected time range, as a fraction of the longest allowed range.
 const MARGIN: f64 = 0.06;
 
 /// Returns the part of the timeline between `from` and `to`, or `None` if that range is empty.

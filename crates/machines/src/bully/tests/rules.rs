@@ -65,7 +65,7 @@ fn events(effects: &[Effect<Bully>]) -> Vec<Event> {
 
 #[test]
 fn highest_node_becomes_leader_after_initial_wait() {
-    // The paper's procedures Recovery and Election. No peer has a higher id, so the node sends no `Election`.
+    // Tests the procedures Recovery and Election of the Bully paper. No peer has a higher id, so the node sends no `Election`.
     let mut node = node(3, 3, classic);
     let effects = fire_timeout(&mut node, 500);
     let expected = Body::Coordinator { sent: at(500), reason: Reason::Start };
@@ -76,7 +76,7 @@ fn highest_node_becomes_leader_after_initial_wait() {
 
 #[test]
 fn node_becomes_leader_if_no_higher_node_responds() {
-    // The paper's procedure Election. A peer that does not respond in time counts as down (assumption 8).
+    // Tests the procedure Election of the Bully paper. A peer that does not respond in time counts as down (assumption 8).
     let mut node = node(2, 4, classic);
     assert_eq!(sent(&fire_timeout(&mut node, 500)), [(3, Body::Election), (4, Body::Election)]);
     assert_eq!(node.role(), RoleName::Candidate);
@@ -170,7 +170,8 @@ fn partition_causes_two_leaders_without_quorum_mode() {
 
 #[test]
 fn quorum_mode_prevents_two_leaders_in_partial_partition() {
-    // Nodes 2 and 3 are disconnected, but both reach node 1 and thus a majority (as in Elasticsearch's Zen discovery).
+    // Nodes 2 and 3 cannot reach each other, but both can reach node 1. So each of them reaches a majority of the nodes. The same scenario
+    // is known from Elasticsearch's Zen discovery.
     for (is_quorum, leaders) in [(false, &[2, 3][..]), (true, &[3])] {
         let network = &mut Network::started(3, 2, |config| config.quorum = is_quorum);
         network.run(5000);

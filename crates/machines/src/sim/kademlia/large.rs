@@ -165,7 +165,7 @@ impl Network {
         while self.advance(end) {}
     }
 
-    /// Processes the next event, which may be the replacement of a departing node. Returns false if nothing is due by `end`.
+    /// Processes the next simulation event, or replaces a node that leaves with a new node. Returns false if neither is due by `end`.
     fn advance(&mut self, end: Time) -> bool {
         let leaves = self.leaving.peek().map(|Reverse((at, _))| *at).filter(|at| *at <= end);
         if self.swarm.advance(leaves.unwrap_or(end)) {
@@ -181,7 +181,7 @@ impl Network {
         true
     }
 
-    /// Turns random nodes into attackers of all test items.
+    /// Turns random nodes into attackers, which work together to make all `items` unfindable.
     fn start_attack(&mut self, items: &[TestItem]) {
         let count = (self.setup.liars * self.present.len() as f64) as usize;
         let liars =

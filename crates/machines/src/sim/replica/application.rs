@@ -74,7 +74,8 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// Returns the positions after `fork` up to and including `base`, newest first. These entries are rolled back, but already compacted.
+/// Returns the positions of the entries that a rollback undoes although they are already part of the node's snapshot, newest first. The
+/// rollback keeps the log up to `fork`, and the snapshot ends at `base`.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

@@ -88,7 +88,7 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, Members::PROTOCOL) {
             return refusal.into_reply();
         }
-        // Only a read may be rejected for lack of memory for the response. A write has already taken effect when its response is built.
+        // If memory for the response is short, only a read may be rejected. A write has already taken effect when its response is built.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
         // hyper copies this future for each request. To keep the future small, all routes except key reads are boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
@@ -156,7 +156,7 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
 async fn snapshot(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     node.request::<()>(Ask::Snapshot, parameters.timeout()?).await??;
-    // The snapshot is saved, so report success even if the node stops before its index can be read.
+    // The snapshot is already saved. So report success, without the snapshot's index, even if the node stops before it returns that index.
     let index = node.machine.inspect(|machine| machine.raft().snapshot().index.0).await.ok();
     Ok(json(StatusCode::OK, &serde_json::json!({ "snapshotIndex": index })))
 }

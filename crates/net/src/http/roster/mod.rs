@@ -10,9 +10,9 @@
 //! differences. It also rejects the peer if another process with the same name responds at the peer's configured address. A node that gets
 //! one of these rejections during start-up does [not start](Roster::may_start). A running node logs a warning instead.
 //!
-//! The command line may give only the address of a peer. The roster then [queries](Roster::ask_names) the peer's name. If the peer has this
-//! node's name, `netbelt-boot` shows whether it is this node or a duplicate. With such peers, the settings include the number of nodes.
-//! They also include the node names, once both sides know all names.
+//! The command line may give a peer's address without its name. The roster then [queries](Roster::ask_names) the name. If the response has
+//! this node's own name, `netbelt-boot` shows whether the address leads to this process or to another one. If peers are given by address
+//! only, the settings that must match include the number of nodes. They also include all node names, once both sides know them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
@@ -48,8 +48,8 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 
-/// How long a node waits when peers report that its name is in use. After a restart, the cause may be the node's own old connection. The
-/// value covers the peers' connection timeout (`PEER_STALL`) plus the time to reconnect.
+/// If peers report that this node's name is in use, the node waits this long before it fails. The peers may still see its connection from
+/// before a restart. The value covers the peers' connection timeout (`PEER_STALL`) plus the time to reconnect.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
@@ -178,7 +178,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Adds the addresses of peers whose names are not known yet. No connection is accepted until [`Roster::were_asked`] is called.
+    /// Adds the addresses of peers whose names are unknown. This node then rejects all connections until [`Roster::were_asked`] is called.
     #[must_use]
     pub fn and_unnamed(self, unnamed: impl IntoIterator<Item = String>) -> Self {
         self.view.send_modify(|view| {
@@ -454,7 +454,7 @@ impl<S: RosterProtocol> Roster<S> {
         refusal
     }
 
-    /// Builds the 503 response of a node that has not started yet. `own` contains additional identity headers.
+    /// Builds the 503 response of a node that has not started yet. `own` holds extra response headers that identify this node.
     fn not_started_error(&self, own: HeaderMap) -> Box<Reply> {
         let why = format!("{} is about to start", self.id);
         let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why));
@@ -492,7 +492,8 @@ async fn dial<S: RosterProtocol>(
     if dialled.is_ok() || rejection.is_some() {
         roster.update_peer(to, |peer| peer.remote_rejection = rejection.map(|refused| refused.why.to_owned()));
     }
-    // Do not report the error twice. A conflict during start-up is printed on exit, and a new node logs separately why it waits.
+    // Hide two errors that other code reports. A rejection that prevents this node from starting is printed on exit. A 409 is expected
+    // while this node's data directory is new, and the node logs separately why it waits.
     let is_reported_elsewhere = if is_conflict { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_reported_elsewhere { Ok(None) } else { dialled }
 }
@@ -646,7 +647,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
             peer.incoming_boot = Some(intro.boot);
             peer.local_rejection = None;
         });
-        // If the peer has restarted, this node's outgoing connection leads to the old process. Forget that process's id.
+        // A different boot id means that the peer has restarted since this node dialled it. Forget the boot id of the old process.
         self.view.send_if_modified(|view| match view.dialled_boots.get(&from) {
             Some(there) if *there != intro.boot => view.dialled_boots.remove(&from).is_some(),
             Some(_) | None => false,
@@ -660,8 +661,8 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         Some(own)
     }
 
-    /// Delays reading from peer `from` until this node also has an outgoing connection to it. A node that can send but cannot be reached
-    /// must not become the leader, because it would receive no responses.
+    /// Waits until this node has an outgoing connection to peer `from`, before any message of that peer is read. A peer that can send but
+    /// cannot be reached must not become the leader, because it would receive no responses. Returns false on timeout.
     async fn wait_until_connected(&self, from: NodeId) -> bool {
         let reached = async {
             while !self.links.is_up(S::peer(from)) {

@@ -6,7 +6,8 @@ use std::fmt;
 /// Key of the setting that lists the names of all nodes. A node omits this setting until it knows every name.
 pub(super) const NAMES: &str = "names";
 
-/// Key of the flag that makes a node accept peers with different settings. It allows a rolling change of the settings.
+/// Key of a flag in the settings. If either of two nodes has the flag, they accept each other although their settings differ. The operator
+/// can then change a setting one node at a time.
 pub const CHANGES: &str = "changes";
 /// Settings that must match on all nodes even during a rolling change ([`CHANGES`]), because they decide which node can be the leader.
 const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];

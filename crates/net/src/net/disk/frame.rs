@@ -119,8 +119,8 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
     Scan { bodies, end, chain, rest }
 }
 
-/// Returns `Damaged` if a valid frame header starts at or after `from`, and otherwise `Torn`. A frame is written only after the previous
-/// one is durable, so a later header rules out a torn write.
+/// Classifies an invalid frame: `Damaged` if a valid frame header follows at or after `from`, and otherwise `Torn` (an interrupted write).
+/// A frame is written only after the previous one is durable, so a later header proves that the write was complete.
 fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     match (from..segment.len()).step_by(ALIGN).any(|at| Header::read(segment, at, seal).is_some()) {
         true => Rest::Damaged("a frame that later ones follow fails its checksum"),

@@ -18,8 +18,8 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 
-/// Delay after each 256 KiB of zeros when a segment is preallocated, so that client writes do not wait long for the disk. Preallocating a
-/// segment then takes 150 ms, which is still much faster than writing a snapshot to it.
+/// Delay after writing each 256 KiB of zeros to a new segment, so that client writes do not wait long for the disk. With these delays,
+/// preallocating a segment takes 150 ms. That is still much less than the time that a snapshot needs to fill the segment.
 pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
 /// An obsolete log segment is truncated in steps of this size.
 const LOG_REMOVE_PIECE: u64 = 1 << 20;
@@ -135,7 +135,7 @@ impl Segment {
         self.file.sync_data().map_err(Error::io("make durable", &self.path))
     }
 
-    /// Restores the size of the file and overwrites everything from `offset` with zeros. Does not call fsync.
+    /// Resizes the file to the size in its header, and overwrites everything from `offset` with zeros. Does not call fsync.
     pub(super) fn zero_from(&self, offset: u64) -> Result<(), Error> {
         self.file.set_len(self.size).map_err(Error::io("resize", &self.path))?;
         write_zeros(&self.file, offset, self.size, || ()).map_err(Error::io("write zeros to", &self.path))

@@ -10,7 +10,8 @@
 //! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
 //! always kept whole, because the program may continue to write.
 //!
-//! No stored item is older than a version that uses it. Removing the oldest items first therefore never breaks a newer version.
+//! Several versions can use the same stored item, such as a chunk. The item always counts as at least as recent as the newest of these
+//! versions. Removing the oldest items first therefore never breaks a newer version.
 //!
 //! Two replaced or deleted files can have the same content, and programs may still write to both. Neither may overwrite the other in the
 //! store. The earlier file is therefore renamed with a numeric suffix. This *duplicate* stays until no program has it open.
@@ -191,7 +192,8 @@ impl Store {
     /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` are the file's last known values. `newer`
     /// is the content id of the version that replaced it.
     ///
-    /// Returns true if a program has changed the file's size or modification time. The caller must then call [`Self::rename_written`].
+    /// Returns true if the file's size or modification time differs from the given values, because a program has written to the file. The
+    /// caller must then call [`Self::rename_written`].
     ///
     /// The call takes as long as copying the changed chunks. The file stays at `path` until the store has its data.
     pub fn keep<F: FileSystem>(
@@ -268,8 +270,8 @@ impl Store {
         Ok(first)
     }
 
-    /// Returns the content ids of old versions that a program may have modified in the store, because their modification time is not listed
-    /// in `times`. See [`Self::rename_written`].
+    /// Returns the content ids of stored files that a program may have modified. `times` lists the modification times that each content is
+    /// known to have had. A file with any other modification time is returned, and should be checked with [`Self::rename_written`].
     pub fn perhaps_written<F: FileSystem>(
         &self,
         disk: &F,
@@ -282,7 +284,7 @@ impl Store {
                 let has_time_in =
                     |from, to| times.range((content, WallTime(from))..=(content, WallTime(to))).next().is_some();
                 let time = stat.mtime.0;
-                // Skip single chunks of large files. They have no entry in `times`, and no program can have them open.
+                // Check only whole files. A single chunk of a large file has no entry in `times`, and no program can have it open.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
                 if is_whole && !has_time_in(time.saturating_sub(MTIME_TOLERANCE), time.saturating_add(MTIME_TOLERANCE))
                 {
@@ -345,11 +347,11 @@ impl Store {
         Ok((written, self.duplicate_cursor.is_some()))
     }
 
-    /// Checks whether a program has modified a file that is stored under the id `content`, or one of its duplicates. Renames each modified
-    /// file to its new content id, and makes it durable.
+    /// Checks whether a program has modified any stored file whose name is the content id `content`, with or without a numeric suffix.
+    /// Renames each modified file to its new content id, and makes the file durable.
     ///
-    /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open, because the watcher reports them
-    /// when they are closed.
+    /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open for writing, because the file
+    /// system watcher reports them when they are closed.
     pub fn rename_written<F: FileSystem>(
         &mut self,
         disk: &F,
@@ -457,7 +459,7 @@ pub(super) fn content_in(name: &[u8]) -> Option<ContentId> {
     str::from_utf8(name).ok()?.split('.').next()?.parse().ok()
 }
 
-/// Returns the content id and metadata of each file in a directory of the store. Skips duplicates.
+/// Returns the content id and metadata of each file in a directory of the store. Skips second copies, whose names have a numeric suffix.
 pub(super) fn contents_in<F: FileSystem>(disk: &F, directory: &RelPath) -> io::Result<Vec<(ContentId, Stat)>> {
     let all = disk.list(directory)?.into_iter();
     Ok(all.filter_map(|(name, stat)| Some((std::str::from_utf8(&name).ok()?.parse().ok()?, stat))).collect())
@@ -470,7 +472,8 @@ fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -
     }
     let copied = disk.copy(&disk.open(from)?, 0..stat.size, &create(disk, to)?, 0);
     if let Err(error) = copied.and_then(|()| sync(disk, std::slice::from_ref(to))) {
-        disk.remove_file(to)?; // a partial copy would be mistaken for an old version that a program has modified
+        // Remove the partial copy. It does not match its content id, so it would look like an old version that a program has modified.
+        disk.remove_file(to)?;
         return Err(error);
     }
     disk.remove_file(from)

@@ -26,7 +26,7 @@ pub struct RaftScript {
 pub(super) struct ReadAnswer {
     /// The node that served the read.
     pub(super) node: usize,
-    /// The last applied index and the applied commands. `None` if the node abandoned the read.
+    /// The result of the read: the index of the last applied entry, and all applied commands. `None` if the node abandoned the read.
     pub(super) found: Option<(u64, Vec<String>)>,
 }
 
