@@ -25,9 +25,9 @@ const MAX_CACHE_AGE: Duration = Duration::from_millis(20);
 pub struct Process {
     pid: Pid,
     parent: i32,
-    /// Process group ID, or 0 if the group was created outside the container.
+    /// Process group ID. It is 0 if this program runs in a container and the group was created outside it.
     group: i32,
-    /// Session ID, or 0 if the session was created outside the container.
+    /// Session ID. It is 0 if this program runs in a container and the session was created outside it.
     session: i32,
     /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
     start_time: u64,
@@ -101,12 +101,13 @@ impl Process {
         Some(process)
     }
 
-    /// Returns the parent process, or `None` if the parent is outside the container.
+    /// Returns the parent process. Returns `None` if this program runs in a container and the parent is outside it.
     pub fn parent(&self) -> Option<Self> {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Returns true if no shell could resume this process after a suspension, because all its ancestors in this session share its group.
+    /// Returns true if this process has no ancestor that is in the same session but in another process group. A shell with job control
+    /// would be such an ancestor. Without one, no shell can resume the process after it is suspended.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {

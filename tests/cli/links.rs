@@ -32,7 +32,7 @@ fn link_local_address_works_only_with_interface_name() {
     run_on_client(with(raft_ctl(), &["--nodes", &at(&node), "set", "k", "v"])).expect(0);
     run_on_client(with(raft_ctl(), &["--nodes", &format!("http://{}", at(&node)), "get", "k"])).expect(0);
 
-    // An address with a missing or unknown interface is rejected.
+    // A link-local address is rejected if it names no network interface, or one that does not exist.
     for (bad, words, code) in [
         ("[fe80::1]:7000", ["[fe80::1%INTERFACE]:7000", "lo, eth0"], 2),
         ("[fe80::1%eth7]:7000", ["no network interface 'eth7'", "lo, eth0"], 6),

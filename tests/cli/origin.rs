@@ -319,7 +319,7 @@ fn web_page_cannot_access_node_through_real_browser() {
         }
     });
     assert!(!browser.out.text().contains("of the node"), "{}", browser.out.text());
-    // A user who opens the node's own address in the browser does see the data.
+    // As a control, open the node's real address in the browser. This request must return the stored data.
     let browser =
         browse(&dir.path().join("person"), PRINT, &format!("http://{}/kv", recorder.addr)).expect("it was there");
     within(SLOW_START, "what the browser shows", || {

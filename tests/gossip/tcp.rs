@@ -32,7 +32,7 @@ struct TcpNode {
 }
 
 impl TcpNode {
-    /// Starts a node on `listener`, and recovers its number from the log in `dir` if the log exists.
+    /// Starts a node on `listener`. If `dir` has a log, the node recovers the largest number that it knew from there.
     async fn start(dir: &Path, listener: TcpListener, all: &[SocketAddr], seed: u64) -> Self {
         let own = listener.local_addr().unwrap();
         let others: Vec<_> = all.iter().copied().filter(|addr| *addr != own).collect();
@@ -65,7 +65,7 @@ impl TcpNode {
         self.handle.request(Raise(to)).await.unwrap();
     }
 
-    /// Waits until the node's number increases, and returns the event.
+    /// Waits until the node reports that the largest number it knows has increased, and returns this event.
     async fn next_event(&mut self) -> Raised {
         timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
     }

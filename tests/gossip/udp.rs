@@ -44,7 +44,7 @@ impl UdpNode {
         self.handle.request(Raise(to)).await.unwrap();
     }
 
-    /// Waits until the node's number increases, and returns the event.
+    /// Waits until the node reports that the largest number it knows has increased, and returns this event.
     async fn next_event(&mut self) -> Raised {
         timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
     }
@@ -144,7 +144,7 @@ async fn unsendable_datagrams_are_dropped_and_counted() {
         udp.metrics().unsent.get()
     };
     assert_eq!(send(&["127.0.0.1:9"]), 0, "nobody listens there, which nobody says");
-    // The socket is IPv4-only, so the three IPv6 datagrams fail. The IPv4 datagram must still be sent.
+    // The socket is IPv4-only, so sending to the three IPv6 addresses fails. The datagram to the IPv4 address must still be sent.
     assert_eq!(send(&["[::1]:9", "[::1]:9", &here.to_string(), "[::1]:9"]), 3);
     assert_eq!(receives.next_event().await, Raised(7));
 }

@@ -1,6 +1,6 @@
-//! Tests that netbelt's tools handle behaviour of other implementations that the BEPs do not specify.
+//! Tests that netbelt's tools cope with quirks of other DHT implementations, that is, with behaviour that the BEPs do not specify.
 //!
-//! libtorrent keeps 700 items by default, and accepts only packets that end in `e`.
+//! For example, libtorrent stores at most 700 items by default, and rejects a packet with bytes after the final `e` of its bencoding.
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, Ordering};

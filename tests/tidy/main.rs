@@ -14,8 +14,8 @@ use source::{File, load_module_tree};
 /// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
 
-/// Source paths, each with a flag that is true if code there must not use I/O, clocks, system randomness or unordered maps. If several
-/// paths match a file, the longest one applies.
+/// Maps source paths to true if their code must be pure: no I/O, clocks, system randomness or unordered maps. If several paths match a
+/// file, the longest one applies.
 const PURE: &[(&str, bool)] = &[
     ("crates/machines/src", true),
     ("crates/machines/src/mutants.rs", false),
@@ -213,7 +213,7 @@ fn files_in_src_bin_are_short() {
     }
 }
 
-/// Every user downloads each file of the repository, and git keeps a file in its history for ever.
+/// Large files must not be committed, because every user downloads them, and git keeps them in its history for ever.
 #[test]
 fn repository_has_no_large_file() {
     if !root().join(".git").exists() {

@@ -5,7 +5,7 @@ use crate::protocol::{Effects, Protocol, Time};
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///
 /// If the earliest deadline is removed or postponed, the timer keeps its setting and fires early. Most deadlines are removed before they
-/// expire, so they cost only one comparison.
+/// expire. Such a deadline costs only one comparison, when it is registered.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,

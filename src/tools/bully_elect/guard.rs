@@ -47,7 +47,7 @@ use crate::tools::at;
 pub(super) const MAX_GUARD_LINE: u64 = 256;
 /// Name of the hidden subcommand that runs the guard.
 pub(super) const GUARD: &str = "guard";
-/// Name of the hidden subcommand that calls `exec` on the user's command. The guard process starts this subcommand.
+/// Name of a hidden subcommand that replaces itself with the user's command (`exec`). The guard process starts this subcommand.
 pub(super) const LAUNCH: &str = "launch";
 
 /// Run a command, and end it when its node stops being the leader.
@@ -86,7 +86,7 @@ pub(super) fn this_program(name: &str) -> Command {
 pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
     let local = |what: &str, error: &dyn std::fmt::Display| Failure::local(format!("the guard cannot {what}: {error}"));
     set_child_subreaper(Some(getpid())).map_err(|error| local("adopt orphaned processes", &error))?;
-    // Ignore stop signals, because the parent process controls the shutdown. If a service manager signals all processes, the parent reacts.
+    // Ignore stop signals, which a service manager may send to all processes. The parent process gets them too, and controls the shutdown.
     for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
         drop(signal(kind).map_err(|error| local("handle signals", &error))?); // the handler stays installed
     }
@@ -100,7 +100,7 @@ pub(super) async fn run(options: GuardOptions) -> Result<(), Failure> {
         lease_end: Moment::now(),
         family: Family { mark: options.mark.clone(), group: None, roots: vec![getpid()], excluded: None },
     };
-    // The first lease may have expired while the guard process was starting, so wait for a lease that has not expired.
+    // Wait until the parent sends a leader lease that is still valid. The first one may have expired while this process was starting.
     while guard.lease_end <= Moment::now() {
         match tokio::time::timeout(GUARD_TIMEOUT, guard.next()).await {
             Ok(Some(LeaseEnd(until))) => guard.lease_end = until,
@@ -265,7 +265,7 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
     if getppid().map(Pid::as_raw_pid) != Some(options.parent) {
         return Failure::new(Kind::Interrupted { signal: 15 }, ""); // the guard has already exited
     }
-    // Stdin is the pipe for reporting an `exec` error to the parent. This duplicate of it closes automatically if `exec` succeeds.
+    // Stdin is a pipe on which an `exec` error is reported to the parent. Keep a duplicate of the pipe, which closes if `exec` succeeds.
     let copied = io::stdin().as_fd().try_clone_to_owned();
     let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());

@@ -95,7 +95,8 @@ impl Client {
         Ok(Self { node, bootstrap_names, started, timeout: options.timeout })
     }
 
-    /// Caches the addresses of the nodes that responded, for later runs. Logs a warning if cached nodes responded but no bootstrap node.
+    /// Caches the addresses of the nodes that responded, for later runs. Logs a warning if no bootstrap node responded, so that this run
+    /// depended on cached addresses.
     pub(in crate::tools) async fn finish(&self) {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;

@@ -4,9 +4,9 @@
 //! stores each name in a file under `$XDG_STATE_HOME` or `~/.local/state`, and locks the file while the name is in use. Consecutive runs
 //! share a name, and concurrent runs use different names. If no file is available, a run uses a new name.
 //!
-//! NUMBER is the current time in nanoseconds, or the previous number plus one if the clock was set back. It therefore never repeats, even
-//! after a crash or after the file was copied or restored, and a name works with any cluster. A write with a new number cannot have been
-//! applied before, even if the cluster has forgotten the name.
+//! NUMBER is the current time in nanoseconds, or the previous number plus one if the clock was set back. A number therefore never repeats,
+//! even after a crash or after the file was copied or restored. For this reason, a name can be used with any cluster: a write with a new
+//! number cannot have been applied before, even if the cluster has evicted the name.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Read;
@@ -43,7 +43,7 @@ pub(super) struct ClientName {
 }
 
 impl ClientName {
-    /// Returns a stored name that is not in use, or a new name if there is none.
+    /// Reserves a client name that an earlier run saved and no other process is using. Creates a new name if there is none.
     pub(super) async fn lease(cluster: &Cluster) -> Result<Self, Failure> {
         let file = lock_free_file();
         match file.as_ref().and_then(read_stored_name) {
@@ -59,7 +59,8 @@ impl ClientName {
     /// Replaces the name with a new random name.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
-        // The cluster forgets old client names. A store version in each name lets the cluster tell new names from forgotten ones.
+        // A cluster evicts old client names. To distinguish a new name from an evicted one, the cluster needs the name's age. The name
+        // therefore ends with the current version of the key-value store.
         let since = store_version(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (self.name, self.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
@@ -72,9 +73,10 @@ impl ClientName {
         let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
         self.last_number = now.max(self.last_number.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last_number);
-        // Save the name for reuse only if it includes a store version. Otherwise the cluster could treat a forgotten name as new.
+        // Save the client name for later runs only if it has the `;since=VERSION` suffix. Without the suffix, the cluster could evict the
+        // name and later mistake it for a new one.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
-            // Failing to save the number is harmless, because the next number comes from the clock and is higher anyway.
+            // A failed write of this file is harmless. The next key takes its number from the clock, so it is still higher.
             let line = format!("{named}\n");
             let kept = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.set_len(line.len() as u64));
             kept.unwrap_or_else(|error| tracing::debug!("cannot keep the name of this client: {error}"));
@@ -96,7 +98,7 @@ pub(super) async fn write(cluster: &Cluster, mut request: Request) -> Result<Res
     cluster.send(request).await
 }
 
-/// Opens and locks the first name file that no other process is using.
+/// Opens and locks a file for storing a client name. Picks the first such file that no other process has locked.
 fn lock_free_file() -> Option<File> {
     let dir = match std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute()) {
         Some(dir) => dir,

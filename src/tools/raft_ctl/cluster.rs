@@ -82,7 +82,7 @@ impl Cluster {
             match self.send_to_node(node, &request, share).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
-                // A node that was tried earlier may have applied the write, so report the outcome as unknown.
+                // This node rejected the idempotency key, but an earlier attempt may have applied the write. Report the outcome as unknown.
                 Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
                 Ok(answer) => return Ok(answer),
                 Err(error @ ClientError::Connect { .. }) => {

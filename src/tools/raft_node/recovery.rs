@@ -56,8 +56,8 @@ impl Args {
         Ok((log, machine, known))
     }
 
-    /// Checks that each `--peer` node is a cluster member. If not, that node was probably left out when the cluster was created, which is
-    /// an error. If the membership has changed since the cluster was created, only a warning is logged.
+    /// Checks that each `--peer` node is a cluster member. A non-member is an error if the cluster still has its original members, because
+    /// that node was probably left out when the cluster was created. If the membership has changed, a non-member causes only a warning.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
             let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);

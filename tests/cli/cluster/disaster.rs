@@ -1,4 +1,4 @@
-//! Tests recovery from a single Raft node after the majority is permanently lost.
+//! Tests how a Raft cluster is rebuilt from one surviving node after the majority is permanently lost.
 
 use std::collections::BTreeMap;
 use std::fs;

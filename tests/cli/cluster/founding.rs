@@ -6,7 +6,7 @@ use crate::common::cluster::{Cluster, assert_no_leader, status, wait_for_health}
 use crate::common::http::set_body;
 use crate::common::{TestNode, eventually, raft_ctl, run};
 
-/// If the two wiped nodes created a new cluster, the acknowledged writes on the third node would be lost.
+/// Two of three nodes lose their data. They must not create a new cluster, or the acknowledged writes on the third node would be lost.
 #[test]
 fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
     for survivor_is_late in [false, true] {
@@ -111,7 +111,7 @@ fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     assert_no_leader(&cluster, &[0, 1, 2]);
 }
 
-/// A wiped node that was rejected has stored no member list, so it can be restarted with `--join`.
+/// A wiped node stores no member list while its peers reject it. It can therefore be restarted with `--join` on the same directory.
 #[test]
 fn wiped_node_can_rejoin_as_new_member() {
     let mut cluster = Cluster::of_three();

@@ -85,7 +85,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     replicas.partition(&[&[1, 2], &[0], &[0]]);
     replicas.put(0, "lost", "2");
     let second = replicas.leader_among(&[1, 2]);
-    replicas.put(second, "kept", "3"); // without this write, the new leader would hand the leadership back to node 0
+    replicas.put(second, "kept", "3"); // gives the new leader a write that node 0 lacks, or node 0 would become the leader again
     // A file in place of the `rejected` directory makes saving fail, as a full disk would.
     let rejected = replicas.data_dir(0).join("rejected");
     fs::write(&rejected, "in the way").unwrap();
@@ -98,7 +98,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     assert!(health.text().contains("rolls back nothing"), "{health:?}");
     assert_eq!(replicas.get(0, "/key/lost").expect(200).json()["value"], 2);
     replicas.node(0).process.out.event("not_saved");
-    // The write that could not be saved to a file must also survive a crash.
+    // Remove the obstacle and crash the node. After the restart, it must still save the write `lost` to a file and roll it back.
     fs::remove_file(&rejected).unwrap();
     replicas.kill(0);
     replicas.start(0);
@@ -110,11 +110,12 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     assert_eq!(replicas.get(0, "/health").expect(200).json()["status"], "ok");
 }
 
-/// With `--rule vote` and `--min-replicas 1`, the lag timeout limits how many writes a failover can lose.
+/// With `--rule vote` and `--min-replicas 1`, a partitioned leader stops acknowledging writes after `--lag-timeout`. This limits how many
+/// writes a failover can lose.
 #[test]
 fn partitioned_leader_rejects_writes_after_lag_timeout() {
     let lag = Duration::from_millis(400);
-    // Retry, because a busy machine may delay the leader in a single run.
+    // On a busy machine, the leader may stop too late in any one attempt, so repeat the measurement until it passes.
     eventually("a leader that stops in time", || {
         let last = time_until_last_acknowledged_write();
         if last <= 2 * lag { Ok(()) } else { Err(format!("acknowledged {last:?} after the cut")) }
@@ -131,7 +132,7 @@ fn time_until_last_acknowledged_write() -> Duration {
     let of_first = [first];
     let mut cut = [&of_first[..]; 3];
     cut[first] = &others;
-    // Measure from the start of the partition, because the leader's last contact with a follower cannot be later than that.
+    // Start the clock once the partition is in place. The leader's last contact with a follower cannot be later than that.
     replicas.partition(&cut);
     let start = Instant::now();
     let (mut acknowledged, mut last) = (BTreeSet::new(), Duration::ZERO);
@@ -165,7 +166,7 @@ fn followers_keep_their_data_if_leader_is_wiped() {
     restart_with_a_wiped_leader(|_| {});
 }
 
-/// A follower that is killed soon after the first write has the data, but not yet the id of the cluster.
+/// Simulates a follower that was killed soon after the cluster's first write. It has stored the data, but not yet the cluster id.
 #[test]
 fn follower_without_cluster_id_keeps_data_if_leader_is_wiped() {
     restart_with_a_wiped_leader(|replicas| drop(fs::remove_file(replicas.data_dir(1).join("cluster.json"))));
@@ -202,8 +203,8 @@ fn restart_with_a_wiped_leader(while_down: impl FnOnce(&Replicas)) {
     }
 }
 
-/// The write is stored but not acknowledged, like a cancelled synchronous commit in PostgreSQL. Reads do not return the write until enough
-/// replicas have it.
+/// A write that reaches too few replicas in time is stored but not acknowledged, like a cancelled synchronous commit in PostgreSQL. Reads
+/// do not return the write until enough replicas have it.
 #[test]
 fn write_stays_invisible_until_enough_replicas_have_it() {
     let replicas = Replicas::of_three(&["--replication", "semi-sync", "--min-replicas", "2", "--cut"]);

@@ -38,7 +38,7 @@ fn node_responds_from_address_that_received_query() {
     }
 }
 
-/// The limit is needed even on a LAN, because libtorrent bans an address that sends 50 datagrams within ten seconds.
+/// Queries must be rate-limited even on a LAN, because libtorrent bans an address that sends 50 datagrams within ten seconds.
 #[test]
 fn queries_to_third_party_nodes_are_rate_limited() {
     let ((sender, times), mut items) = (mpsc::channel(), Vec::new());

@@ -182,7 +182,7 @@ fn two_pools_cannot_share_job_log() {
     let (mut process, mut stdin) = Process::start_with_stdin(command);
     stdin.write_all(b"a\n").unwrap();
     drop(stdin);
-    pids(&dir.path().join("pids"), 1); // wait for the job, because the log file exists before the pool locks it
+    pids(&dir.path().join("pids"), 1); // wait for the job to start, which proves that the pool has locked the log file
     let second = run_pool_in(dir.path(), "a\n", &["--joblog", "log", "--resume", "--", "true"]).expect(6);
     second.expect_stderr(&["in use by another worker-pool"]);
     open_gate(&dir.path().join("gate"));
@@ -221,7 +221,7 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     assert_eq!(run(parallel(&with(&["1"]))).expect(0).stdout, "did 1 a b\ndid 1 c\n");
     let ours = [&["-j1", "--joblog", "log", "--resume"], &with(&["1", "2"])[..]].concat();
     assert_eq!(run_pool_in(dir.path(), "", &ours).expect(0).stdout, "did 2 a b\ndid 2 c\n");
-    // GNU parallel identifies finished jobs only by their sequence numbers.
+    // Let GNU parallel resume a log from `worker-pool`. It skips jobs by sequence number, even if their arguments differ.
     fs::remove_file(dir.path().join("log")).unwrap();
     let ours = [&["-j1", "--joblog", "log"], &with(&["1"])[..]].concat();
     run_pool_in(dir.path(), "", &ours).expect(0);
@@ -255,7 +255,7 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     }
 }
 
-/// The test uses a job log as commit 7e886a0 wrote it.
+/// The job log in this test has the format that `worker-pool` wrote at commit 7e886a0.
 #[test]
 fn job_log_from_older_release_can_be_resumed() {
     let dir = tempfile::tempdir().unwrap();

@@ -9,14 +9,15 @@ use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Maximum backoff for a leader that keeps stepping down for a higher-ranked node which then fails to win the election.
+/// Upper limit on the backoff between two times that a leader steps down for a higher-ranked node. The backoff grows if that node keeps
+/// failing to win the election.
 const MAX_YIELD_BACKOFF: Duration = Duration::from_mins(5);
 
 impl Bully {
-    /// Starts the node and schedules its first election (the paper's procedure Recovery).
+    /// Starts the node and schedules its first election (procedure Recovery in Garcia-Molina 1982).
     ///
     /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout instead if `sticky` is
-    /// set, or if it voted before the restart. That vote may still support a leader's lease.
+    /// set. It also does so if it voted before the restart, because a leader's lease may still depend on that vote.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let may_back_lease = self.config.quorum && self.vote.is_some();
         if may_back_lease && !mutant!("bully_promises_right_after_a_restart") {
@@ -42,7 +43,7 @@ impl Bully {
                 self.schedule_election(now, reason, out);
             }
             Role::Candidate { pending, .. } if !pending.is_empty() => {
-                pending.clear(); // peers that did not respond in time count as down (the paper's assumption 8)
+                pending.clear(); // peers that did not respond in time count as down (assumption 8 in Garcia-Molina 1982)
                 self.advance_election(now, out);
                 if let Role::Candidate { reason, .. } = self.role {
                     self.start_election(now, reason, out);
@@ -74,8 +75,8 @@ impl Bully {
         out.set_timer(Timer::Silence, rest..=rest + self.config.margin());
     }
 
-    /// Sends `Election` to all higher-ranked peers (first part of the paper's procedure Election). The node does not wait for peers that
-    /// have already timed out. In quorum mode, the message also goes to all other peers as a pre-vote.
+    /// Sends `Election` to all higher-ranked peers (first part of procedure Election in Garcia-Molina 1982). The node does not wait for
+    /// peers that have already timed out. In quorum mode, the message also goes to all other peers as a pre-vote.
     pub(super) fn start_election(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if !matches!(self.role, Role::Candidate { .. } | Role::AwaitingVotes { .. }) {
             self.counters.elections += 1;
@@ -133,11 +134,11 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader should step down for a higher-ranked node. Stepping down stops the leader's child process, and the other
-    /// node may still lose the election. In quorum mode, the leader therefore steps down with exponential backoff.
+    /// Returns true if this leader should step down so that a higher-ranked node can take over. In quorum mode, that node may then lose the
+    /// election, and the leader has stopped its child process for nothing. Repeated step-downs therefore use exponential backoff.
     fn decide_to_yield(&mut self, now: Time) -> bool {
         let backoff = match self.yield_backoff {
-            _ if !self.config.quorum => return true, // without quorum mode, the higher-ranked node becomes the leader anyway
+            _ if !self.config.quorum => return true, // the higher-ranked node needs no votes in this mode, so it cannot lose
             Some((at, backoff)) if now.since(at) < backoff => return false,
             Some((_, backoff)) => Duration::min(2 * backoff, MAX_YIELD_BACKOFF),
             None => 2 * self.config.timeout,

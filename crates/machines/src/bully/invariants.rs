@@ -41,7 +41,7 @@ pub(super) fn check_local(node: &Bully) {
 }
 
 /// Checks that no term has two leaders. This always holds in quorum mode. In classic mode, it holds only if no message is lost or late and
-/// no node pauses (the paper's assumptions 8 and 9).
+/// no node pauses (assumptions 8 and 9 in Garcia-Molina 1982).
 pub fn one_leader_a_term<'a>(nodes: impl IntoIterator<Item = &'a Bully>) -> Result<(), String> {
     let leads = |node: &&Bully| node.role() == RoleName::Leader;
     let mut leaders: Vec<(Term, Id)> =

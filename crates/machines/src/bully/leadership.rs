@@ -37,7 +37,7 @@ impl Bully {
         }
     }
 
-    /// Sends heartbeats to all peers, and marks timed-out peers as down (the paper's procedure Check).
+    /// Sends heartbeats to all peers, and marks timed-out peers as down (procedure Check in Garcia-Molina 1982).
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.broadcast(self.heartbeat_body(now), out);
@@ -142,10 +142,10 @@ impl Bully {
             return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
         if !self.awaited_peers.is_empty() {
-            return self.follow(from, term, reason, out); // do not acknowledge, because this node may have lost earlier votes
+            return self.follow(from, term, reason, out); // do not acknowledge: the disk was empty at start, so past votes may be lost
         }
         if term > self.term() {
-            self.record_vote(Promise { term, to: from }, out); // persists the term across restarts; the leader needs no more votes
+            self.record_vote(Promise { term, to: from }, out); // only to persist the new term; the leader is already elected
         }
         self.block_votes(now);
         self.follow(from, term, reason, out);
@@ -193,8 +193,8 @@ impl Bully {
         }
     }
 
-    /// Gives up the leadership. The node waits for its child process to exit before it votes or notifies its peers. In classic mode, the
-    /// node skips this wait if another leader has already replaced it.
+    /// Gives up the leadership. Normally, the node then waits for its child process to exit, and only afterwards votes or notifies its
+    /// peers. The exception is a node in classic mode that another leader has already replaced: it does not wait.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if mutant!("bully_no_step_down") && reason == Reason::LostQuorum {
             return;
@@ -211,7 +211,7 @@ impl Bully {
         }
     }
 
-    /// Notifies all peers that this former leader's child process has exited, so that they can start an election at once.
+    /// Handles the exit of the child process after this node has stepped down. Notifies all peers, so that they can start an election.
     pub(super) fn on_ended(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leaving { reason, .. } = self.role {
             self.no_vote_until = now;

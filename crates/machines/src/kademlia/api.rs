@@ -54,7 +54,7 @@ pub enum Search {
         /// exist.
         first: bool,
     },
-    /// Finds the nodes that should store an item, but not the item itself. Needs fewer queries than [`Search::Item`] for a new item.
+    /// Finds the nodes that should store an item, without fetching it. For a new item, this needs fewer queries than [`Search::Item`].
     Places {
         target: Id,
         /// Number of nodes to find, from 1 to 24.
@@ -136,7 +136,7 @@ pub enum Event {
         /// Number of nodes in the routing table.
         nodes: usize,
     },
-    /// The routing table of a network is empty. The application should provide bootstrap addresses.
+    /// The routing table for this address family is empty. The application should provide bootstrap addresses.
     Alone {
         family: Family,
     },
@@ -208,8 +208,8 @@ pub struct Hop {
     pub has: bool,
 }
 
-/// Returns a lower bound for the number of distinct nodes among these contacts. One node may appear with unrelated ids for IPv4 and IPv6,
-/// so only the address family with more contacts is counted.
+/// Returns a lower bound for the number of distinct nodes among these contacts. One node may have unrelated ids for IPv4 and IPv6. To avoid
+/// counting it twice, this function counts IPv4 and IPv6 contacts separately and returns the larger count.
 pub fn count_nodes(contacts: impl IntoIterator<Item = Contact>) -> usize {
     let nodes: BTreeSet<_> = contacts.into_iter().map(|contact| (contact.at.family(), contact.id)).collect();
     let v4 = nodes.iter().filter(|(family, _)| *family == Family::V4).count();

@@ -11,7 +11,7 @@ use super::endpoint::{Endpoint, Family};
 use super::id::{Distance, Id};
 use crate::protocol::Time;
 
-/// A peer expires unless it announces itself again within this time. Other programs announce every 15 to 30 minutes.
+/// A peer expires unless it announces itself again within this time. BitTorrent clients announce every 15 to 30 minutes.
 const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);
 /// Maximum number of peers of one torrent at one IP address. Several users may share an address.
 const MAX_PORTS_PER_ADDRESS: usize = 16;

@@ -55,8 +55,8 @@ impl Kademlia {
         while let Some(transaction) = self.pace.first(to) {
             let pending = self.queries[&transaction];
             let method = self.method(now, &pending);
-            // Skip queries to a node that is known to be dead. Many searches may be queued behind that node's rate limit, and the last of
-            // them would time out while waiting.
+            // Do not send a search's query to a node that is known to be dead. Queries to one node are rate-limited, so with many searches
+            // queued for that node, the last searches would time out in the queue.
             let is_dead =
                 matches!(pending.purpose, Purpose::Search { .. }) && self.unresponsive.contains(now, pending.to);
             if method.is_some() && !is_dead && !self.pace.try_charge(now, to) {
@@ -93,8 +93,8 @@ impl Kademlia {
         }
     }
 
-    /// Cleans up after a query that will get no response. Only pings and item copies need this, because searches and store requests end at
-    /// their own deadlines.
+    /// Cleans up after a query that will get no response. This matters only for pings and for queries that copy a stored item to another
+    /// node. Searches and store requests need no clean-up, because they end at their own deadlines.
     fn abandon(&mut self, pending: &PendingQuery) {
         self.newcomers.on_end(pending.to);
         if let Purpose::Offer { target, is_put, .. } = pending.purpose
@@ -114,7 +114,7 @@ impl Kademlia {
         out: &mut Effects<Self>,
     ) {
         let pending = PendingQuery { sent_at: now, state: State::Sent, ..pending };
-        // Most queries need only the nodes of their own network (BEP 32).
+        // IPv4 and IPv6 form separate DHTs (BEP 32). Most queries need only nodes of the address family over which they are sent.
         let wants_both = match pending.purpose {
             Purpose::Search { wants_both, .. } => wants_both,
             Purpose::Refresh(_) => self.networks.len() > 1,
@@ -127,7 +127,7 @@ impl Kademlia {
         self.deadlines.set(now, now + self.query_timeout(&pending), out);
     }
 
-    /// Returns when a sent query times out, or when a timed-out query is dropped.
+    /// Returns the next deadline of a query. A sent query times out at this time, and a query that has already timed out is dropped.
     fn query_deadline(&self, pending: &PendingQuery) -> Option<Time> {
         match pending.state {
             State::Queued => None,
@@ -199,8 +199,8 @@ impl Kademlia {
         }
     }
 
-    /// Counts a timed-out query against the node in the routing table. After a `get` or `put`, pings the node instead, because some live
-    /// nodes ignore these queries.
+    /// Handles a query's timeout by recording a failure for the queried node in the routing table. If the query was a `get` or `put`, pings
+    /// the node instead, because some live nodes ignore these queries.
     fn suspect(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         let Some((id, network)) = pending.id.zip(self.networks.get_mut(&pending.to.family())) else { return };
         let contact = Contact { id, at: pending.to };

@@ -1,7 +1,8 @@
 //! A view is a frozen image of the replicated state. It is read one chunk at a time while writes continue.
 //!
-//! Opening a view copies only the sessions and the newest batch of evicted client names. Keys are copied on write: before a key changes,
-//! its old value is saved in every view that has not yet read this key. A view therefore never holds more than the original state.
+//! Opening a view copies only the client sessions and the newest batch of names of evicted clients. Keys are copied on write: before a key
+//! changes, its old value is saved in each view whose reader has not reached this key yet. A view therefore never holds more data than the
+//! state had when the view was opened.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -21,10 +22,11 @@ pub struct ViewId(pub u64);
 
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// Unread chunks that precede the keys. They hold the header, the client sessions and the names of evicted clients.
+    /// The first chunks of the view, until the reader takes them. They hold the header, client sessions and names of evicted clients.
     head: VecDeque<Bytes>,
     cursor: Cursor,
-    /// Old values of the unread keys that changed after the view was opened. `None` means that the key did not exist.
+    /// Original values of the keys that changed after the view was opened, but before its reader reached them. `None` means that the key
+    /// did not exist.
     old_values: BTreeMap<Bytes, Option<Versioned>>,
 }
 
@@ -66,7 +68,7 @@ impl View {
         Self { head, cursor: Cursor::Start, old_values: BTreeMap::new() }
     }
 
-    /// Saves the value of `key` if the view has not read this key yet. Must be called before the key changes in `store`.
+    /// Saves the value of `key` if the view's reader has not reached this key yet. Must be called before the key changes in `store`.
     pub(super) fn save_old_value(&mut self, key: &[u8], store: &Store) {
         let is_ahead = match &self.cursor {
             Cursor::Start => true,

@@ -40,7 +40,7 @@ pub struct CatchingUp {
 pub enum Flow {
     /// The leader does not know where the logs match, so it sends one append at a time until the follower accepts one.
     Probe {
-        /// True while an `Append` message is in flight. If it is lost, the next heartbeat checks the follower's log instead.
+        /// True while an `Append` message is in flight. If the message is lost, the next heartbeat serves as the probe.
         awaiting: bool,
     },
     /// The logs match, so the leader sends several appends without waiting for responses.

@@ -47,7 +47,8 @@ impl Raft {
         }
     }
 
-    /// Sends all pending proposals and reads in one append per follower. Proposals stay queued during a leadership transfer.
+    /// Sends each follower one append that carries the queued proposals and confirms the leadership for pending reads. Proposals stay
+    /// queued during a leadership transfer.
     pub(super) fn replicate_batch(&mut self, now: Time, out: &mut Effects<Self>) {
         let new_round = self.open_read_round();
         let held_back = self.should_delay_batch(now, out);
@@ -78,7 +79,7 @@ impl Raft {
         for (ticket, position) in tickets {
             out.emit(Event::Proposed { ticket, position });
         }
-        self.advance_commit(out); // Must come after the `Proposed` events, because a single voter commits immediately.
+        self.advance_commit(out); // With a single voter, this commits at once, so the `Proposed` events must be emitted first.
         self.confirm_reads(out); // With a single voter, no response will arrive to confirm the reads.
     }
 
@@ -126,8 +127,9 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         while progress.next_index <= self.log.last().index && !matches!(progress.flow, Flow::Snapshot(_)) {
-            // The check for a needed snapshot must come before the check of the in-flight limits. After compaction, lost `Append` messages
-            // cannot be resent, so they would count as in flight for ever.
+            // A follower that needs compacted entries must get a snapshot, even if the limit on appends in flight is reached. Lost appends
+            // cannot be resent after compaction, so they would count as in flight for ever. The deliberate bug below checks the limit
+            // first.
             if mutant!("full_window_stays_full") && progress.room(self.config.window).is_none() {
                 return;
             }
@@ -151,8 +153,8 @@ impl Raft {
         // If the previous entry is compacted, use `Position::ORIGIN`. It matches every log, so the follower simply acknowledges.
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
-        // The `Append` is sent only after pending disk writes, because its commit index may cover entries that are not durable yet. Until
-        // then, send a plain heartbeat. A single voter must not do so, because its term may not be durable yet.
+        // The `Append` below waits for pending disk writes, because its commit index may cover entries that are not durable yet. So also
+        // send a `Heartbeat`, which does not wait. A leader that is the only voter must not send one, because its term may not be durable.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -171,8 +173,8 @@ impl Raft {
             progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
             responsive.extend(is_responsive.then_some(*peer));
         }
-        // Step down if this node's disk has stalled and the other nodes can form a majority. Their disks may have stalled too, but this
-        // node cannot find that out, because it cannot send entries.
+        // A leader whose disk has stalled steps down if the other responsive nodes form a majority. It does so even though their disks may
+        // have stalled too. It could detect that only by sending entries, which its own stalled disk prevents.
         let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -321,7 +323,8 @@ impl Raft {
                 }
                 self.persist_append(new, out);
             }
-            // Do not commit beyond this append, because later entries may differ from the leader's (Figure 2, AppendEntries RPC 5).
+            // Commit only up to the last entry of this append. Later entries in this node's log may differ from the leader's (Raft, Figure
+            // 2, AppendEntries RPC 5).
             let commit_limit = if mutant!("commit_beyond_append") { self.log.last().index } else { matched };
             self.commit_through(commit.min(commit_limit), out);
             AppendOutcome::Matched(matched)
@@ -332,8 +335,8 @@ impl Raft {
             );
             self.conflict_at(prev)
         };
-        // The `Appended` response waits for pending disk writes, so also send an immediate `HeartbeatReply`. This is safe even if the
-        // leader's term is not on this node's disk yet, because the nodes that elected the leader have persisted it.
+        // A heartbeat gets two responses: `Appended` waits for pending disk writes, and `HeartbeatReply` does not. This node may thus reply
+        // before it has persisted the leader's term. That is safe, because the nodes that elected the leader have persisted the term.
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }

@@ -96,7 +96,8 @@ impl RaftKv {
             should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
                 Payload::Noop => {
-                    // A new leader learns whether the cluster is initialised when it applies its no-op, as all older entries come first.
+                    // A new leader appends a no-op. When it applies this no-op, it has applied all older entries, so it can determine
+                    // whether the cluster still needs to be initialised.
                     let is_current_term = entry.position.term == self.raft.hard_state().current_term;
                     init |= is_current_term && self.raft.role() == RoleName::Leader && self.should_init_cluster();
                     None
@@ -105,7 +106,7 @@ impl RaftKv {
                 Payload::Command(bytes) => {
                     let size = bytes.len();
                     // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate
-                    // commands before they propose them, so such a command can only come from a newer netbelt.
+                    // commands before they propose them, so an undecodable command can only come from a newer version of netbelt.
                     let request = SessionRequest::decode(bytes);
                     let request = request.unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
                     let (outcome, change) = self.state.apply(request);
@@ -125,7 +126,7 @@ impl RaftKv {
                 (true, None, Origin::Peer { node, id, term }) => {
                     out.send(node, Message::Forwarded { id, term, result: Forwarding::Done });
                 }
-                // Another leader's entry was committed at this index, so the proposal is definitely lost.
+                // Another leader's entry was committed at the index of this node's proposal, so the proposal can never take effect.
                 (_, _, origin) => self.on_lost(origin, out),
             }
         }

@@ -6,7 +6,7 @@ use super::message::Base;
 use super::types::{Entry, Epoch, Offset, Payload, Position};
 use crate::node_id::NodeId;
 
-/// Number of past epochs (periods of leadership) that the log records. A follower that has missed more gets a full copy of the state.
+/// Number of past epochs (periods of leadership) that the log records. A follower that has missed more epochs needs a full copy.
 pub(super) const REPLICA_HISTORIES: usize = 1024;
 
 /// Consecutive log entries. `base` summarises the earlier entries that were compacted.
@@ -18,7 +18,7 @@ pub struct Log {
     histories: Vec<(Epoch, Offset)>,
     /// Size of the log up to its last entry, including compacted entries.
     bytes: u64,
-    /// The changes of the in-sync set among `entries`, each with its offset.
+    /// Each entry in `entries` that changes the set of in-sync replicas, as its offset and the new set.
     in_sync: VecDeque<(Offset, BTreeSet<NodeId>)>,
 }
 
@@ -42,7 +42,8 @@ impl Log {
         self.entries.back().map_or(self.base.at, |entry| entry.position)
     }
 
-    /// Returns the position of the last client write. A compacted entry is assumed to be a write, unless it is the first entry of a leader.
+    /// Returns the position of the last client write. The kind of a compacted entry is unknown, so every compacted entry counts as a write,
+    /// except the first entry that each leader appended.
     pub fn last_write(&self) -> Position {
         let writes = |entry: &&Entry| matches!(entry.payload, Payload::Write(_));
         if let Some(entry) = self.entries.iter().rev().find(writes) {
@@ -96,7 +97,7 @@ impl Log {
         self.position(position.offset) == Some(position)
     }
 
-    /// Like `contains`, but also returns true for a compacted entry whose epoch is still known.
+    /// Returns true if the entry at `position` is in this log, or was compacted and belongs to an epoch that the log still records.
     pub fn had(&self, position: Position) -> bool {
         if position.offset >= self.base.at.offset {
             return self.contains(position);
@@ -172,7 +173,7 @@ impl Log {
         }
     }
 
-    /// Returns the summary that would replace the entries up to `offset` if they were compacted.
+    /// Returns the `Base` (the summary of compacted entries) that this log would have after compaction up to `offset`.
     pub fn base_at(&self, offset: Offset) -> Base {
         let at = self.position(offset).unwrap_or(self.base.at);
         let mut histories: Vec<_> = self.histories.iter().filter(|(_, first)| *first <= at.offset).copied().collect();

@@ -219,10 +219,10 @@ impl Replica {
             return;
         }
         match common.filter(|at| self.log.contains(*at)) {
-            // Ignore this rejection if the entries were already resent. Every append that was in flight causes a separate rejection.
+            // The follower rejects each append that was in flight separately. Ignore a rejection if the entries were already resent.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
-            // Move the follower's `matched` offset back at most once per resend interval. Otherwise each stale rejection would resend many
-            // entries.
+            // A rejection below the offset that the follower has acknowledged (`matched`) may be stale. Act on at most one such rejection
+            // per resend interval, because each one causes many entries to be resent.
             Some(at)
                 if at.offset < progress.matched
                     && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}

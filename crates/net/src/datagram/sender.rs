@@ -49,7 +49,8 @@ pub struct Sender {
     batch: usize,
     /// Whether to use segmentation offload. Cleared when an attempt fails, because some devices do not support it.
     use_gso: Cell<bool>,
-    /// Whether to send the next datagram on its own. Set after a partly sent batch, to get the error that the kernel did not report.
+    /// True if the last batch was only partly sent. The kernel reports no error in that case, so the next datagram is sent on its own to
+    /// reveal the error.
     send_single: Cell<bool>,
 }
 
@@ -89,8 +90,8 @@ impl Sender {
             };
             set.map_err(setup(&format!("send through {name}")))?;
         }
-        // Enable IP_RECVERR (ip(7)). Without it, the kernel reports only a closed port, and discards late errors such as "host unreachable"
-        // or "no route".
+        // Enable IP_RECVERR (ip(7)). Without it, the only ICMP error that the kernel reports is a closed port. It discards others, such as
+        // "host unreachable" or "no route".
         let keep_errors = match addr {
             SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
             SocketAddr::V6(_) => setsockopt(&socket, sockopt::Ipv6RecvErr, &true),
@@ -155,8 +156,8 @@ impl Sender {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
             sent => sent?,
         };
-        // If a batch fails after its first datagram, the kernel does not report the error. To find the error, the next datagram is sent on
-        // its own and the socket is checked.
+        // The kernel reports no error for a batch that fails after its first datagram. After such a batch, this function sends a single
+        // datagram (`send_single`), and then checks the socket for the error.
         if send_single && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }
@@ -181,7 +182,7 @@ impl Sender {
                 match sendmsg(socket, &slices, &control, flags, self.to.as_ref()) {
                     // ENOBUFS means that a full local queue dropped the datagrams. Count them as sent, as if a router had dropped them.
                     Ok(_) | Err(Errno::ENOBUFS) => return Ok((batch.len(), batch.len())),
-                    // The datagrams are too large for the device, or it has no checksum offload. Fall back to `sendmmsg`.
+                    // Segmentation failed: the datagrams are too large for the device, or it lacks checksum offload. Use `sendmmsg`.
                     Err(Errno::EINVAL | Errno::EIO | Errno::EMSGSIZE | Errno::EOPNOTSUPP) => self.use_gso.set(false),
                     Err(error) => return Err(error.into()),
                 }
@@ -297,7 +298,7 @@ mod tests {
 
     #[tokio::test]
     async fn send_fails_if_destination_port_is_closed() {
-        // This socket reserves the port. It is connected to another address, so the port appears closed to the sender.
+        // Simulate a closed port. This socket occupies the port, but accepts datagrams only from another address.
         let reserved = UdpSocket::bind("127.0.0.1:0").await.unwrap();
         reserved.connect("127.0.0.1:1").await.unwrap();
         let (equal, different) = ([&b"x"[..]; 64], std::array::from_fn::<_, 64, _>(|n| &b"xyz"[..n % 2]));

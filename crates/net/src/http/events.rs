@@ -11,7 +11,7 @@ use super::hangup::StreamSlot;
 use super::reply::{Body, BrokenOff, Refusal, Reply};
 use netbelt_machines::wire::sse;
 
-/// Returns true if the client reconnects to a stream that the server ended with `event: gone`. Browsers do this automatically.
+/// Returns true if this request resumes a stream that the server ended with `event: gone`. Browsers send such requests automatically.
 pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {
     headers.get(sse::LAST_EVENT_ID).is_some_and(|id| id == sse::GONE)
 }

@@ -30,11 +30,11 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;
-/// Number of spare connections that let peers and health checks in when the client limit is reached. At most a quarter of all connections
-/// are spare. When they run out, a new connection replaces the oldest. Even at 10,000 connections per second, each then has a few
-/// milliseconds to send its request.
+/// Number of connection slots that are reserved for peers and health checks, for use when the client limit is reached. At most a quarter of
+/// all slots are reserved. If all reserved slots are in use, a new connection replaces the oldest one. Even at 10,000 new connections per
+/// second, each connection has a few milliseconds to send its request.
 const OVERFLOW_SLOTS: usize = 64;
-/// Time limit for sending the request on a connection that exceeds the client limit.
+/// Time within which a client must send its request, if it connected while the limit on client connections was reached.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
 /// Timeout for the headers of a request, counted from the end of the previous response. It therefore also closes idle connections.
 const HEADER_TIMEOUT: Duration = Duration::from_secs(60);

@@ -19,7 +19,8 @@ pub struct Beacon {
 }
 
 impl Beacon {
-    /// Only the first [`MOST_PEERS`] of `peers` can discover this device. Any further peers must be configured with this device's address.
+    /// Creates a beacon that only the first [`MOST_PEERS`] of `peers` can recognise. The other peers cannot discover this device, so they
+    /// must be configured with its address.
     pub fn new<'a>(key: &SigningKey, peers: impl IntoIterator<Item = &'a VerifyingKey>) -> Self {
         let secret = key.to_scalar_bytes();
         let shared = |peer: &VerifyingKey| {

@@ -17,7 +17,7 @@ use netbelt_machines::wire::envelope::{self, EnvelopeError};
 /// Maximum size of a frame from a peer. The largest message is a Raft append of `MAX_APPEND_BYTES` plus one log entry. An entry holds up to
 /// two values (the new and the expected one). The remaining 256 KiB are for headers.
 const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
-/// Maximum size of a Noise record, and the size of its authentication tag (Noise 34, §3).
+/// Maximum size of an encrypted record, including its authentication tag of `TAG_BYTES` (Noise specification, revision 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
 const TAG_BYTES: usize = 16;
 

@@ -72,7 +72,7 @@ impl Batch {
         (Self { events, signature }, text)
     }
 
-    /// Creates a batch without a signature, which is about 100 times faster. Only [`Batch::verify`] needs the signature.
+    /// Creates a batch without signing it. This is about 100 times faster than signing, and only [`Batch::verify`] needs a signature.
     #[cfg(test)]
     pub(super) fn unsealed(
         author: Author,
@@ -216,8 +216,9 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
     })
 }
 
-/// Decides whether an invalid batch comes from an interrupted write or from corruption. Assumes an interrupted write if the bad line is the
-/// last line or contains zero bytes. After a power failure, unwritten blocks read as zeros, and no data after them was synced.
+/// Decides whether an invalid batch comes from an interrupted write or from corruption. The write counts as interrupted if the invalid line
+/// is the last line of the log, or if it contains zero bytes. Zeros indicate a block that a power failure left unwritten, so no data after
+/// that block was synced.
 fn classify_error(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();

@@ -21,7 +21,8 @@ pub enum Why {
         /// The events that lost the conflict. Their files and links are kept as conflict copies.
         others: Vec<EventId>,
     },
-    /// The path stays a directory because it has children. Holds its latest events, which describe a file, a link or a deletion.
+    /// The path stays a directory because it has children, although its latest events describe a file, a link or a deletion. Holds these
+    /// events.
     HoldsSomething(Vec<EventId>),
     /// The path is a conflict copy of another path.
     Copy {
@@ -40,7 +41,7 @@ pub enum Rule {
     DirectoryFirst,
     /// The newer content wins.
     Newer,
-    /// If the times are equal, the event with the larger id wins.
+    /// If both contents are equally new, the event with the larger id wins.
     LargerId,
 }
 

@@ -121,7 +121,8 @@ fn resolve(
     let mut copies = ConflictCopies::new();
     let is_shown = |number: u32| matches!(shown, Occupant::Event(shown) if records.are_alike(shown, number));
     let digest = |number: u32| copy_name::digest(&records[number].node.as_ref()?.entry);
-    // Treat identical concurrent edits as one edit. Deleting their conflict copy removes them all, even edits that arrive later.
+    // Concurrent edits with identical content share one conflict copy. Once a user has deleted or edited that copy, none of these edits
+    // gets a copy again. This includes identical edits that arrive later.
     let is_resolved = |own: u32| {
         let is_same =
             |other: &u32| *records[own].replaces == *records[*other].replaces && digest(own) == digest(*other);

@@ -30,7 +30,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
                 shared.copies.retired_bytes += bytes;
-                shared.has_to_forget = true; // an earlier `forget` command may require this content to be erased
+                shared.has_to_forget = true; // an earlier `sync-peer forget` may require erasing the content that was just stored
                 stored.push(content);
             }
             Err(error) => {
@@ -172,7 +172,8 @@ fn stop<F: FileSystem>(shared: &mut Shared<F>, why: &str) {
     shared.notices.push_back(Notice::Skipped { path: RelPath::private(COPIES), why: why.to_owned() });
 }
 
-/// Frees space on a full disk by removing the backup copies of unchanged files, except reflinks. Returns true if it removed a copy.
+/// Frees space on a full disk by removing the backup copies of unchanged files. Does nothing if the copies are reflinks, which take no
+/// extra space. Returns true if it removed a copy.
 pub(super) fn free_space<F: FileSystem>(shared: &mut Shared<F>) -> bool {
     let has_removed = shared.copies.uses_space() && remove_unneeded(shared);
     if has_removed {

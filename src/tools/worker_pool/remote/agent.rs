@@ -189,7 +189,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Spawns a command, and retries while the system is out of resources. Fails once no other job has been running for `START_TIMEOUT`.
+    /// Spawns a command, and retries while the system is out of resources. Stops retrying after `START_TIMEOUT` without any running job.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {

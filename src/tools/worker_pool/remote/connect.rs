@@ -89,8 +89,8 @@ impl Connector {
         let interval = number("serveraliveinterval ");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
-        // The remote side must time out one keepalive interval before ssh does, so that its jobs get SIGTERM before they are retried on
-        // another host.
+        // If the connection is lost, the remote jobs must get SIGTERM before the pool retries them on another host. The remote
+        // `worker-pool` must therefore time out one keepalive interval before the local ssh does.
         let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
         Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
     }
@@ -119,7 +119,8 @@ impl Connector {
 
     async fn start_agent(&self) -> Result<Result<(Ssh, NonZeroUsize), Exit>, Failure> {
         let program = self.binary.as_ref().map_or("worker-pool", |binary| &binary.path);
-        // With the trailing `exit`, the remote shell outlives the program and reports a crash as an exit code, which ssh passes on.
+        // Appending `; exit` keeps the remote shell running as the program's parent. If the program crashes, the shell turns the crash into
+        // an exit code, which ssh passes on.
         let mut ssh = self.ssh(&format!("{program} --remote{}", if self.binary.is_some() { "; exit" } else { "" }))?;
         match next_event(&mut ssh).await {
             Ok(Event::Ready { version, processors }) if version == VERSION => {

@@ -13,7 +13,7 @@ use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 pub const PROTOCOL: u32 = 2;
 
 mod tag {
-    //! The first byte of each message that is not a Raft message.
+    //! The first byte of a message identifies its type. These are the values for the types that do not belong to Raft itself.
     pub(super) const FORWARD: u8 = 7;
     pub(super) const FORWARDED: u8 = 8;
     pub(super) const ADMINISTER: u8 = 12;

@@ -33,7 +33,7 @@ impl Chain {
 }
 
 impl Chains {
-    /// Records a durable entry whose predecessor is `before`. Fails if its position is already known with another entry or predecessor.
+    /// Records a durable entry whose predecessor is `before`. Fails if a different entry or predecessor is recorded for the same position.
     pub(super) fn record(&mut self, entry: &Entry, before: Position) -> Result<(), String> {
         let position = entry.position;
         let chain = self.chains.entry(position.epoch).or_insert_with(|| Chain { before, entries: Vec::new() });

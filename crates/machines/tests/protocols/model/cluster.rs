@@ -40,7 +40,7 @@ pub(crate) struct Scope {
     pub(crate) forgets: bool,
     /// If true, a node saves its commit index to disk whenever it saves new entries.
     pub(crate) notes: bool,
-    /// If true, `Effect::Meanwhile` messages, which bypass a busy disk, are delivered. Otherwise they are lost.
+    /// Whether to deliver the messages that a node sends during a pending disk write (`Effect::Meanwhile`). If false, they are lost.
     pub(crate) meanwhile: bool,
     /// Highest term to explore.
     pub(crate) terms: u64,

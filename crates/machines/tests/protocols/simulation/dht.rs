@@ -11,7 +11,7 @@ use netbelt_machines::sim::scenario::{Plan, Scenario};
 
 use super::seeds;
 
-/// Set `NETBELT_SEEDS` to run more seeds. This test runs a quarter of that number, because a simulated DHT has many nodes.
+/// Runs only a quarter of the usual number of seeds, because a simulated DHT has many nodes. `NETBELT_SEEDS` sets the usual number.
 #[test]
 fn every_seed_of_dht_simulation_returns_correct_values() {
     let seeds = seeds().div_ceil(4);

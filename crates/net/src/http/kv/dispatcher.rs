@@ -38,8 +38,8 @@ const WATCH_SLICE: Duration = Duration::from_micros(500);
 const WATCH_SHARE: u32 = 8;
 /// Maximum time that a node may spend on sending events in one burst after an idle period. This is enough for a few hundred batches.
 const WATCH_BURST: Duration = Duration::from_millis(5);
-/// Upper limit on the deficit in the time budget for sending events. A larger deficit arises only if the process was suspended, and would
-/// pause sending for too long.
+/// Maximum amount by which the time budget for sending events can be overdrawn. Only a suspension of the process causes a larger deficit.
+/// Without this limit, sending would then pause for too long.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
 /// Interval at which a node checks whether watchers with a full channel can accept more events.
 const WATCH_PAUSE: Duration = Duration::from_millis(20);
@@ -97,7 +97,7 @@ pub(super) async fn run<P: Protocol + 'static>(
             dispatcher = returned;
             spent.add(took);
         }
-        // The connection tasks were woken first, so they have already added their sending time to `spent`.
+        // `spent` already includes the time that the watchers' connection tasks took to send, because they were woken before this task.
         if let Some(pause) = budget.charge(spent.take(), clock.read()) {
             sleep(pause).await;
         }
@@ -111,7 +111,8 @@ struct Dispatcher {
     /// Watcher ids by prefix.
     groups: BTreeMap<Bytes, BTreeSet<u64>>,
     next_id: u64,
-    /// Store version up to which changes have been checked against the watchers' prefixes. Idle watchers have all their changes up to it.
+    /// Store version up to which changes have been checked against the watchers' prefixes. A watcher that is not queued has been sent all
+    /// matching changes up to this version.
     scanned_version: u64,
     /// Round-robin queue of the watchers that may have changes to receive.
     ready: VecDeque<u64>,
@@ -230,7 +231,7 @@ impl Dispatcher {
             keys
         });
         if new.is_err() {
-            self.scanned_version = through; // the changes are no longer stored; queue every watcher, in case it missed any
+            self.scanned_version = through; // the unscanned changes were discarded, so any watcher may have missed one: queue them all
         }
         for (prefix, group) in &self.groups {
             let is_theirs = new.as_ref().map_or(true, |keys| {
@@ -291,7 +292,7 @@ impl Dispatcher {
                 }
                 Err(gone) if watcher.cursor.value_offset == 0 => (gone_event(gone), Next::Remove),
                 Err(_) => {
-                    watcher.abort.cancel(); // abort, because an error event cannot be sent in the middle of another event
+                    watcher.abort.cancel(); // an event is only partly sent, so an error event cannot follow; abort the connection instead
                     return Next::Remove;
                 }
             };
@@ -302,7 +303,7 @@ impl Dispatcher {
 }
 
 impl Entry {
-    /// Marks the watcher as queued, and advances its cursor to at least `version`.
+    /// Marks the watcher as queued. If the watcher's position in the change stream is before `version`, moves it there.
     fn queue(&mut self, version: u64) {
         self.is_queued = true;
         self.watcher.cursor = self.watcher.cursor.max(Cursor::after(version));
@@ -325,8 +326,8 @@ fn keep_alive(at: Cursor) -> Bytes {
     out.freeze()
 }
 
-/// Encodes the final event for a watcher that needs changes which are no longer stored. If a browser reconnects anyway, it sends this
-/// event's id, `gone`, so the server can stop it.
+/// Encodes the `gone` event, which ends a stream whose next changes are no longer stored. The event's id is also `gone`. A browser
+/// reconnects automatically and sends this id, so the server can recognise the browser and stop it from reconnecting again.
 fn gone_event(gone: Gone) -> Bytes {
     #[derive(Serialize)]
     struct Data {

@@ -6,7 +6,7 @@
 //!
 //! - The paths that the engine is about to change, so that a restarted engine does not mistake the result for a user's change.
 //! - Each file that is about to be renamed to its final path, because the user may replace that file before it is indexed.
-//! - The number of events that the index includes. Later local events describe changes that are already on the disk.
+//! - The number of logged events that the index includes. The disk already has the changes of any later event from this device.
 
 mod record;
 
@@ -122,7 +122,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // the rename never happened, so drop its record before it misleads a later start
+                index.len = last_frame; // drop the record of a rename that never happened, or a later start could assume that it did
             }
         }
         if index.len == 0 {
@@ -130,7 +130,7 @@ impl<F: FileSystem> Index<F> {
             disk.write_at(&index.file, MAGIC, 0)?;
             index.len = MAGIC.len() as u64;
         }
-        // Remove the `END` frame, so that a later crash is not mistaken for a clean shutdown.
+        // Remove the marker of a clean shutdown (`END`) from the file, so that a later crash is not mistaken for a clean shutdown.
         disk.set_len(&index.file, index.len)?;
         disk.sync(&index.file)?;
         Ok(index)
@@ -194,13 +194,13 @@ impl<F: FileSystem> Index<F> {
         self.git_objects = self.contents.iter().filter(|(_, path)| git_dir_of_object(path).is_some()).count();
     }
 
-    /// Marks all entries as unflushed. A scan then downloads missing files again instead of treating them as deleted.
+    /// Marks all entries as possibly not durable. A scan then downloads a missing file again, instead of treating it as deleted.
     pub(super) fn mark_all_unflushed(&mut self) {
         self.paths.values_mut().for_each(|known| known.is_unflushed = true);
     }
 
-    /// Returns true if the directory was copied or restored from a backup since the index was written. In that case, missing files do not
-    /// count as deleted by the user.
+    /// Returns true if the synchronised directory was copied or restored from a backup since the index was written. A file that is missing
+    /// from such a directory must not be treated as a deletion by the user.
     pub(super) fn was_copied(&self) -> bool {
         self.recorded_log_inode.is_some_and(|inode| inode != self.log_inode)
     }
@@ -225,7 +225,7 @@ impl<F: FileSystem> Index<F> {
         self.contents.len()
     }
 
-    /// Returns the number of files that count towards a mass deletion. Git objects are excluded, because git packs them automatically.
+    /// Returns the number of indexed files, for detecting mass deletions. Excludes git objects, which git packs and deletes automatically.
     pub(super) fn user_files(&self) -> usize {
         self.files() - self.git_objects
     }
@@ -246,7 +246,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Records that the engine has replaced or deleted the file `was` at this path.
     pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &IndexEntry) {
-        // Find the event that wrote this file. Match by content, because the candidates in `base` may include a deletion.
+        // Find the event that wrote this file. `base` lists the candidates, but one of them may be a deletion, so compare the contents.
         let has_content = |event: &&EventId| {
             history
                 .get(event)
@@ -279,7 +279,7 @@ impl<F: FileSystem> Index<F> {
         std::mem::take(&mut self.replaced)
     }
 
-    /// Adds `contents` to the list of replaced file contents, except those that an indexed file still has.
+    /// Records `contents` as replaced. Skips each content that some indexed file still has.
     pub(super) fn add_replaced(&mut self, contents: &BTreeSet<ContentId>) {
         let is_replaced = |content: &ContentId| self.with_content(*content).next().is_none();
         let replaced: Vec<_> = contents.iter().copied().filter(is_replaced).collect();
@@ -325,8 +325,8 @@ impl<F: FileSystem> Index<F> {
         Some(known)
     }
 
-    /// Marks entries as flushed. To limit memory use, stops after `FRAME_BYTES` of records and returns false. The caller must then save the
-    /// index and call again.
+    /// Marks entries as flushed to disk, and returns true when it is done. To limit memory use, returns false as soon as it has queued
+    /// `FRAME_BYTES` of index records. The caller must then save the index and call this function again.
     pub(super) fn mark_some_flushed(&mut self) -> bool {
         let limit = self.unsaved.len() + FRAME_BYTES;
         let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
@@ -361,13 +361,15 @@ impl<F: FileSystem> Index<F> {
         let written = self.append(disk, indexed_events, false);
         self.unfinished.retain(|path| !paths.contains(path));
         written?;
-        // Queue the current entries of these paths for the next save. The entries are still valid if the planned change does not happen.
+        // The index file marks these paths as being changed. Queue their current entries, so that the next save clears the marks. These
+        // entries stay correct if the planned change does not happen.
         paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
         Ok(())
     }
 
     /// Records in the index file that an entry is about to be renamed to `path`. After a crash, this record shows which version the user
-    /// could have seen. Writes only this record, because other unsaved records would override those from `begin_install`.
+    /// could have seen. Other unsaved records are not written yet, because they would clear the marks with which `begin_install` has
+    /// flagged paths as being changed.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.

@@ -55,7 +55,8 @@ fn recovery_detects_every_flipped_bit() {
             assert_eq!(cut.expect(&context).offset, offset as u64, "{context}");
             continue;
         }
-        // The error must point to the damaged frame, the start of the unused space, or a field of the segment header.
+        // The reported offset depends on where the flipped bit is: the start of its frame, the start of the segment's unused space, or a
+        // field of the segment header.
         let (named, offset) = error_position(&small.dir, small.options).expect(&context);
         let in_segment = |place: &&BatchPosition| place.segment == segment;
         let blamed =
@@ -154,7 +155,8 @@ fn forged_frame_is_ignored_if_its_salt_is_wrong() {
     for (salt, forged) in [(SALT, true), (SALT + 1, false)] {
         let root = tempfile::tempdir().unwrap();
         let (dir, model) = (root.path().join("log"), root.path().join("model"));
-        // Take a valid frame from a second log. Checksums cover the frame's offset, so the real log must embed it at the same offset.
+        // Forge a frame by copying it from a second log, and embed it in a record of the log under test. A frame's checksum covers its
+        // offset, so the copy must have the same offset in both logs.
         let places = write_log(&model, Options { salt, ..options(1024) }, &sample(2, 1, 48));
         let image = fs::read(segment::path(&model, 1)).unwrap()[places[1].start..places[1].end].to_vec();
         let first = sample(1, 1, 24);

@@ -30,7 +30,8 @@ pub enum PeerRejected {
         /// This node's cluster id, if known.
         cluster: Option<RandomId>,
     },
-    /// The peer's data directory is a copy or a restored backup: it has no record of the peer's last known start.
+    /// The peer runs on a copy or a backup of its data directory. A data directory records each start of its node, and this directory lacks
+    /// the last start that this node has seen.
     #[error(
         "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
          copy and start the other one; if that is lost, see docs/nodes.md, 'A copy of a data directory'"
@@ -38,7 +39,7 @@ pub enum PeerRejected {
     OtherPast {
         me: String,
         peer: String,
-        /// Sequence number of the start that the peer has no record of.
+        /// Sequence number of the peer's last start that this node has seen. The peer's data directory has no record of it.
         start: u64,
     },
     #[error(
@@ -64,7 +65,7 @@ pub enum Membership {
     Changing,
     /// The command line of every node names all members.
     Fixed,
-    /// The command line names all members, and the nodes can run with or without elections.
+    /// The membership of `replica-node`. As with `Fixed`, the command line of every node names all members.
     Replicated,
 }
 

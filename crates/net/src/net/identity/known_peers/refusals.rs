@@ -14,7 +14,7 @@ pub(super) struct Rejections {
     received: BTreeMap<String, String>,
     /// Messages to peers that this node currently rejects.
     sent: BTreeMap<String, String>,
-    /// Messages to members that were rejected because their data directory is empty.
+    /// The messages in `sent` that reject a member because its data directory is empty.
     emptied: BTreeMap<String, String>,
     /// The last logged reason for disconnecting each peer.
     disconnects: BTreeMap<String, String>,
@@ -43,7 +43,8 @@ impl Rejections {
         &self.sent
     }
 
-    /// Returns one rejection message to report. Prefers a peer's rejection of this node to this node's rejection of a wiped member.
+    /// Returns the message of a peer that rejects this node. If there is none, returns the message with which this node rejects a member
+    /// whose data directory is empty.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.received.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))
