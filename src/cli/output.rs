@@ -21,7 +21,7 @@ pub struct Output {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
     Stdout,
-    /// Used for text results if a child process writes to stdout.
+    /// Text results go to stderr, so that stdout stays free for a child process.
     Stderr,
     /// The results are discarded.
     Nowhere,

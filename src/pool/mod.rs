@@ -158,7 +158,8 @@ impl Pool {
         self.open_at_most(window)
     }
 
-    /// Limits the number of jobs that have started but whose results have not been returned yet. Does not affect the order.
+    /// Limits the number of open jobs. A job is open from its start until the caller reads its result. Does not affect the order of
+    /// results.
     #[must_use]
     pub fn open_at_most(mut self, jobs: NonZeroUsize) -> Self {
         self.window = Some(self.window.map_or(jobs, |window| window.min(jobs)));
@@ -230,7 +231,7 @@ where
     W: Fn(usize, J) -> F + Clone + Send + 'static,
     F: Future<Output = R> + Send + 'static,
 {
-    /// Runs the pool's first thread: starts worker 1, then the other threads, then this thread's remaining workers.
+    /// Runs the pool's first thread. It starts worker 1, then spawns the other threads, and then starts its own remaining workers.
     fn run_first_thread(self, runtime: &Runtime, pool: &Pool) -> ThreadResult {
         let mut workers = JoinSet::new();
         workers.spawn_on(self.context.clone().work(1, self.work.clone()), runtime.handle());
@@ -296,8 +297,8 @@ impl<J, R> WorkerContext<J, R> {
         }
     }
 
-    /// Returns the next job, with a permit to produce one result. Taking the permit before the job prevents a deadlock, because the oldest
-    /// unfinished job then always has a permit.
+    /// Returns the next job, and a permit that counts the job against the limit of unread results. The permit is acquired first. Otherwise
+    /// later jobs could hold all permits while their results wait for an older job that has none, which is a deadlock.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
         let permit = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
@@ -482,7 +483,8 @@ mod tests {
             window in 1_usize..8,
             yields in prop::collection::vec(0_u8..20, 1..8),
         ) {
-            // Counts started jobs with unread results. The count can exceed `window` by one, because it is decremented after the read.
+            // Counts the jobs that have started and whose results the test has not read yet. The count can exceed `window` by one, because
+            // the pool can start another job before the test decrements the count.
             let open = Arc::new(AtomicUsize::new(0));
             let (counter, most) = (Arc::clone(&open), Arc::new(AtomicUsize::new(0)));
             let seen = Arc::clone(&most);

@@ -40,7 +40,7 @@ use super::groups::{Groups, Pause};
 use super::{family, files};
 use crate::defaults::GROUP_PAUSE;
 
-/// Maximum interval between checks whether a process group has exited. The checks back off, because each reads all of `/proc`.
+/// Maximum interval between checks whether a process group has exited. The interval grows, because each check reads all of `/proc`.
 const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
 /// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
 /// job.
@@ -151,8 +151,8 @@ pub const FILES: u64 = 5;
 /// Extra file descriptors needed while a command is spawned: its stdin and the write ends of its two pipes.
 pub const FILES_TO_START: u64 = 3;
 
-/// Spawns `words` (program and arguments) in a new process group, unless the command uses the terminal. The command and its descendants
-/// carry `mark` in their environment.
+/// Spawns `words` (program and arguments). The command gets a new process group, unless it uses the terminal. `mark` is put into its
+/// environment, so that the pool can recognise its descendants.
 ///
 /// # Panics
 /// Panics if `words` is empty.
@@ -224,7 +224,7 @@ pub struct Running {
     mark: String,
     groups: Arc<Groups>,
     pauses: watch::Receiver<Pause>,
-    /// Total time that the pool had spent paused (Ctrl-Z) when `deadline` was last updated.
+    /// The pool's total pause time (Ctrl-Z) at the last update of `deadline`. Any further pause time extends the deadline.
     paused: Duration,
     /// A pidfd that becomes readable when the command exits. `None` after the exit.
     pidfd: Option<AsyncFd<OwnedFd>>,
@@ -299,7 +299,8 @@ impl Running {
                     }
                 }
                 () = at(deadline) => {
-                    // After Ctrl-Z, the deadline must be extended by the time spent paused. Wait until that time has been recorded.
+                    // Time spent paused by Ctrl-Z does not count towards the deadline. If a pause is still in progress, wait for its end,
+                    // so that its length is known.
                     let _ = self.pauses.wait_for(|pause| !pause.now).await;
                     if self.extend_deadline() {
                         continue;
@@ -437,7 +438,8 @@ impl Running {
     }
 
     fn signal(&self, signal: Signal) {
-        // A command that uses the terminal is in the pool's process group, so signal only its PID. `has_family` signals its descendants.
+        // A command that uses the terminal shares the pool's process group, so signalling the group would hit the pool too. Signal only the
+        // command's process in that case. Its descendants are signalled separately, by `has_family`.
         let send = if self.has_terminal { kill_process } else { kill_process_group };
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());

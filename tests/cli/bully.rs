@@ -122,7 +122,7 @@ fn node_rejects_data_directory_that_is_not_its_own() {
     let mut other = bully_elect();
     other.args(["--id", "8", "--quorum", "--data-dir", "7.bully", "--listen", "127.0.0.1:0"]).current_dir(dir.path());
     run(other).expect(6).expect_stderr(&["7", "--data-dir"]);
-    // The directory was created for a different set of nodes. A majority of the old set may not overlap a majority of the new set.
+    // The directory was created for a different set of nodes. The node must reject it, because an old and a new majority might not overlap.
     start(&["--peer", "1=127.0.0.1:1"]).expect(6).expect_stderr(&[
         "belongs to the nodes 7",
         "name 1, 7",
@@ -156,7 +156,7 @@ fn term_increases_after_each_restart_in_quorum_mode() {
 #[test]
 fn configured_initial_term_never_lowers_stored_term() {
     let dir = tempfile::tempdir().unwrap();
-    // Peer 1 never runs, so no election starts: a node without data first needs its peers to confirm that they have none either.
+    // A new node starts no election until all its peers have confirmed that they are new too. Peer 1 never runs, so no election starts.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let start_without_peer = |flags: &[&str]| {

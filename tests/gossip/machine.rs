@@ -40,7 +40,7 @@ pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     record: PhantomData<R>,
 }
 
-/// The data that a node stores on disk. The method `of` returns the record for a new number, or `None` if the node has no disk.
+/// The record in which a node stores its number on disk. `of` creates the record, or returns `None` for a node without a disk.
 pub(crate) trait GossipRecord: Clone + Debug {
     fn of(largest: u64) -> Option<Self>;
 }

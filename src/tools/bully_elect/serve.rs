@@ -236,11 +236,13 @@ impl Args {
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
             .with_membership(Membership::Fixed);
-        // A stored vote proves that the node has been active in the cluster, except for the vote that `--first-term` stores at setup.
+        // A stored vote normally proves that this node has taken part in the cluster. That is not so for a node of a new cluster, because
+        // `--first-term` also stores a vote.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);
         self.check_members(&mut dir, &members, has_begun, newest)?;
-        // Store a vote for the term given by `--first-term`. This node can then be the leader only in higher terms, even after a restart.
+        // Store a vote as if this node had voted in term `--first-term`. It can then be the leader only in higher terms, even after a
+        // restart.
         if Term(self.first_term) > newest {
             let first = Promise { term: Term(self.first_term), to: self.id };
             writer::write_now(&mut log, &first).map_err(|error| disk_failure(&error))?;
@@ -263,7 +265,8 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// Fails if the member list has changed since this node became active, because an old and a new majority might not overlap.
+    /// Fails if the configured members differ from those in the data directory, because an old and a new majority might not overlap. If
+    /// this node has not taken part in the cluster yet, stores the new members instead.
     fn check_members(
         &self,
         dir: &mut DataDir,

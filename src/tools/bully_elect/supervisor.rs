@@ -1,7 +1,7 @@
 //! Starts the user's command when this node becomes the leader, and terminates the command when the leadership ends.
 //!
 //! Without `--quorum`, the election does not wait for the previous leader's command to exit. A new leader therefore delays its own command
-//! by the grace period plus the margin for clock drift.
+//! by the time that the previous command gets to exit (the grace period), plus a margin for clock drift.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -64,7 +64,7 @@ enum EndReason {
     Exited(CommandExit),
     /// The command could not be executed. Contains the OS error number.
     ExecFailed(i32),
-    /// The guard has terminated the command, or the guard has failed.
+    /// The guard process, which watches the command, has failed or has terminated the command because the leader's lease expired.
     Guard(EndedBy),
     /// The node is shutting down.
     Stopped,
@@ -122,8 +122,8 @@ impl Supervisor {
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
                     None if machine.config().quorum => Moment::NEVER, // a cluster of one node
-                    // Without `--quorum`, the election uses no leases. Give the guard a lease anyway, so that it stops the command if this
-                    // node hangs. The peers would elect another leader in that case.
+                    // A separate guard process stops the command when the lease expires. Without `--quorum` the election has no leases, so
+                    // make one up. The guard then stops the command if this node hangs, because the peers would elect another leader.
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));
@@ -344,7 +344,7 @@ async fn interrupted(
     }
 }
 
-/// Waits until the leader's lease for `term` is renewed or lost. This is faster than waiting for election events, which disk writes delay.
+/// Waits until the leader's lease for `term` is renewed or lost. Watches the lease directly, because disk writes delay election events.
 async fn renewed(lease: &mut watch::Receiver<Lease>, term: Term) -> Result<Moment, EndReason> {
     if lease.changed().await.is_err() {
         return Err(EndReason::Stopped);
@@ -373,7 +373,7 @@ fn shell_exit_code(exit: CommandExit) -> u8 {
 mod tests {
     use super::*;
 
-    /// The backoff delay must not count as running time of the command.
+    /// The wait before a restart must not count as running time of the command. Otherwise a long wait would reset the backoff.
     #[test]
     fn restart_delay_doubles_if_command_keeps_exiting() {
         let mut now = Instant::now();

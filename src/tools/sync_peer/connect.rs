@@ -43,8 +43,8 @@ const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// Maximum number of times in a row that a peer may replace its open connection within `SHORT_CONNECTION`. A restarted peer does this once.
-/// If it happens more often, two processes are using the same key.
+/// Limit for detecting two processes that use the same key. Such processes keep replacing each other's connection, whereas a restarted peer
+/// replaces its connection once. Counts consecutive replacements of a connection that is younger than `SHORT_CONNECTION`.
 const MAX_TAKEOVERS: u32 = 3;
 const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// If two processes connect with the same key, the second process is rejected for this time.
@@ -53,7 +53,7 @@ const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 #[derive(Clone, Copy)]
 struct Connection {
     number: u64,
-    /// True if the device with the smaller id opened the connection.
+    /// True if the device with the smaller id opened the connection. If both devices connect at once, this connection is kept.
     is_preferred: bool,
     since: Instant,
     /// Number of times in a row that the peer's connection was replaced within `SHORT_CONNECTION` of being opened.

@@ -57,7 +57,7 @@ pub(super) enum Input {
         message: Message,
         permit: OwnedSemaphorePermit,
     },
-    /// Changes that the file watcher has detected, and the time up to which it has reported all changes.
+    /// Changes that the file watcher has detected, and a time. The watcher has reported every change that happened before that time.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Writable,
@@ -177,7 +177,8 @@ pub(super) fn run(
             Err(RecvTimeoutError::Timeout) => None,
             Err(RecvTimeoutError::Disconnected) => return engine.close(),
         };
-        // Handle inputs in batches, so that the engine can combine their work. Every input that is taken from the channel must be handled.
+        // Handle inputs in batches, so that the engine can combine their work. Limit the batch with `take`, because leaving the loop early
+        // could drop an input that was already removed from the channel.
         for input in first.into_iter().chain(inbox.try_iter().take(if engine.has_enough() { 0 } else { INPUT_BATCH })) {
             match input {
                 Input::Joined { peer, outbox } => {

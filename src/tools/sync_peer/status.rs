@@ -13,9 +13,9 @@ pub(super) struct SyncStatus {
     pub(super) peers: BTreeMap<String, bool>,
     /// Connected peers with which the synchronisation is stuck: no work remains, but some files cannot be synchronised.
     pub(super) blocked: BTreeSet<String>,
-    /// Connected peers whose changes are rejected, because they are trusted only as read-only.
+    /// Connected peers whose changes this device rejects, because it has given them only read-only access.
     pub(super) refused: BTreeSet<String>,
-    /// Connected peers that ignore the changes of this directory, because they trust it as read-only.
+    /// Connected peers that ignore this device's changes, because they have given this device only read-only access.
     pub(super) ignoring: BTreeSet<String>,
     /// True if the event log records all local changes, and all logged changes are applied. Files that cannot be synchronised do not count.
     pub(super) is_settled: bool,

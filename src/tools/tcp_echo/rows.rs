@@ -8,7 +8,7 @@ use crate::cli::{Failure, Output};
 use crate::echo::bench::Tally;
 use crate::net::tcp_info::TcpInfo;
 
-/// Turns cumulative results into one row per interval.
+/// Turns the cumulative results of a benchmark into one output row per time interval.
 pub(super) struct Rows<'a> {
     output: &'a Output,
     are_printed: bool,

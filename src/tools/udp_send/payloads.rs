@@ -22,7 +22,8 @@ pub(super) type Feeder = mpsc::Receiver<Result<Vec<u8>, Failure>>;
 pub(super) enum Payloads {
     /// One payload that is sent repeatedly.
     Same(Vec<u8>),
-    /// Generated payloads, one per datagram of a batch. Each has a sequence number (from 1) or a `--stamp` header, followed by dots.
+    /// Generated payloads for one batch of datagrams. Each starts with a sequence number (from 1) or a `--stamp` header, and is padded with
+    /// dots.
     Filler(Vec<Vec<u8>>),
     /// Lines from stdin that are not sent yet.
     Lines(VecDeque<Vec<u8>>),

@@ -76,8 +76,8 @@ impl PauseSignals {
     /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
     pub(super) async fn suspend(&mut self, jobs: &Groups) {
         let Some((stop, resume)) = &mut self.signals else { return };
-        // Read the process group and session ids from `/proc`. In a container, the system calls return 0 for a group or session outside it,
-        // and rustix cannot handle that.
+        // Read the process group and session ids from `/proc`, not through system calls. Inside a container, these calls return 0 if the
+        // group or session is outside the container, and rustix cannot handle an id of 0.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
             return; // ignore Ctrl-Z as the kernel would, because no shell could resume an orphaned process group
         }

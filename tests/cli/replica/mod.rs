@@ -73,7 +73,7 @@ fn json(response: Response) -> Value {
     response.expect(200).json()
 }
 
-/// A firewall can block incoming connections to a node but allow outgoing ones. If that node became the leader, all writes would fail.
+/// A firewall can let a node connect to its peers, but block connections to it. If that node became the leader, all writes would fail.
 #[test]
 fn unreachable_peer_is_not_accepted_as_leader() {
     let dir = tempfile::tempdir().unwrap();

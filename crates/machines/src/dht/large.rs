@@ -18,7 +18,7 @@ use crate::kademlia::{Id, Item};
 /// Maximum length of a value. The limit ensures that the list of its chunks (the index) fits into one DHT item.
 pub const MAX_VALUE: usize = 2 << 20;
 
-/// The prefix of every index. No text starts this way, because the byte 0xff never occurs in UTF-8.
+/// Prefix that marks a stored string as the chunk index of a large value. No text starts this way, because UTF-8 never contains 0xff.
 const MAGIC: &[u8; 8] = b"\xffNBINDEX";
 /// Size of the index header: magic prefix, value length and SHA-256 digest.
 const HEADER_BYTES: usize = 8 + 8 + 32;
@@ -29,8 +29,8 @@ const _: () = assert!(MAX_VALUE <= MAX_IDS_PER_INDEX * MAX_IDS_PER_LIST * MAX_ST
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The DHT items that hold the chunks and the lists of chunk ids, without duplicates. Empty if the value fits into one item. Store
-    /// these items in order and before `value`, so that a reader never finds an incomplete value.
+    /// The DHT items that hold the chunks of a large value and the lists of their ids, without duplicates. Empty if the value fits into one
+    /// item. The caller must store these items in order, and `value` last, so that a reader never finds an incomplete value.
     pub parts: Vec<Item>,
     /// The bencoded string to store under the value's name. It holds a small value directly, or the chunk index of a large value.
     pub value: Bytes,
@@ -117,7 +117,7 @@ impl Index {
         if chunks.len() == self.chunk_count() { Ok(chunks) } else { Err(Damaged) }
     }
 
-    /// Concatenates the chunks, and verifies the length and the digest of the result against the index.
+    /// Concatenates the chunks. Fails if the result does not have the length and the digest that this index records.
     pub fn join(&self, chunks: &[Bytes]) -> Result<Vec<u8>, Damaged> {
         let value = chunks.concat();
         let is_it = value.len() == self.length && *Sha256::digest(&value) == self.digest;

@@ -12,11 +12,11 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// A Sybil attack is suspected if the eight nodes closest to a target are this many times closer to it than usual. False alarms occur once
-/// in 1,000 lookups.
+/// Threshold for suspecting a Sybil attack. A lookup measures the distance from its target to the eighth-closest node, and suspects an
+/// attack if that distance is below the usual distance divided by this value. False alarms occur once in 1,000 lookups.
 const CROWDING_THRESHOLD: u64 = 4;
-/// During a suspected Sybil attack, a lookup distrusts nodes that are this many times closer to the target than the eighth-closest node
-/// usually is. Only half of all targets have an honest node that close.
+/// During a suspected Sybil attack, a lookup distrusts all nodes within a radius around the target. The radius is the usual distance to the
+/// eighth-closest node, divided by this value. Only half of all targets have an honest node within that radius.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl Network {
     /// Detects a Sybil attack, in which an attacker places many nodes near a target. `radius` is the distance from the target to the
     /// eighth-closest node that a lookup found.
     ///
-    /// Returns the distance within which nodes are suspicious, or `None` if there is no attack. Honest nodes lie beyond that distance.
+    /// Returns the distance from the target within which nodes are distrusted, or `None` if no attack is suspected.
     pub(super) fn crowd_radius(&self, radius: Distance) -> Option<u64> {
         let usual = self.table.usual_radius().filter(|usual| radius.high() < usual / CROWDING_THRESHOLD)?;
         Some(usual / CROWD_RADIUS_DIVISOR)

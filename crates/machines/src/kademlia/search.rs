@@ -29,7 +29,7 @@ pub(super) struct SearchState {
     pub(super) trace: bool,
     pub(super) lookups: BTreeMap<Family, Lookup>,
     pub(super) has_sent_query: bool,
-    /// True if the closest nodes lack the item, so that the search has been extended to farther nodes.
+    /// True if the search has been extended to farther nodes, because the closest nodes lack the item.
     is_wide: bool,
     /// The nodes that have returned a write token.
     places: BTreeMap<Contact, Place>,
@@ -39,7 +39,7 @@ pub(super) struct SearchState {
     found: Found,
 }
 
-/// A timed-out query for the item or the peers. Its response may still arrive.
+/// A query for an item or for a torrent's peers that has timed out. Its response may still arrive.
 #[derive(Debug)]
 struct Overdue {
     query: LookupQuery,
@@ -101,7 +101,7 @@ impl SearchState {
         self.verify_and_record(own, item);
     }
 
-    /// Records a reply. Returns true if the reply contains the item or new peers.
+    /// Records a reply. Returns true if the reply contains the requested item, or torrent peers that the search has not seen yet.
     pub(super) fn on_reply(&mut self, from: Contact, kind: QueryKind, reply: &Reply) -> bool {
         self.found.answered += 1;
         if kind != QueryKind::Fallback {
@@ -185,7 +185,7 @@ impl SearchState {
         close.filter(|node| self.overdue.contains_key(node)).collect()
     }
 
-    /// Returns the time until which the search must wait for slow nodes.
+    /// Returns the time until which the search must wait for close nodes that have not responded, because they may have the item.
     pub(super) fn waits_until(&self) -> Option<Time> {
         let latest = self.overdue_holders().iter().map(|node| self.overdue[node].sent_at).max();
         latest.map(|sent| sent + SLOW_HOLDER_TIMEOUT).filter(|_| !mutant!("dht_slow_holder_ignored"))

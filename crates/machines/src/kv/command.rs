@@ -69,8 +69,8 @@ pub enum Operation {
     InitCluster {
         /// Random id chosen by the first leader.
         cluster: u64,
-        /// If true, nodes start to record the names of [clients whose sessions were evicted](super::forgotten). Older netbelt versions
-        /// cannot decode a log entry with this flag, so they stop.
+        /// If true, nodes start to record the names of [clients whose sessions were evicted](super::forgotten). A node with an older
+        /// netbelt version stops at a log entry with this flag, because it cannot decode the entry.
         keep_forgotten: bool,
     },
 }

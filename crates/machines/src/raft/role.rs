@@ -33,7 +33,7 @@ pub(super) struct Leader {
     pub(super) first_of_term: Index,
     /// Proposals for the next batch, not yet appended to the log.
     pub(super) proposals: Vec<(Ticket, Bytes)>,
-    /// Time at which the queued `proposals` started to wait for the previous batch to commit.
+    /// Time since which `proposals` have been held back, because the previous batch of entries is not committed yet.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,

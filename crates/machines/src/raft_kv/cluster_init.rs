@@ -1,10 +1,10 @@
 //! Initialises a new cluster, and upgrades a cluster that an older netbelt version has created.
 //!
-//! The upgrade makes the cluster remember the names of clients whose sessions were evicted. A new cluster does so from the start. The
-//! upgrade command would crash a member that still runs the older version. The leader therefore proposes the command only after every
-//! member has reported that it is ready. Until then, all nodes behave like the older version.
+//! A new cluster remembers the names of clients whose sessions were evicted. An old cluster starts to do so when it applies an upgrade
+//! command from the log. That command would crash a member that still runs the older version. The leader therefore proposes the command
+//! only after every member has reported that it supports the upgrade. Until then, all nodes behave like the older version.
 //!
-//! To report that it is ready, a follower sends the upgrade command to the leader. An old leader cannot decode the command and ignores it.
+//! A follower reports its support by sending the upgrade command to the leader. An old leader cannot decode the command and ignores it.
 
 use super::message::{Message, RequestId};
 use super::node::{Origin, RaftKv, UpgradeReadiness};
@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
-/// Number of log entries after which a follower repeats that it supports the cluster upgrade, in case its earlier message was lost.
+/// A follower reports its support for the cluster upgrade again after this many log entries, in case its earlier report was lost.
 const READY_REPORT_INTERVAL: u64 = 256;
 
 impl RaftKv {

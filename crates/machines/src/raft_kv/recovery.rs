@@ -13,13 +13,14 @@ use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 
 /// Rebuilds a node by replaying its records, oldest first.
 ///
-/// Recovery loads only one snapshot into memory, by default the first. That is usually the right one, because a complete snapshot causes
-/// all older records to be deleted. A later snapshot is usually incomplete, because the node stopped while writing it.
+/// The records can contain several snapshots, but only one is loaded into memory, by default the first. The first is usually the latest
+/// complete snapshot, because a node deletes all older records when it completes a snapshot. A later snapshot is usually incomplete,
+/// because the node stopped while writing it.
 #[derive(Debug)]
 pub struct Recovery {
     raft: raft::Recovery,
     state: State,
-    /// Sequence number of the snapshot to restore, starting at 1.
+    /// Selects the snapshot to restore: 1 for the first snapshot in the records, 2 for the second, and so on.
     snapshot_to_restore: usize,
     snapshots_seen: usize,
     parts: Vec<Bytes>,
@@ -85,8 +86,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Returns the number of the latest complete snapshot if a different snapshot was restored. The caller must then replay all records
-    /// again with `Recovery::keeping`. Call this after the last record.
+    /// Call this after the last record, to check that the latest complete snapshot was restored. If it was not, returns the number of that
+    /// snapshot. The caller must then replay all records again with `Recovery::keeping`.
     pub fn lacks(&self) -> Option<usize> {
         self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }

@@ -1,4 +1,4 @@
-//! Handles local requests: accepts them, passes them to Raft or to the leader, and responds by their deadline.
+//! Handles the requests of this node's clients: accepts them, passes them to Raft or to the leader, and responds by their deadline.
 
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, RaftKv, Request, Stage, Work};
@@ -52,8 +52,8 @@ impl RaftKv {
         self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
     }
 
-    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. A node with a stalled disk must
-    /// reject writes, because clients keep sending new writes as their old ones time out.
+    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. With a stalled disk, writes would
+    /// pile up, because clients keep sending new writes as their old ones time out.
     pub(super) fn accepts_writes(&self, now: Time) -> bool {
         !self.is_overloaded()
             && !self.raft.disk_stands_still(now)
@@ -131,7 +131,8 @@ impl RaftKv {
 
 /// Completing, retrying and timing out requests.
 impl RaftKv {
-    /// Fails expired requests, retries waiting requests, and closes expired backup views.
+    /// Fails the requests that have timed out, and retries those that wait for a leader. Also closes the backups that their clients have
+    /// stopped reading.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let requests = self.requests.iter().map(|(id, request)| (*id, request.deadline));
         for id in self.deadlines.take_due(now, requests, out) {
@@ -149,7 +150,7 @@ impl RaftKv {
         let Some(request) = self.requests.get(&id) else { return };
         let error = match request.stage {
             Stage::Waiting { .. } => RequestError::NoLeader,
-            // Only a read fails with `TooLate`. The outcome of a queued write is unknown, because Raft may still append it to the log.
+            // A read that times out has simply failed. A write that times out has an unknown outcome, because Raft may still append it.
             Stage::InRaft if !request.is_write() => RequestError::TooLate,
             Stage::InRaft | Stage::Proposed | Stage::Forwarded(_) => RequestError::OutcomeUnknown,
         };
@@ -157,7 +158,8 @@ impl RaftKv {
     }
 
     /// Retries or completes the requests that were sent to the previous leader, because their responses may never arrive. A write without a
-    /// client session stays pending if it is in this node's log, until the new leader's commits show its outcome.
+    /// client session cannot be retried safely. If such a write is in this node's log, it stays pending until the new leader's commits show
+    /// its outcome.
     pub(super) fn on_leader_change(&mut self, term: Term, leader: Option<NodeId>, out: &mut Effects<Self>) {
         if leader.is_none() {
             return; // The old leader may still come back and respond.
@@ -194,8 +196,8 @@ impl RaftKv {
         }
     }
 
-    /// Schedules an immediate retry of the requests that wait for a leader. This is needed if the new leader is already known, because no
-    /// further leader change will trigger a retry.
+    /// Schedules an immediate retry of the requests that wait for a leader. Normally a leader change triggers the retry, but the new leader
+    /// may already be known.
     pub(super) fn schedule_retry(&mut self, out: &mut Effects<Self>) {
         self.deadlines.ring_soon(out);
     }

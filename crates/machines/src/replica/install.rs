@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// Returns the highest offset that may be compacted while followers are receiving a full copy of the state. A follower needs the later
-    /// entries after its copy, and would need a second copy if they were compacted.
+    /// Returns the offset up to which the log may be compacted while followers are receiving a full copy of the state. After its copy, a
+    /// follower catches up from the entries beyond this offset. Without these entries, it would need a second copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
@@ -122,12 +122,12 @@ impl Replica {
         needed.min()
     }
 
-    /// The leader keeps log entries for each follower that is receiving a full copy of the state. Aborts all such copies if these entries
-    /// use more memory than the state plus four times `Config::backlog`.
+    /// Aborts all transfers of the full state to followers if the log has grown too large. During a transfer, the leader must keep the
+    /// entries that the follower will need afterwards. Their memory is limited to the size of the state plus four times `Config::backlog`.
     pub(super) fn abandon_slow_copies(&mut self) {
         let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        // Uncommitted entries do not count towards the memory limit, because they must be kept anyway. In `sync` mode, they may even be
-        // waiting for the follower that is receiving the copy.
+        // Uncommitted entries do not count towards the memory limit, because aborting the transfer would not free them. In `sync` mode,
+        // they may even be unable to commit until the follower has its copy.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
         if log <= limit || !is_copying(&self.role) || log - self.memory_after(self.commit) <= limit {
@@ -156,7 +156,8 @@ impl Replica {
         }
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
-        // This node cannot roll back if the logs diverge at a compacted entry. It must then accept even a copy older than its state.
+        // Normally a copy that is older than this node's state is ignored. But if the logs diverge at an entry that this node has
+        // compacted, the node cannot roll back, so it must accept even such a copy.
         let is_fork_compacted = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !is_fork_compacted {
             follower.incoming.take_if(|incoming| incoming.base == base);
@@ -212,7 +213,8 @@ impl Replica {
         data: Bytes,
         out: &mut Effects<Self>,
     ) {
-        // If this node has the leader's last entry, the logs have not diverged. Any later entries have merely overtaken this chunk.
+        // If this node has the entry that was the leader's last when the chunk was sent, the logs have not diverged. Any later entries on
+        // this node were sent after the chunk, but arrived first.
         let has_no_diverged_entries = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
@@ -237,8 +239,8 @@ impl Replica {
         self.send_chunk_taken(from, at, 1, out);
     }
 
-    /// Handles the last chunk of a full copy, and installs the copy. If this node's snapshot contains writes that the leader lacks, their
-    /// values are first saved in a file.
+    /// Handles the last chunk of a full copy of the leader's state, and installs the copy. If this node's own snapshot contains writes that
+    /// the leader lacks, the application must first save them in a file.
     fn end_copy(&mut self, now: Time, from: NodeId, epoch: Epoch, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
         let Some(mut incoming) = follower.incoming.take() else { return };
@@ -259,8 +261,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));
     }
 
-    /// Returns a write for each key whose value or version is not the same in `other`. The version matters because the leader may still
-    /// overwrite the value. The original log positions are unknown, so all writes get the snapshot's position.
+    /// Returns this node's keys and values that `other` lacks, as writes to be saved. A value also counts as lacking if only its version
+    /// differs, because the leader may still overwrite that value. Each write gets the position of this node's snapshot, because its
+    /// original log position is unknown.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);
@@ -283,7 +286,7 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         let at = base.at;
-        // Keep the entries that follow the copy, as far as they match the leader's log.
+        // Keep this node's log entries that are newer than the copy, up to the point where they diverge from the leader's log.
         let fork = if let Role::Follower(follower) = &self.role { follower.resync_fork } else { None };
         let is_common = |entry: &&Entry| fork.is_none_or(|fork| entry.position.offset <= fork.offset);
         let tail: Vec<_> = match self.log.contains(at) {

@@ -54,7 +54,7 @@ where
         if visited.len() > max_configurations {
             return Verdict::Undecided;
         }
-        // An operation can be next in the order only if it started before any other remaining operation returned.
+        // Find the operations that can come next. An operation cannot come next if another remaining operation returned before it started.
         let mut earliest_return = u64::MAX;
         let mut candidates = Vec::new();
         for (place, span) in done.iter().enumerate().skip(configuration.low) {
@@ -95,14 +95,14 @@ where
     Verdict::Violation
 }
 
-/// A search state: the set of operations that are already ordered, and the resulting state of the object.
+/// A search state: the operations that the search has placed in a sequential order so far, and the resulting state of the object.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Configuration<S> {
-    /// Every completed operation with an index below `low` is already ordered.
+    /// Number of completed operations, counted in order of their start times, that the search has placed without leaving a gap.
     low: usize,
-    /// Indices of the completed operations above `low` that are already ordered, ascending.
+    /// Indices of the other completed operations that the search has placed, in ascending order. All are greater than `low`.
     above: Vec<usize>,
-    /// Indices of the unanswered operations that are already ordered, ascending.
+    /// Indices of the unanswered operations that the search has placed, in ascending order.
     open_used: Vec<usize>,
     state: S,
 }

@@ -20,7 +20,8 @@ const UDP_LATE: u64 = 1 << 20;
 /// Statistics for each recently active sender. A sender's series of numbered datagrams is called a run.
 #[derive(Debug)]
 pub struct Runs {
-    /// Unix time at which tracking started. If a sender started later, its datagrams are counted from sequence number 1.
+    /// Unix time at which tracking started. A sender that started later is counted from sequence number 1. A sender that started earlier is
+    /// counted from the first of its datagrams that arrives.
     tracked_since: Duration,
     machine: Machine,
     /// Statistics for each series of datagrams, in the order in which the series were first seen.
@@ -28,7 +29,7 @@ pub struct Runs {
 }
 
 impl Runs {
-    /// `tracked_since` is the Unix time at which the listener started.
+    /// Creates empty statistics. `tracked_since` is the Unix time at which the listener started.
     pub fn new(tracked_since: Duration) -> Self {
         Self { tracked_since, machine: Machine::here(), runs: Vec::new() }
     }
@@ -40,7 +41,7 @@ impl Runs {
             let tracked_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
             let is_whole = stamp.since <= tracked_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
-                return; // the sender started before tracking began, and none of its data has arrived
+                return; // the sender started before tracking began and only its final datagram has arrived, so there is nothing to count
             }
             self.evict_if_full();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;

@@ -19,7 +19,7 @@ const MAGIC: &[u8; 7] = b"NBSTAMP";
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Stamp {
-    /// Whether this datagram marks the end of the sender's series. The sender repeats this end marker.
+    /// True if this datagram marks the end of the sender's series of datagrams. The sender sends this marker several times.
     pub is_end: bool,
     pub run: u64,
     /// Sequence number, starting at 1. If `is_end` is set, the total number of datagrams sent.
@@ -85,7 +85,8 @@ impl Machine {
         Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
-    /// Returns a hash that identifies this computer. It covers the Linux boot id and the random value `run`, which prevents tracking.
+    /// Returns a hash of the Linux boot id and `run`, by which a receiver can recognise a sender on the same computer. `run` is random for
+    /// each sender, so the hash cannot be used to track the computer.
     pub fn mark(&self, run: u64) -> Option<u64> {
         let hash = blake3::Hasher::new().update(self.boot_id.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));

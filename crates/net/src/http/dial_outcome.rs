@@ -32,9 +32,10 @@ impl DialOutcome {
             matches!(status, StatusCode::CONFLICT | StatusCode::UPGRADE_REQUIRED | StatusCode::MISDIRECTED_REQUEST);
         match code {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
-            // Waiting cannot fix a wrong command line, so these errors are permanent even if this node's data directory is new.
+            // These errors come from a wrong command line, so waiting cannot fix them. They are permanent even for a new node.
             Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
-            // Any other rejection is temporary for a node with a new data directory, because the peers may not know that node yet.
+            // The statuses in `is_final` mean a permanent rejection, unless this node's data directory is new. The peers may then simply
+            // not know this node yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
             Some(_) | None => Self::NoConflict,
         }
@@ -54,8 +55,8 @@ pub(super) fn duplicate_in(outcomes: &BTreeMap<NodeId, DialOutcome>) -> Option<&
     outcomes.values().find_map(DialOutcome::duplicate)
 }
 
-/// Derives the error code from the error text, because older versions send no code. A node needs this during a rolling upgrade, when an
-/// older peer rejects it because its previous connection still looks open.
+/// Derives the error code from the error text, because older versions send no code. This matters during a rolling upgrade: an older peer
+/// may reject a restarted node as a duplicate, because the node's previous connection still looks open.
 fn code_from_message(why: &str) -> Option<&'static str> {
     let words = [
         ("there are two nodes ", DUPLICATE),

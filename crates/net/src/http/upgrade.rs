@@ -11,8 +11,9 @@
 //! netbelt-format: 2         the format of the dialler's data directory
 //! ```
 //!
-//! A protocol can add more headers, which its `Admission` checks. After the response 101, the dialler sends
-//! [envelopes](netbelt_machines::wire::envelope). A wrong name is rejected with a reason, so a mistake in `--peer` is found immediately.
+//! The dialler is the node that opens the connection. After the response 101, it sends [envelopes](netbelt_machines::wire::envelope). If
+//! `netbelt-to` is not the receiver's name, the receiver rejects the request with a reason, so a mistake in `--peer` is found immediately.
+//! A protocol can add more headers, which its `Admission` checks.
 //!
 //! A node that knows only a peer's address queries the peer's name. The response is 200 with a header such as `netbelt-is: n1`.
 //!
@@ -254,7 +255,8 @@ pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> 
 pub(super) async fn into_stream(addr: &str, response: Response<Incoming>) -> Result<TcpStream, DialError> {
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let upgraded = hyper::upgrade::on(response).await.map_err(http)?;
-    // Discard any bytes buffered after the response. The peer sends no messages on this link, so this node reads only to detect a close.
+    // Messages on this connection flow only to the peer, and this node reads only to detect a close. So any bytes that were buffered after
+    // the HTTP response can be discarded.
     let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("it was made of one in knock");
     Ok(parts.io.into_inner())
 }

@@ -2,7 +2,7 @@
 //!
 //! One task, [`driver::Driver`], owns the state machine and feeds it each queued input. The task passes records to a [`writer::Journal`]
 //! and messages to a [`transport::Transport`]. Outputs that depend on a record are held back until the record is on the disk. All tasks
-//! share a single-threaded runtime, so a request changes threads only for the disk write.
+//! share a single-threaded runtime. The only part of a request that runs on another thread is the disk write.
 //!
 //! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
 //! - [`transport`]: the trait for sending messages;

@@ -210,7 +210,7 @@ mod tests {
         Manifest { chunks }
     }
 
-    /// These values must never change. Different values would mean different ids for all existing files.
+    /// The expected values in this test must never change, because all existing files would then get different ids.
     #[test]
     fn chunk_boundaries_and_ids_match_golden_vectors() {
         assert_eq!((GEAR[0], GEAR[255]), (0xe220_a839_7b1d_cdaf, 0x5a58_32bb_47bc_f19e));

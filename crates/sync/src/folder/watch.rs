@@ -45,7 +45,8 @@ pub enum Change {
     Closed(RelPath),
     /// The whole subtree at this path may have changed, and must be scanned.
     Tree(RelPath),
-    /// A program wrote to an already replaced or deleted file, and closed it. Holds the content id under which that file is stored.
+    /// A program wrote to a file that it had kept open after the file was replaced or deleted, and has now closed it. The file is stored as
+    /// an old version under this content id.
     Old(ContentId),
     /// The local ignore rules in `.sync/ignore` have changed.
     Rules,

@@ -35,11 +35,12 @@ pub struct Change {
     pub path: RelPath,
     /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
-    /// The events that this change supersedes: those that produced the author's previous version ([`OnDisk::base`](super::OnDisk::base)).
-    /// They are all in earlier batches. If the path did not exist on the author's disk, the list depends on the merged tree:
+    /// The events that this change supersedes, all from earlier batches. Normally these are the events that produced the version that the
+    /// author had on disk ([`OnDisk::base`](super::OnDisk::base)). If the author had no such version, the list depends on the author's tree
+    /// of merged events:
     ///
-    /// - If the tree had no entry either, the list contains the tombstones of the path (its [heads](super::Tree::heads)).
-    /// - If the tree had an entry, the list is empty, because the author has not seen that entry.
+    /// - If the tree had no entry at the path either, the list contains the path's delete events (its [heads](super::Tree::heads)).
+    /// - If the tree had an entry, the list is empty, because that entry had not reached the author's disk.
     ///
     /// Events are named by hash, not by sequence number, because a copied or restored directory would reuse sequence numbers.
     pub replaces: Vec<EventId>,

@@ -1,11 +1,13 @@
 //! The tree of files that results from a set of events, regardless of their order.
 //!
-//! The *heads* of a path are those of its events that no other event replaces. The head with the highest rank wins the path. A losing head
-//! with different content appears under another name, as a conflict copy. No new event is written for that copy, so every peer derives the
-//! same copy by itself. Editing or deleting the copy replaces the losing event, which resolves the conflict on all peers.
+//! The *heads* of a path are those of its events that no other event replaces. Several heads are a conflict, which the head with the
+//! highest rank wins. A losing head with different content appears under another name, as a conflict copy. The copy has no event of its
+//! own: every peer derives the same copy by itself. Editing or deleting the copy replaces the losing event, which resolves the conflict on
+//! all peers.
 //!
-//! A change of a path replaces all heads of the path, because the user has seen them all. However, only the winning version, which had this
-//! name on the user's disk, is removed. The losing versions stay as conflict copies until a user deletes them.
+//! When a user changes a path, the new event replaces all heads of the path, because the user has seen them all. But only the winning
+//! version is removed, because that is the file that the user changed. The losing versions stay as conflict copies until a user deletes
+//! them.
 //!
 //! A path with children is always a directory. A file with the same path is a conflict copy for as long as the children exist.
 
@@ -40,7 +42,8 @@ pub struct Tree {
 /// The state of a path that has events, children or a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PathState {
-    /// Numbers of this path's events that are not yet replaced, or that remain as conflict copies.
+    /// The events of this path that still matter, as indices into `Tree::records`. Each is either not yet replaced by another event, or
+    /// kept as a conflict copy.
     pub(super) live_events: EventNumbers,
     /// Number of direct children in the tree.
     pub(super) children: u32,
@@ -56,15 +59,15 @@ pub(super) enum Occupant {
     Event(u32),
 }
 
-/// The additional state of a path that has conflict copies, or that is the path of a conflict copy.
+/// Extra state for a path that is involved in a conflict. The path either has conflict copies, or is the name of a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConflictState {
-    /// Events that lost a conflict at another path, and whose conflict copy would have this path.
+    /// Events that lost a conflict at another path, and that need this path as the name of their conflict copy.
     pub(super) incoming_copies: BTreeSet<u32>,
-    /// Events that lost a conflict at this path, each with the path of its conflict copy. Also lists conflict copies from other paths
-    /// (`incoming_copies`) that had to take a longer name because this path is taken.
+    /// Events that could not get this path, each with the path that its conflict copy got instead. Such an event either lost a conflict
+    /// here, or is in `incoming_copies` and had to take a longer name because this path is occupied.
     pub(super) outgoing_copies: BTreeSet<(u32, RelPath)>,
-    /// Events of this path whose conflict copies a user has edited or deleted.
+    /// Events that lost a conflict at this path, and whose conflict copies a user has since edited or deleted.
     pub(super) resolved_events: BTreeSet<u32>,
 }
 
@@ -76,8 +79,8 @@ impl Tree {
     /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.path_states.get(path) else { return Vec::new() };
-        // A file can lose its path to a directory that exists only because it has children. The file is then a conflict copy, so a change
-        // of the directory must not replace the file's event.
+        // If a path has children, it is a directory even without an event of its own. A file with the same path then appears as a conflict
+        // copy. A change of the directory must not replace that file's event, so leave the event out.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.status == EventStatus::Head

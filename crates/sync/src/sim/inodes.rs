@@ -37,7 +37,7 @@ pub(super) struct Inode {
     durable_names: Names,
 }
 
-/// A change of a directory entry: the directory, the lookup key, and the new spelling and inode (`None` for a removal).
+/// A change of a directory entry: the directory's inode, the lookup key of the name, and the new name and inode (`None` for a removal).
 type Change = (u64, Box<[u8]>, Option<(Box<[u8]>, u64)>);
 
 /// A group of directory entry changes that is applied atomically and is not durable yet.

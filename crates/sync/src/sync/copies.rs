@@ -1,8 +1,8 @@
 //! Tracks backup copies of the current files. When the user changes or deletes a file, its backup copy is kept as the old version.
 //!
 //! Without a backup copy, only other peers would have the old version of a locally changed file. The copies are stored in `.sync/copies`
-//! and named by content id. A copy moves to the version store once no file has its content. Copies are flushed to disk, because damage from
-//! a power failure would look like a program's write to the file.
+//! and named by content id. Once no current file has a copy's content, the copy moves to the store of old versions. Copies are flushed to
+//! disk. Otherwise a power failure could damage a copy, and the damage would be mistaken for a program's write to the file.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,9 +17,9 @@ pub enum Copies {
     /// Keep the existing copies, but make no new copies.
     #[default]
     Existing,
-    /// Make no copies, and remove the copies of unchanged files.
+    /// Make no new backup copies, and remove the existing ones. The copy of a file that has since changed is kept, as its old version.
     Never,
-    /// Copy all files if the file system supports reflinks, which take no extra space.
+    /// Copy all files, but only if the file system supports reflinks, which take no extra space.
     Shared,
     /// Copy all files.
     Always,
@@ -37,7 +37,7 @@ pub(super) struct OwnCopies {
     pub(super) has_copied: bool,
     /// Number of bytes that copying must leave free on the disk.
     pub(super) reserve: Option<u64>,
-    /// Total size of the backup copies that have moved to the version store since its last clean-up.
+    /// Total size of the backup copies that have become old versions since old versions were last cleaned up.
     pub(super) retired_bytes: u64,
 }
 

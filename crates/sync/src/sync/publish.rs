@@ -24,7 +24,7 @@ fn pair_renames(found: &BTreeMap<RelPath, LocalChange>) -> Vec<(&RelPath, &Local
     let source = |found: &LocalChange| found.from.as_ref().and_then(tombstone_at);
     let sources: BTreeSet<_> = found.values().filter_map(source).map(|(path, _)| path).collect();
     let rest = found.iter().filter(|(path, _)| !sources.contains(path));
-    // Several hard links can have the same old path, so emit each tombstone only once.
+    // Several hard links can appear to be renamed from the same path. Emit the deletion of that path only once.
     let mut emitted = BTreeSet::new();
     let mut first = |found| source(found).filter(|(path, _)| emitted.insert(*path));
     rest.flat_map(|(path, found)| [Some((path, found)), first(found)]).flatten().collect()
@@ -43,7 +43,7 @@ fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Lo
     if files.len() + directories.len() > MAX_SINGLE_FLUSHES {
         return shared.disk.sync_all();
     }
-    // A file that cannot be opened has changed again, and the next scan will detect that change.
+    // Skip a file that cannot be opened. It has changed again since the scan, and the next scan will detect that change.
     for path in files {
         if let Ok(file) = shared.disk.open(path) {
             shared.disk.sync(&file)?;
@@ -65,7 +65,8 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
         // Skip events that the event log lacks. An index restored from a backup can refer to such events.
         Some(known) => {
             let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
-            // The local edit also supersedes newer versions from peers if they have the same content as the file before the edit.
+            // A peer may have published a newer version with the same content that the local file had before this edit. The edit then
+            // supersedes that version too.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
@@ -99,7 +100,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         return Ok(false);
     }
     let found = std::mem::take(&mut shared.todo.unpublished);
-    // Flush the files first. If a power failure destroyed published content, the peers would wait for it forever.
+    // Flush the files before their events are published. If a power failure destroyed a published file, peers would wait for it forever.
     if !mutant!("sync_told_before_durable") {
         flush_changes(shared, &found)?;
     }
@@ -109,7 +110,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
-            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay remote changes, because applying them would rescan the failed paths at once
+            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay applying the changes of peers, which would rescan the failed paths at once
             return Ok(true);
         }
     };
@@ -125,7 +126,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     Ok(true)
 }
 
-/// Adds published events to the index. Returns the content ids of new small files, which peers receive without a request.
+/// Adds published events to the index. Returns the content ids of new small files, whose content is pushed to peers with the events.
 fn index_batch<F: FileSystem>(
     shared: &mut Shared<F>,
     batch: &Batch,
@@ -154,7 +155,8 @@ fn index_batch<F: FileSystem>(
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
         shared.deletes.confirmed.remove(path); // a later deletion needs a new confirmation
-        // If the event includes new permissions from a peer, the local file still has to get these permissions.
+        // The event can differ from the local file, because it may include permissions that a peer has changed. Schedule an update of the
+        // file in that case.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());
         if on_disk != *entry {
             shared.todo.wanted.insert(path.clone());

@@ -80,7 +80,7 @@ proptest! {
     }
 }
 
-/// If the node adopted and persisted the maximum term, no further election would ever be possible.
+/// A node must not adopt the term `u64::MAX` from a message. The term would be persisted, and no election could ever follow it.
 #[test]
 fn message_with_implausibly_high_term_is_dropped() {
     let mut node = TestNode::with_log(3, &[1]);

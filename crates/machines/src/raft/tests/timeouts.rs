@@ -70,7 +70,8 @@ fn heartbeat_replies_are_enough_to_confirm_leadership() {
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");
 }
 
-/// If the follower counted as reachable, the leader would keep an unlimited number of entries in memory for it.
+/// A leader keeps entries in memory for each reachable follower. A follower with a stalled disk still responds to heartbeats, but must not
+/// count as reachable, or these entries would pile up without limit.
 #[test]
 fn follower_with_stalled_disk_counts_as_unreachable() {
     let mut node = TestNode::leader(2, &[1]);
@@ -99,7 +100,7 @@ fn leader_steps_down_if_its_disk_stalls() {
         node.advance_time(50 * MS);
         beats += 1;
         for follower in [2, 3] {
-            // The leader cannot send entries until its disk has finished writing, so the followers send only heartbeat replies.
+            // The followers acknowledge only heartbeats. They get no entries, because the leader is still waiting for its disk.
             let message = Message { term: Term(2), body: heartbeat_reply(0) };
             node.step_with_busy_disk(Input::Received { from: n(follower), message });
         }

@@ -198,7 +198,7 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
 }
 
-/// If two followers received `TakeOver`, both could become leaders of the same term.
+/// A leader that steps down sends `TakeOver` to its successor. Two simultaneous recipients could both become leaders of the same term.
 #[test]
 fn leader_asks_only_one_follower_at_a_time_to_take_over() {
     let mut bench = leader(config(3));
@@ -275,8 +275,8 @@ fn leader_keeps_entries_until_follower_has_caught_up() {
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
-/// In `sync` mode, no write can be committed until the follower has the snapshot. If the leader stopped sending the snapshot because too
-/// many writes are waiting, those writes would never be committed.
+/// In `sync` mode, writes cannot commit while a follower is still receiving a snapshot, so they pile up. The leader must not abort the
+/// snapshot because of these writes, or they would never commit.
 #[test]
 fn leader_keeps_sending_snapshot_if_writes_are_waiting() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });

@@ -119,7 +119,7 @@ impl TestNode {
         self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
-    /// Delivers one chunk of a snapshot of the leader's state. The sender is node 1, the leader of term 1, whose log ends at `last`.
+    /// Delivers one snapshot chunk to this node. The chunk comes from node 1, which is the leader of term 1 and whose log ends at `last`.
     pub(super) fn chunk(
         &mut self,
         base: Position,

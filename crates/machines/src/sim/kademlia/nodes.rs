@@ -34,7 +34,7 @@ use crate::sim::world::{Occurrence, Spawn, World};
 
 /// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
-/// All items must have expired this long after the faults end. The margin covers a `put` request that is still in flight.
+/// All items must have expired this long after the faults end. The extra 25 s allow for a `put` request that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
 /// Time that a node gets to delete its expired items after it resumes from a pause.
 const WAKE_UP: Duration = Duration::from_secs(1);
@@ -101,7 +101,7 @@ pub struct Nodes {
     down: BTreeMap<Endpoint, Time>,
     /// The nodes with an empty routing table, with the time of their next bootstrap.
     bootstrap_at: BTreeMap<Endpoint, Time>,
-    /// Ids of the items that clients must find to prove the recovery. `None` until fault injection ends.
+    /// Ids of the items that clients still have to find after the faults. `None` until fault injection ends.
     remaining_targets: Option<BTreeSet<Id>>,
     phase: Phase,
     healed_at: Time,
@@ -336,14 +336,16 @@ impl Nodes {
         self.nodes.keys().copied().take(BOOTSTRAP_NODES).collect()
     }
 
-    /// Performs the next step of the checks that run after fault injection. Returns false if the next step is a client request.
+    /// Advances the checks that follow fault injection. Returns false if there is nothing to check yet, so that clients continue to send
+    /// requests.
     fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
         let now = world.now();
         let has_found_all = self.pending.is_empty() && self.remaining_targets.as_ref().is_some_and(BTreeSet::is_empty);
         match self.phase {
             Phase::Faults => return false,
             Phase::Recovery if has_found_all => {
-                // Skip the durability check if the item limit is small, because a full node cannot take over items from other nodes.
+                // Record the items that must survive when nodes join and restart. With a small storage limit, no item has to survive,
+                // because a full node cannot take over items from other nodes.
                 if self.limits.items == Limits::default().items {
                     let version = |target: &Id| Some((*target, self.expected(world, *target)?));
                     self.surviving_versions = self.item_versions.keys().filter_map(version).collect();

@@ -45,12 +45,12 @@ pub(super) enum WriteResult {
     Deleted,
     /// The condition failed. Contains the value that the key had.
     Refused(Option<Bytes>),
-    /// The condition failed in an earlier attempt, and the value that the key had is unknown.
+    /// The write is a retry, and its condition failed in an earlier attempt. The value that the key had at that time is unknown.
     RefusedEarlier,
 }
 
 impl WriteResult {
-    /// Converts the store's outcome of a write. Returns `None` if the store rejected the session, or for an outcome of any other request.
+    /// Converts the store's response to a write. Returns `None` if the store rejected the request id, or if the request was not a write.
     pub(super) fn new(outcome: &Outcome) -> Option<Self> {
         match outcome {
             Outcome::Set { .. } => Some(Self::Set),
@@ -105,8 +105,8 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // Omit a retried write whose precondition failed in an earlier attempt. The write changed nothing. The value that made it fail is
-        // unknown, and may come from a write that this function removes.
+        // Leave out a retried write whose condition failed in an earlier attempt. Such a write changed nothing. The value that made it fail
+        // is unknown, so this function may have removed the write that stored that value.
         KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };

@@ -8,8 +8,8 @@
 //! | copies | all | an acknowledged write is on as many disks as the mode requires; in `sync`, on the whole in-sync set |
 //! | one history, nothing lost | lossless | all nodes commit the same entries, every new leader has them, and no acknowledged or read write is lost |
 //! | one running in-sync copy is enough | `sync` without votes | if nodes only crash, a new leader has every acknowledged write that a running in-sync node has |
-//! | bounded loss | votes, `async` with a lag timeout and a majority | the lost writes of an epoch span less than the lag timeout |
-//! | acknowledged = kept + rejected | all | a lost write is saved in a file, unless it was overwritten before a snapshot compacted it |
+//! | bounded loss | `async` with votes and a lag timeout, if `min_replicas` + 1 is a majority | the writes that one leader loses fall within a period shorter than the lag timeout |
+//! | no write vanishes | all | a rolled-back write is saved in a file, unless a later write overwrote it and both were compacted into a snapshot |
 //! | reads | all | a read returns the value in the node's history at the reported offset, which is not before `after` |
 //! | fencing | all | a write that requires a term is acknowledged only in that term |
 //! | state never goes back | all | the applied offset decreases only through a log truncation or a full copy |
@@ -46,7 +46,7 @@ use crate::sim::faults::{Kind, draw_rate, draw_within, percent};
 use crate::sim::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::sim::world::{Occurrence, Spawn, World};
 
-/// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
+/// After the faults end, every node must serve a new write within this time. The value is ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
 
 const CLIENTS: usize = 3;
@@ -57,11 +57,11 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(400);
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     pub acknowledged: u64,
-    /// Number of acknowledged writes that are lost at the end of the run.
+    /// Number of acknowledged writes that are missing from the final log.
     pub lost: u64,
     /// Number of writes that were lost although a client had read them.
     pub seen_and_gone: u64,
-    /// Number of writes that were rolled back and saved in a file.
+    /// Number of writes that nodes have rolled back. A node saves such writes in a file of rejected writes.
     pub rejected: u64,
     /// Number of writes whose outcome is unknown to the client.
     pub unknown: u64,
@@ -340,8 +340,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Returns true if the configuration guarantees that lost writes span less than the lag timeout. This requires `Rule::Vote`, `async`
-    /// mode, and that the leader plus `min_replicas` followers are a majority.
+    /// Returns true if the configuration limits data loss: the writes that one leader loses fall within a period shorter than the lag
+    /// timeout. This holds in `async` mode with `Rule::Vote`, if the leader and `min_replicas` followers form a majority.
     fn bounds_losses(&self) -> bool {
         let Config { rule, replication, min_replicas, .. } = &self.config;
         *rule == Rule::Vote && *replication == Replication::Async && min_replicas + 1 >= majority(self.peers.len())
@@ -380,8 +380,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Checks that a node saves all required writes before a rollback. The node's snapshot ends at `base`. Up to `base`, only the last
-    /// value of each key is required.
+    /// Before a node discards writes that the leader lacks, it must save them. Checks this rule for the writes in the node's snapshot,
+    /// which ends at `base`. A snapshot has only the last value of each key, so the node need not save earlier values.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -389,7 +389,7 @@ impl Cluster {
             if let Operation::Set { value, .. } = &write.operation
                 && let Some(position) = chains.of_value(value)
             {
-                write.position = position; // the node does not know the position of a compacted write
+                write.position = position; // the node cannot report the log position of a write in its snapshot, so look it up by value
             }
             kept.extend(write.operation.key().cloned());
         }
@@ -407,7 +407,7 @@ impl Cluster {
     }
 
     /// Checks that a new leader has every acknowledged write that another running node has. Applies only to `sync` mode without network
-    /// faults. Ignores nodes that started too recently for the new leader to have received their messages.
+    /// faults. A node that has only just started is ignored, because the new leader may not have received its messages yet.
     ///
     /// If all in-sync nodes were down at the same time, a leader may lack such writes. The logs then diverge, and the check is skipped for
     /// the rest of the simulation.
@@ -488,7 +488,8 @@ impl Cluster {
         }
     }
 
-    /// Handles the response to a test request. A rejected request is retried later, because an election may still be running.
+    /// Handles the response to a request that tests whether the cluster has recovered from the faults. A rejected request is retried later,
+    /// because an election may still be running.
     fn on_probed(&mut self, node: NodeId, probe: Probe, answer: Result<Answer, RequestError>) -> Result<(), String> {
         match (probe, answer) {
             (Probe::Write, Ok(Answer::Written { offset, .. })) => {
@@ -549,7 +550,8 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
-    // With `Rule::Vote`, make `semi-sync` wait for a majority, so that no write is lost. The user can override `min_replicas`.
+    // Choose the lowest value to draw for `min_replicas`, unless the user sets that option. In `semi-sync` mode with `Rule::Vote`, each
+    // write must reach a majority, so that no write is lost.
     let lower_bound = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,
@@ -574,7 +576,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
         sticky,
         heartbeat,
         election_timeout: Duration::from_millis(150)..=latest,
-        backlog: 8 * (500 + below(20) * below(1000)), // times 8, because a small entry uses far more memory than its data
+        backlog: 8 * (500 + below(20) * below(1000)), // times 8, because this limits memory, and entries use far more than their data
         hash_every: 1 + below(60),
         max_append_bytes: 100 + below(2000) as usize,
         window: 200 + below(4000) as usize,

@@ -61,7 +61,8 @@ impl Ledger {
         }
     }
 
-    /// Checks that each acknowledged write is in the log, or was saved or compacted before its rollback. The log ends at `last`.
+    /// Checks that no acknowledged write has vanished. Each must be in the log that ends at `last`, or in a file of rolled-back writes. A
+    /// write that was compacted into a snapshot before its rollback is exempt, because the node could not save it individually.
     pub(super) fn check_nothing_vanishes(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let vanished = |write: &&(Epoch, Offset)| {
             !chains.holds(last, Position { epoch: write.0, offset: write.1 })
@@ -77,7 +78,7 @@ impl Ledger {
         }
     }
 
-    /// Returns an acknowledged write that one log has and another log lacks. The logs end at `has` and `has_not`.
+    /// Returns an acknowledged write that is in the log that ends at `has`, but not in the log that ends at `has_not`.
     pub(super) fn acknowledged_without(&self, chains: &Chains, has: Position, has_not: Position) -> Option<Position> {
         let all = self.acknowledged.keys().rev().map(|(epoch, offset)| Position { epoch: *epoch, offset: *offset });
         all.into_iter().find(|write| chains.holds(has, *write) && !chains.holds(has_not, *write))
@@ -98,8 +99,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks that each leader lost writes only within a period shorter than `lag_timeout`. The period starts when the first lost write was
-    /// acknowledged, and ends when the last lost write was requested.
+    /// Checks that the lost writes of each leader fall within a period shorter than `lag_timeout`. The period runs from the earliest
+    /// acknowledgement of such a write to the latest request for such a write.
     pub(super) fn check_lost_within(
         &self,
         lag_timeout: Duration,

@@ -19,8 +19,8 @@ const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
-/// The protocol-specific part of the script interpreter. Holds cluster-wide state, such as pending requests. A `String` error describes a
-/// violated property, but an error from `command` describes invalid arguments.
+/// The protocol-specific part of the script interpreter. Holds cluster-wide state, such as pending requests. Methods return a `String`
+/// error if the protocol has violated a checked property. Only the parser `command` uses its error for invalid arguments.
 pub trait Scripted: Default {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -75,7 +75,7 @@ pub trait Scripted: Default {
         false
     }
 
-    /// Returns the command's arguments that are printed again with its result.
+    /// Returns the arguments of a script command that the output repeats next to the command's result.
     fn repeats(_own: &Self::Own) -> Facts {
         Facts::new()
     }
@@ -462,7 +462,8 @@ impl<S: Scripted> Nodes<S> {
             let found = S::field(self, node, field.name).unwrap_or_else(shown);
             let named =
                 |text: &str| text.split(',').map(|node| node.trim_start_matches('n')).collect::<Vec<_>>().join(",");
-            // `none` is not a node name, so its leading `n` must not be stripped.
+            // A script may write node 2 as `n2`, so compare again without the leading `n`. The value `none` is not a node and keeps its
+            // `n`.
             let same = found == *expected || field.of_nodes && expected != "none" && found == named(expected);
             (!same).then(|| Unmet { field: field.name, expected: expected.clone(), found })
         });

@@ -82,7 +82,8 @@ impl RaftApi {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // A stale read may miss the latest writes. So first try the state that is already on disk, to avoid waiting for fsync.
+                // A stale read is allowed to miss the latest writes. Answer it at once if the result depends only on data that is already
+                // on disk. Otherwise the read has to wait for fsync.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
                     // A node can have data but no cluster id, because the first write can be applied before the id is assigned.

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use crate::http::upgrade::PeerProtocol;
 use netbelt_machines::node_id::NodeId;
 
-/// The protocol that the nodes of a fixed peer list use with each other.
+/// A protocol between nodes that are configured with a fixed list of peers.
 pub trait RosterProtocol: Send + Sync + 'static {
     const PROTOCOL: PeerProtocol;
 

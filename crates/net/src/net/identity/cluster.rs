@@ -1,13 +1,13 @@
-//! Stores the cluster id of a data directory, for nodes that copy their leader's data without an election. If two clusters are connected by
-//! mistake, the id prevents one cluster from overwriting the data of the other.
+//! Stores the cluster id in a data directory. Some nodes copy their leader's data without an election. If two clusters of such nodes are
+//! connected by mistake, the id prevents one cluster from overwriting the data of the other.
 //!
 //! ```text
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
 //! The leader that receives the first write generates the id. A node that has no id or no data adopts the id of the first peer that has
-//! data. Two nodes reject each other if both have data and their ids differ. An earlier release could store an id without having data; such
-//! an id is never adopted.
+//! data. It never adopts the id of a peer without data, although an earlier release could store an id in that state. Two nodes reject each
+//! other if both have data and their ids differ.
 
 use std::fmt;
 use std::path::{Path, PathBuf};

@@ -46,7 +46,7 @@ impl From<RandomId> for String {
 #[error("not 16 hexadecimal digits")]
 pub struct InvalidRandomId;
 
-/// A member's address in the cluster configuration: `HOST:PORT` or `HOST:PORT#INCARNATION`.
+/// A member's address in the cluster configuration: `HOST:PORT`, or `HOST:PORT#ID` with the random id of the member's data directory.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct MemberAddr {
     /// `HOST:PORT`, or empty if unknown.

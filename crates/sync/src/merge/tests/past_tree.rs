@@ -65,7 +65,7 @@ fn consecutive_deletions_count_as_one_change() {
 fn old_versions_are_found_across_repeated_renames() {
     let mut peer = Peer::new(author(1));
     let mut versions = Vec::new();
-    // The file starts as "draft", and is then saved twice through the same temporary name.
+    // Each version is written under another name, and then renamed to "text". The last two versions use the same temporary name.
     for (content, from) in (1..).zip(["draft", "tmp", "tmp"]) {
         let (time, entry) = (i64::from(content), Some(file(content, 0)));
         versions.push(peer.publish(time, vec![(path(from), entry.clone())]).events[0].id);

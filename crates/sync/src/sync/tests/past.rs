@@ -190,7 +190,8 @@ fn forget_command_erases_file_on_all_peers() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// Regression: a program wrote to an open file that had moved to the version store. The write corrupted the old version and was lost.
+/// Regression: a peer's change replaced a file that a program still had open, so the file was kept as an old version. The program's next
+/// write corrupted that old version, and was never synchronised.
 #[test]
 fn write_is_not_lost_if_open_file_was_replaced() {
     let long = |text: &str| text.repeat(20_000);
@@ -213,7 +214,7 @@ fn write_is_not_lost_if_open_file_was_replaced() {
         }
         net.run(SHORT);
         disk.write_at(&open, late.as_bytes(), 0).unwrap();
-        // The write must also survive a temporarily full disk.
+        // The program's write must not be lost even if the disk is full for a while.
         net.peers[0].disk.set_space(0);
         net.peers[0].engine.as_mut().unwrap().touch_old(content);
         net.run(SHORT);
@@ -226,7 +227,8 @@ fn write_is_not_lost_if_open_file_was_replaced() {
     }
 }
 
-/// Regression: two open files with the same content overwrote each other in the version store, so the write to one of them was lost.
+/// Regression: two open files with the same content were replaced. Both were kept as old versions under the same name, so one overwrote the
+/// other. A later write to the overwritten file was lost.
 #[test]
 fn no_write_is_lost_if_identical_open_files_are_replaced() {
     for is_replaced in [false, true] {

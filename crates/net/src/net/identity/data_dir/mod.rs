@@ -54,7 +54,7 @@ pub struct Claim<'a> {
     /// Version of the node's peer protocol.
     pub protocol: u32,
     pub id: &'a str,
-    /// A fresh random id, used only if the directory is new.
+    /// A fresh random id for the data directory. It is ignored if the directory already has an id.
     pub incarnation: RandomId,
     /// The initial members of a new cluster and their addresses. Empty for a node that joins an existing cluster.
     pub members: &'a BTreeMap<String, String>,
@@ -133,7 +133,8 @@ impl DataDir {
         &self.identity.members
     }
 
-    /// Returns true if the node must wait at its first start until its peers confirm that they are new too.
+    /// Returns true if this node is a member of a new cluster and must wait, at its first start, until its peers confirm that they are new
+    /// too.
     pub const fn is_founding(&self) -> bool {
         self.identity.founding
     }
