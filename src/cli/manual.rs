@@ -89,7 +89,8 @@ fn add_environment(page: &mut Roff, command: &Command) {
     }
 }
 
-/// Returns the man page text for an option's environment variable. The text refers to the option, or is its help text if it is hidden.
+/// Returns the man page text for an option's environment variable. Normally the text just refers to the option. A hidden option is not in
+/// the man page, so its help text is used instead.
 fn meaning(arg: &Arg) -> String {
     match arg.get_help() {
         Some(help) if arg.is_hide_set() => format!("{help}."),

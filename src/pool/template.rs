@@ -37,7 +37,7 @@ enum Piece {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Places {
-    /// The placeholder for the whole job, `{}` by default.
+    /// The text in a command that is replaced by the job's input, `{}` by default.
     pub job: OsString,
     /// Highest N for which `{N}` is a placeholder. Higher numbers are left unchanged, because they may belong to a regex such as `a{3}`.
     pub numbered: usize,
@@ -171,7 +171,8 @@ struct Substitution<'a> {
 }
 
 impl Substitution<'_> {
-    /// Expands `word` into one argument, or into one argument per value if it has a placeholder such as `{}`.
+    /// Fills in the placeholders of `word`. Returns one argument per value of the job if `word` has a placeholder such as `{}`, and
+    /// otherwise a single argument.
     fn words(&self, word: &[Piece]) -> Vec<OsString> {
         if word.iter().any(|piece| matches!(piece, Piece::Each(_))) {
             self.job.iter().map(|value| self.word(word, value)).collect()

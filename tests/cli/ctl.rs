@@ -648,7 +648,7 @@ fn benchmark_prints_exactly_one_summary() {
     for kind in ["write", "read"] {
         let quantiles = ["p50", "p90", "p99", "p999", "max"].map(|name| summary[format!("{kind}_{name}_us")].as_f64());
         assert!(quantiles.is_sorted() && quantiles[0] > Some(0.0), "{summary}");
-        // `pause` is the longest time without a response. It must lie between the average such time and the duration of the run.
+        // `pause` is the longest gap between responses. It must be at least the average gap, and at most the duration of the run.
         let (pause, responses) = (count(&format!("{kind}_pause_us")), count(&format!("{kind}s")));
         let time = (summary["seconds"].as_f64().unwrap() * 1e6) as u64;
         assert!((time / (responses + 1)..time + 10_000).contains(&pause), "{summary}");

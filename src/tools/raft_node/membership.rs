@@ -59,8 +59,8 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
     }
 }
 
-/// Sends join requests to the node at `at` until this node receives the member list. Reports success only once this node is in the list and
-/// knows a leader, because a list without a leader may be outdated.
+/// Joins a cluster by sending join requests to the node at `at` until the member list arrives. Reports success once this node is in the
+/// list and also knows a leader. The leader is required because the list could otherwise be outdated.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -101,7 +101,7 @@ async fn retry_join(
             () = &mut attempt => {}
             found = &mut joined => {
                 found?;
-                attempt.await; // wait for the response anyway, because it provides the cluster ID and this node's address
+                attempt.await; // the node has joined, but still needs the cluster ID and its own address from the pending response
                 return Ok(());
             }
         }

@@ -257,7 +257,8 @@ impl Args {
                 return Err(Failure::usage(format!("{from} names {addr} twice: name every node only once")));
             }
         }
-        // Without `--rule vote`, a node relies on `--min-replicas` to decide whether it may become leader. Raising that value is unsafe.
+        // In `sync` mode without votes, `--min-replicas` determines how many peers a node must reach to become the leader. If the value is
+        // raised while the cluster runs, a node that lacks acknowledged writes could become the leader.
         if self.change_settings && self.replication == Replication::Sync && self.rule != Rule::Vote {
             return Err(Failure::usage(
                 "--change-settings can lose writes with --replication sync and without --rule vote: stop all nodes, and start them \

@@ -191,7 +191,7 @@ fn cloned_disk_is_rejected_after_original_has_restarted() {
         cluster.node(leader).process.err.line_with(&format!("refused {name}: "));
     }
 
-    // Start the clone in place of the original. It must not vote, even if a majority needs its vote.
+    // Stop the original node and start its clone instead. The clone must not vote, even if no leader can be elected without it.
     cluster.kill(victim);
     let mut instead = TestNode::start(cluster.command_with(victim, &cluster.addr(victim).to_string(), &clone));
     health(&instead);

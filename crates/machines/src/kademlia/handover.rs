@@ -1,8 +1,8 @@
 //! Keeps each item on the nodes that are closest to it while nodes join and leave (Kademlia §2.5).
 //!
-//! After a change of the routing table, this node scans all its items. It offers each item to the nodes that have become closest to that
-//! item. An offer is a `get`, and then a `put` if the other node lacks the item. The `put` contains the remaining lifetime of the item,
-//! because otherwise an item would never expire in a network that keeps changing.
+//! After a change of the routing table, this node scans all its items. If another node has become one of the closest to an item, this node
+//! offers it the item. To do so, it sends a `get` query, and then a `put` if the other node lacks the item. The `put` contains the
+//! remaining lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -57,7 +57,8 @@ impl Handovers {
         self.offers.range((to, Id([0; Id::LEN]))..=(to, Id([u8::MAX; Id::LEN]))).count() >= MAX_OFFERS_PER_NODE
     }
 
-    /// Advances the scans of the stored items in round-robin order. Returns the recipient and the id of each item to start copying.
+    /// Finds stored items that other nodes may need, and returns the recipient and the id of each item. Each routing table change starts
+    /// its own scan of the items, and the scans take turns.
     pub(super) fn next_offers(&mut self, now: Time, own: Id, table: &mut Table, items: &Items) -> Vec<(Contact, Id)> {
         for change in table.take_changes().into_iter().filter(|_| items.len() > 0 && !mutant!("dht_no_handover")) {
             self.passes.retain(|(other, _)| *other != change);

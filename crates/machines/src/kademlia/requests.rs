@@ -217,7 +217,8 @@ impl Kademlia {
         self.end_store_if_done(id, out);
     }
 
-    /// Stores the item locally, in each network in which this node is among the closest to the target.
+    /// Stores the item on this node too, if this node is one of the `K` closest to the item's id. The IPv4 and IPv6 networks are checked
+    /// separately. Returns one result for each network in which this node is that close.
     fn store_locally(
         &mut self,
         now: Time,
@@ -276,7 +277,8 @@ impl Kademlia {
     }
 }
 
-/// Extends each lookup beyond nodes that are suspiciously close to the target (a Sybil attack). Returns true if there are such nodes.
+/// Checks each lookup for a Sybil attack, in which suspiciously many nodes are very close to the target. An affected lookup must also query
+/// the nodes that are farther away. Returns true if any lookup is affected.
 fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
     let mut is_crowded = false;
     for (family, lookup) in &mut searching.lookups {

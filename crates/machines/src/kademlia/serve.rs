@@ -102,8 +102,8 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // Send a netbelt node twice the usual eight nodes, because half of them may be offline. Other implementations have space for only
-        // eight.
+        // A response normally lists eight nodes, and other implementations have no space for more. If the query is from netbelt, list 16
+        // nodes, because half of them may be offline.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {

@@ -23,8 +23,8 @@ pub(super) struct StoreState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Write,
-    /// Reads the item back. `conflict` is the error code if the node rejected the write with a version conflict. The item may be stored
-    /// despite that error, because a retried write can conflict with its own first attempt.
+    /// Reads the item back to check that the node has stored it. This is done even after a version conflict, because a retried write can
+    /// conflict with its own first attempt. In that case, `conflict` holds the error code.
     Read {
         conflict: Option<i64>,
     },
@@ -55,8 +55,8 @@ impl StoreState {
         match (&self.data, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
-                // Omit the compare-and-swap value `cas` if the node has no item (BEP 44). Also omit `cas` if the node has an older version,
-                // because the comparison would always fail.
+                // Send the expected version (`cas`) only to a node that has this version or a newer one. BEP 44 omits `cas` if the node has
+                // no item, and on a node with an older version the compare-and-swap would always fail.
                 let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
                 Method::Put { token: token.clone(), item: item.clone(), cas }
             }

@@ -2,10 +2,10 @@
 //!
 //! A node is added only after it has responded to a query. Any other address, from a node list or from an incoming query, may be forged.
 //!
-//! The table is Kademlia's tree of k-buckets, and its root branches on five bits (§4.2 of the paper), as in libtorrent. Each 5-bit prefix
-//! has a bucket. Further buckets hold the ids that share longer prefixes with this node's id. The first query of a lookup therefore reaches
-//! the correct 1/256 of the id space. The queried node knows all its neighbours (as §2.4 of the paper requires), so the second query can
-//! reach the closest node.
+//! The table is Kademlia's tree of k-buckets. As in libtorrent, the root has one bucket for each 5-bit id prefix (§4.2 of the paper).
+//! Further buckets hold the ids that share longer prefixes with this node's id. With eight nodes in each of 32 buckets, the first query of
+//! a lookup reaches the 1/256 of the id space that contains the target. The queried node knows all its neighbours (as §2.4 of the paper
+//! requires), so the second query can reach the closest node.
 
 use std::ops::Range;
 use std::time::Duration;
@@ -32,8 +32,8 @@ const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// A node is removed after this many consecutive timeouts.
 const MAX_TIMEOUTS: u8 = 2;
 
-/// Maximum number of nodes per public IP address in a small table, because a small network may run on only a few computers. Once the table
-/// has `NEAR_NODES` nodes, the limit is one, so that a single attacker cannot fill the table.
+/// Maximum number of nodes per public IP address while the table has fewer than `NEAR_NODES` nodes. The limit is high because a small
+/// network may run on only a few computers. A larger table allows one node per address, so that a single attacker cannot fill it.
 const MAX_PER_ADDRESS: usize = 2 * K;
 
 /// Unit of the stored round-trip times. With this unit, times up to 2 s fit into one byte, which keeps a table entry at 44 bytes.
@@ -54,8 +54,9 @@ type Seconds = u32;
 #[derive(Debug)]
 pub(super) struct Table {
     own: Id,
-    /// All entries, ordered by bucket. The buckets for the 5-bit prefixes come first, then one bucket for each further bit that an id
-    /// shares with `own`. A single vector saves memory, because a simulation holds 10,000 tables.
+    /// The entries of all buckets, ordered by bucket. The first 32 buckets are for the 5-bit id prefixes. The following buckets are for ids
+    /// that share exactly 5, 6, 7, ... leading bits with this node's id. One vector for all buckets saves memory, because a simulation
+    /// holds 10,000 tables.
     nodes: Vec<RoutingEntry>,
     buckets: Vec<Bucket>,
     /// The replacement cache: for each full bucket, the most recent node that did not fit.
@@ -176,7 +177,7 @@ impl Table {
             || self.nodes_sharing_address(contact.at).nth(limit - 1).is_some()
     }
 
-    /// Returns the other nodes at the same public address.
+    /// Returns the other nodes in the table that share the IP address of `at`. Returns no nodes if `at` is a local address.
     fn nodes_sharing_address(&self, at: Endpoint) -> impl Iterator<Item = Contact> {
         let (source, nodes) = (at.source(), if at.is_local() { &[][..] } else { &self.nodes });
         nodes.iter().map(|node| node.contact).filter(move |other| other.at != at && other.at.source() == source)
@@ -293,8 +294,8 @@ impl Table {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
-            // Some buckets share a longer prefix with this node's id than the target does. These buckets form one group, because their
-            // nodes are all about equally far from the target.
+            // `nearer` is the range of buckets whose nodes are nearer to this node than the target is. All these nodes are about equally
+            // far from the target, so their buckets are returned as one group.
             let (first, nearer, farther) = match root == own {
                 false => (root, 0..0, 0..0),
                 true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),

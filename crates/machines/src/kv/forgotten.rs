@@ -2,13 +2,13 @@
 //! retry of a write that was already applied.
 //!
 //! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it chose the name. For such
-//! names, the store keeps only the highest `VERSION` of any evicted client. It rejects every client that has no session and no higher
-//! `VERSION`. A client that is rejected by mistake chooses a new name with the current version. If `VERSION` is not below the current
-//! version, the client could not choose a higher one, so its name is treated like any other name.
+//! names, the store keeps only one number: the highest `VERSION` of any evicted client. A client without a session is rejected unless its
+//! `VERSION` is above that number. A client that is rejected by mistake chooses a new name with the store's current version. That does not
+//! help if its `VERSION` is already the current version or higher, so such a name is treated like a name without `;since=`.
 //!
-//! Other names are stored as 64 bits of their SHA-256. A collision (one pair in 2^64) only causes a wrong rejection. The hashes are kept in
-//! batches: the latest `FORGOTTEN_GENERATIONS` full batches, and one that is being filled. A name takes 8 bytes in a full batch, and about
-//! three times as much before. The total is at most 16 MiB in memory and 10 MiB in a snapshot.
+//! For each other name, the store keeps 64 bits of its SHA-256 hash. A collision (one pair in 2^64) only causes a wrong rejection. The
+//! hashes are kept in batches: the latest `FORGOTTEN_GENERATIONS` full batches, and one that is being filled. A name takes 8 bytes in a
+//! full batch, and about 24 bytes in the batch that is being filled. The total is at most 16 MiB in memory and 10 MiB in a snapshot.
 
 use std::collections::{BTreeSet, VecDeque};
 
@@ -17,7 +17,7 @@ use sha2::{Digest, Sha256};
 
 /// Number of evicted client names per batch (a "generation"). A full batch is sorted once, and later dropped as a whole.
 pub(super) const FORGOTTEN_GENERATION: usize = 1 << 18;
-/// Number of full batches of evicted client names to keep. They hold about a million names, or eleven days at one name per second.
+/// Number of batches of evicted client names to keep. This is about a million names, which lasts eleven days at one eviction per second.
 pub(super) const FORGOTTEN_GENERATIONS: usize = 4;
 /// Separates a client name from the store version at which the client started to use the name.
 const SINCE: &str = ";since=";
@@ -25,7 +25,7 @@ const SINCE: &str = ";since=";
 /// The names of evicted clients, in compact form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Forgotten {
-    /// Highest `VERSION` among the evicted clients with a name of the form `NAME;since=VERSION`.
+    /// A client name can end in `;since=VERSION`. This is the highest such `VERSION` of any evicted client.
     since: Option<u64>,
     /// Full batches of name hashes, oldest first. Each batch is sorted and big-endian, so snapshots can use it without a copy.
     sealed: VecDeque<Bytes>,

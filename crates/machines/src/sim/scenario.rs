@@ -87,8 +87,8 @@ pub trait Scenario: fmt::Display + Sized + 'static {
 
     fn figures(&self) -> Self::Figures;
 
-    /// Runs the simulation for one seed. To save compile time, override this method with a plain call to [`perform`]. The simulation is
-    /// then compiled once in the scenario's crate, not in every calling crate.
+    /// Runs the simulation for one seed. Each scenario should override this method with the same body, a call to [`perform`]. This saves
+    /// compile time: an override is compiled once in the scenario's crate, but the default method is compiled in every calling crate.
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Self::Figures>, Violation> {
         perform::<Self>(seed, plan)
     }

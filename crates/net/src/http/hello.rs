@@ -5,8 +5,8 @@
 //! netbelt-incarnation: 3c..     the id of the sender's data directory
 //! netbelt-starts: 2 5e..,c1..   the sender's boot history, see net::identity::boot_history
 //! netbelt-state: begun          or "new" if the sender has no data yet, see founding
-//! netbelt-knows: 70.. 17        the receiver's incarnation and boot that the sender has on record, if any
-//! netbelt-start: 9 d4..         the entry of the sender's boot history that the receiver requested
+//! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
+//! netbelt-start: 9 d4..         the number and id of an older boot of the sender, if that is the last one the receiver saw
 //! ```
 //!
 //! Older versions do not send `state`, `knows` or `start`.

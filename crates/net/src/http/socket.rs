@@ -21,7 +21,8 @@ pub(super) fn prepare(stream: &TcpStream, stall: Duration) {
     }
 }
 
-/// Returns the value of the `Host` header. On loopback this is the IP address and port, because a node on loopback rejects most host names.
+/// Returns the `Host` header for a request to `addr`. For a loopback connection, returns the server's IP address and port instead of its
+/// name, because a server that listens on loopback rejects most host names.
 pub(super) fn host_header(stream: &TcpStream, addr: &str) -> String {
     let peer = stream.peer_addr().ok().filter(|peer| peer.ip().to_canonical().is_loopback());
     peer.map_or_else(|| address::without_zone(addr), |peer| peer.to_string())

@@ -125,8 +125,8 @@ impl SimDisk {
         self.state.borrow_mut().calls_left = None;
     }
 
-    /// Schedules a user's write to `path`, which happens after the sync engine has made `calls` more disk calls. If the file does not exist
-    /// at that point, the write is retried before each later call.
+    /// Schedules a simulated user's write to `path`. The write happens after the sync engine has made `calls` more disk calls. If the file
+    /// does not exist then, the write is postponed until a disk call at which the file exists.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });

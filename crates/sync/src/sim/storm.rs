@@ -110,7 +110,7 @@ pub struct Storm {
     /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
-    /// A device that reused an event sequence number in a run without any backup restore. If set, the test fails.
+    /// A device that used the same event sequence number twice, which fails the test. Not set once a backup has been restored.
     forked_device: Option<DeviceId>,
     last_incarnation: u64,
 }
@@ -354,7 +354,8 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // The restore may destroy any file content on this disk, even if other disks have it too, because their copies may be obsolete.
+        // Stop requiring that the file contents on this disk survive, because the restore may destroy them. This applies even if another
+        // disk has the same content, because that copy may be obsolete.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Flush all disks, so that a later power failure cannot destroy the only remaining copy of a file.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
@@ -403,7 +404,7 @@ impl Storm {
             self.record_save(peer, &at, text);
             self.net.touch(peer, &at);
         }
-        self.allow_loss(replaced); // do this last, because one save may have overwritten the content of another save in this loop
+        self.allow_loss(replaced); // do this after the loop, because a save may have overwritten content that the loop records later
     }
 
     fn record_save(&mut self, peer: usize, at: &RelPath, text: String) {
@@ -564,11 +565,12 @@ impl Storm {
             |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // Peers never apply remote changes inside a mount point. Such changes occur only after a backup has been restored.
+        // A peer may lack a path below the mount point `m`, because peers never apply remote changes there. Other peers change such a path
+        // only after a backup has been restored.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
-        // A peer may legitimately lack a path for two reasons. Its disk ignores case and has a colliding name, or its disk would normalise
-        // the name of a directory in the path.
+        // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the
+        // disk would apply Unicode normalisation to a directory name in the path.
         let is_taken = |number: usize, at: &str| {
             let (Peer { disk, engine, .. }, at) = (&self.net.peers[number - 1], path(at));
             let is_directory = |at: &RelPath| {

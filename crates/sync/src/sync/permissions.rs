@@ -9,8 +9,9 @@ use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Event, RelPath};
 
-/// Returns changes that merge a `chmod` with a concurrent edit, if this device made one of the two. Call this only after all later changes
-/// of these files have arrived, because the merge could otherwise bring back a deleted file.
+/// Finds files for which a `chmod` conflicts with an edit, and returns changes that merge the two. Considers only conflicts in which this
+/// device made the `chmod` or the edit. Call this only after all later changes of these files have arrived, because a merge could otherwise
+/// bring back a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
     paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
@@ -36,7 +37,7 @@ fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Chan
     Some([change(path, Some(combined)), change(copy, None)])
 }
 
-/// Returns the edited file with the permissions from `other`, if `other` changed only the permissions.
+/// If the event `other` changed only a file's permissions, returns the file with the content from `edit` and those permissions.
 fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Event) -> Option<Entry> {
     let (Some(Entry::File { content, size, mode, mtime }), Some(after)) = (&edit.change.entry, &other.change.entry)
     else {
@@ -47,8 +48,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // Search the history of the edit for the version that the `chmod` changed, because the file may have been saved several times. Give up
-    // at an edit that resolved a conflict, because the losing versions must stay as conflict copies.
+    // The file may have been saved several times since the version to which the `chmod` was applied. Search backwards from `edit` for that
+    // version. Return `None` if one of these saves resolved a conflict, because the versions that lost must remain conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

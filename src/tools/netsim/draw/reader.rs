@@ -79,9 +79,10 @@ struct Reader {
     cut: BTreeSet<(usize, usize)>,
     /// The start time of each current partition. The key is the first and the last node number of the isolated group.
     isolated: BTreeMap<(usize, usize), f64>,
-    /// The distinct texts of the node states that have no role name. [`Role::Plain`] holds an index into this list.
+    /// The labels for nodes that report no role such as leader or follower, without duplicates. [`Role::Plain`] holds an index into this
+    /// list.
     plain: Vec<String>,
-    /// True if the reported roles are those of Raft. Messages are then classified as Raft messages, and a node's default role is follower.
+    /// True if the trace is from Raft. Message types then have their Raft meaning, and a node's default role is follower.
     is_raft: bool,
     timeline: Timeline,
 }
@@ -459,7 +460,7 @@ fn raft_kind(name: &str, has_entries: bool) -> Option<Kind> {
         "timeout_now" => Kind::Transfer,
         "read_index" => Kind::Read,
         "append_entries" if name == "append_entries" && !has_entries => Kind::Heartbeat,
-        "heartbeat" => Kind::Heartbeat, // a separate message type that does not wait for the leader's disk
+        "heartbeat" => Kind::Heartbeat, // unlike `append_entries`, this message is sent without waiting for the leader's disk
         "append_entries" => Kind::Append,
         "forward" | "administer" => Kind::Forward,
         _ => return None,

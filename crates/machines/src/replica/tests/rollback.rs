@@ -15,7 +15,8 @@ fn rejected(effects: &StepEffects<Replica>) -> Vec<Rejected> {
     events(effects, |event| if let Event::Rejected(rejected) = event { Some(rejected.clone()) } else { None })
 }
 
-/// Delivers conflicting entries from a new leader. The node first only warns about losing writes, so the entries are then sent again.
+/// Makes `node` accept a new leader's entries that conflict with its log. Sends the entries twice, because the first time the node only
+/// warns that it will lose writes.
 fn force_append(
     node: &mut TestNode,
     from: usize,
@@ -103,14 +104,16 @@ fn follower_saves_its_values_before_installing_snapshot() {
     }
 }
 
-/// The node must install the leader's older state although it has applied later entries. Otherwise it could never follow the new leader.
+/// A follower must install a new leader's snapshot, even if the follower has already applied entries that are newer than the snapshot.
+/// Otherwise it could never follow that leader.
 #[test]
 fn follower_accepts_older_snapshot_if_it_cannot_roll_back() {
     let mut node = TestNode::restarted(config(2), with_a_snapshot().records);
     let base = Base { at: at(1, 3), bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
     let chunks = state_chunks("b", "3").into_iter().chain([Bytes::new()]);
     for (number, data) in (0..).zip(chunks) {
-        // Send each chunk three times. The node first warns about the rollback, then saves its writes, and then accepts the chunk.
+        // The node needs each snapshot chunk up to three times. The first time, it warns about the rollback. The second time, it saves the
+        // writes that it will lose. The third time, it accepts the chunk.
         for _ in 0..3 {
             let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
             let (base, data) = (base.clone(), data.clone());

@@ -1,6 +1,7 @@
 //! Simulation of bully elections.
 //!
-//! - [`electors`]: the scenario; `commands`: the command that each leader runs, and its guard; `checker`: the safety properties;
+//! - [`electors`]: the scenario; `checker`: the safety properties;
+//! - `commands`: the user's command that runs on the leader, and the guard process that stops it when the leader's lease expires;
 //! - [`script`]: the Bully-specific part of scripts;
 //! - `observe`: describes machines and messages for traces.
 

@@ -16,7 +16,7 @@ use crate::replica::{
 pub(super) struct Guarantees {
     /// True if leaders are elected by votes, so that each term has at most one leader.
     pub(super) votes: bool,
-    /// True if a write that was acknowledged or read is never lost.
+    /// True if the cluster never loses a write once it has acknowledged the write or returned it to a reader.
     pub(super) is_lossless: bool,
 }
 
@@ -66,7 +66,8 @@ impl Checker {
         Self { guarantees, ..Self::default() }
     }
 
-    /// Sets the guarantees to check. Scripts need this because their configuration is known only after the nodes start.
+    /// Sets the guarantees to check. A simulation script calls this after its nodes have started, because only then is their configuration
+    /// known.
     pub(super) const fn set_guarantees(&mut self, guarantees: Guarantees) {
         self.guarantees = guarantees;
     }

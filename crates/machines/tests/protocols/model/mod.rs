@@ -8,15 +8,15 @@
 //! The model makes these simplifications, none of which hides a safety violation:
 //!
 //! - *Time.* Any timer that is set may fire next. The machine uses the clock for three checks: recent contact with a leader, recent contact
-//!   with a majority, and the time since it sent a message. In the model, all messages arrive at time zero, except vote requests, which
-//!   arrive much later. A vote request that is ignored because of a current leader is equivalent to a lost one. A leader's heartbeat timer
-//!   fires either at time zero or much later. A real clock allows fewer runs. Transfers never time out and snapshot chunks are never
-//!   resent, but safety depends on neither.
+//!   with a majority, and the time since it sent a message. The model has only two times: zero, and one hour later. Vote requests arrive at
+//!   the later time, so no node ignores them because of recent contact with a leader. Message loss already covers ignored requests. All
+//!   other messages arrive at time zero. A leader's heartbeat timer may fire at either time. This allows more executions than a real clock
+//!   does. Leadership transfers never time out and snapshot chunks are never resent, but safety depends on neither.
 //! - *Batches.* Records become durable one at a time, and each record immediately releases the effects that wait for it. A batch is
 //!   equivalent to several such steps in a row.
-//! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
-//! - *Counters.* A node's fingerprint omits its counters, because they affect no decision. It also omits the records on disk, and includes
-//!   the state recovered from them instead.
+//! - *Down time.* A crash and the restart are one step. Messages that would arrive while the node is down are modelled as lost.
+//! - *Counters.* States are compared by hash. A node's hash omits its counters, because they affect no decision. Instead of the records on
+//!   disk, the hash includes the state that the node would recover from them.
 //!
 //! To check the small scopes, run `cargo test -p netbelt-machines --test protocols -- model:: --skip bully_model::`. To check the large
 //! scope, add `--release` before the `--`, and `--ignored --nocapture` at the end. To replace the large scope with your own, set for

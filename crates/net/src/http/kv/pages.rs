@@ -15,7 +15,8 @@ pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
 const WATCH_PAGE_BYTES: usize = 16 << 10;
 /// Batches of events end at versions that are multiples of this number, so that different watchers can share cached batches.
 const WATCH_BLOCK: u64 = 256;
-/// Size of the cache of encoded events. It lets watchers with the same prefix share events if they are at most a second or two apart.
+/// Size of the cache of encoded events, in bytes. A watcher can reuse the events that were encoded for another watcher with the same
+/// prefix, if it lags that watcher by at most a second or two.
 const WATCH_PAGES_BYTES: usize = 8 << 20;
 
 /// A watcher's position in the stream of changes.
@@ -81,7 +82,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Returns the page of events that starts at `from`. Uses the cache only if `shared` is true.
+    /// Returns the page of events that starts at `from`. Pages are cached only if `shared` is true, meaning several watchers use `prefix`.
     pub(super) fn next(
         &mut self,
         changes: &Changes,

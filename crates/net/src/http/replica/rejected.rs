@@ -8,10 +8,10 @@
 //! `acknowledged` shows whether the write was acknowledged to a client, and is null if this node does not know. A first line
 //! `{"complete":false,..}` means that some writes are missing, because they had already been removed from the log.
 //!
-//! A file is first written durably with the suffix `.saving`. Only then may the node truncate its log. The file gets its final name after
-//! the log was truncated or replaced by a full copy of the leader's data. After a crash between these steps, the node checks its log.
-//! Writes that are still in the log were not rolled back, and will be reported again. So no write is lost, and no write is both in a
-//! finished file and in the store.
+//! A rollback has three steps. First, the node saves the writes durably in a file with the suffix `.saving`. Second, it truncates its log,
+//! or replaces the log with a full copy of the leader's data. Third, it gives the file its final name. If the node finds a `.saving` file
+//! after a crash, it checks whether the writes are still in its log. If so, it deletes the file, and saves the writes again at the next
+//! rollback. So no write is lost, and no write is both in a finished file and in the store.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
@@ -65,7 +65,7 @@ struct Line<'a> {
     acknowledged: Option<bool>,
 }
 
-/// The fields of a saved line that identify the write and show whether it was acknowledged.
+/// Part of one JSON line in a file of rolled-back writes: the write's log position, and whether the write was acknowledged.
 #[derive(Deserialize)]
 struct LineSummary {
     term: u64,
@@ -106,7 +106,7 @@ impl RejectedFiles {
                 fs::remove_file(&path)?;
             } else if let Some(final_name) = name.strip_suffix(SAVING) {
                 if first_of(&path)?.is_some_and(&is_in_log) {
-                    fs::remove_file(&path)?; // these writes have not been rolled back yet, and will be saved again before they are
+                    fs::remove_file(&path)?; // the writes are still in the log, and a later rollback will save them again
                 } else {
                     fs::rename(&path, self.dir.join(final_name))?;
                 }
@@ -144,7 +144,7 @@ impl RejectedFiles {
         Ok(Saved { fork: rejected.fork, file: self.dir.join(name), saving })
     }
 
-    /// Renames the temporary file to its final name. Call this after the writes were removed from the replication log.
+    /// Gives a file of rolled-back writes its final name. Call this after those writes have been removed from the replication log.
     pub fn keep(&self, saved: &Saved) -> io::Result<()> {
         match fs::rename(&saved.saving, &saved.file) {
             Err(error) if error.kind() == ErrorKind::NotFound && saved.file.try_exists()? => {} // already renamed
@@ -166,8 +166,8 @@ impl RejectedFiles {
         Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// Returns the name of the file for a rollback, normally `TERM-OFFSET.jsonl`. If another leader's writes already use that name, the
-    /// leader's random id is appended.
+    /// Returns the file name for a rollback, normally `TERM-OFFSET.jsonl`. Two leaders can use the same term and offset. If the name is
+    /// taken by another leader's writes, it is extended with the random id of the leader that made these writes.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);

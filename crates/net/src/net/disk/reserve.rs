@@ -1,9 +1,9 @@
 //! Reserves disk space, so that the log can still be compacted when the disk is full.
 //!
-//! Compaction needs space for a snapshot. The log therefore keeps a reserve file that is large enough for a snapshot and the writes made
-//! during it. If the next segment cannot be created, the log deletes this file and notifies its owner to write a snapshot immediately. The
-//! reserve is created again after old segments have been removed. If that frees too little space, the log cannot recover from the next full
-//! disk.
+//! Compaction needs space for a snapshot. The log therefore keeps a reserve file that is large enough for a snapshot and for the writes
+//! that arrive in the meantime. If the disk has no space for the next log segment, the log deletes this file and asks the application to
+//! write a snapshot immediately. After the snapshot, the log removes its old segments and creates the reserve file again. If there is too
+//! little space for that file, the log cannot recover when the disk next fills up.
 
 use std::fs::{self, OpenOptions};
 use std::io;
@@ -83,7 +83,8 @@ impl ReserveFile {
         (self.needs_size_check, self.is_released) = (true, false);
     }
 
-    /// Resizes the file in the background if a size check is scheduled. A failed resize is retried at the next check.
+    /// Resizes the reserve file in the background, if needed after a new segment or a compaction. A failed resize is retried after the next
+    /// such event.
     pub(super) fn resize_if_needed(&mut self) {
         if !self.needs_size_check || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
             return;
@@ -105,8 +106,8 @@ impl ReserveFile {
         self.resizing = Background::start("log-reserve", work).ok();
     }
 
-    /// Returns the size to reserve, rounded up to whole segments. It covers a snapshot, half a segment, and the writes that arrive during
-    /// the snapshot. Those writes are at most half the size of the snapshot (see
+    /// Returns the disk space to reserve, rounded up to whole log segments. It is 1.5 times the size of a snapshot, plus half a segment.
+    /// The extra half of a snapshot is for the writes that arrive while the snapshot is written (see
     /// [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
     fn target_bytes(&self) -> u64 {
         let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);

@@ -139,9 +139,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. For a file, creates a hard link under the new
-    /// name, which fails if the name exists. A directory cannot be hard-linked and gets a plain rename, which can overwrite only an empty
-    /// directory.
+    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. A file is hard-linked to the new name, which
+    /// fails if that name exists, and the old name is then removed. Directories cannot be hard-linked, so they are renamed normally. At
+    /// worst, that overwrites an empty directory.
     fn rename_new_fallback(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
@@ -226,7 +226,8 @@ impl FileSystem for Disk {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
             Ok(file) if stat_open(&file)?.kind == Kind::File => Ok(file.into()),
             Ok(_) => Err(not_a_file()),
-            // Either the path is a symbolic link or a socket, or a parent is not a directory. For a bad parent, return the error of `stat`.
+            // These errors have two causes. If the path is a symbolic link or a socket, `stat` succeeds and the result is "not a file". If
+            // a parent is not a directory, `stat` fails and its error is returned.
             Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOTDIR | Errno::NXIO)) => {
                 self.stat(path).and_then(|_| Err(not_a_file()))
             }
@@ -295,7 +296,7 @@ impl FileSystem for Disk {
     fn copy(&self, from: &File, range: Range<u64>, to: &File, offset: u64) -> io::Result<()> {
         let (mut read, mut write) = (range.start, offset);
         while read < range.end {
-            // Only whole blocks can be shared, so first copy up to the next block boundary.
+            // The file system can share only whole blocks between two files (reflinks), so first copy up to the next block boundary.
             let left = range.end - read;
             let step = if read % BLOCK == write % BLOCK && left > BLOCK && read % BLOCK > 0 {
                 BLOCK - read % BLOCK

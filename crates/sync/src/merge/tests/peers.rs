@@ -27,7 +27,7 @@ enum Action {
     Swap { a: usize, b: usize },
     /// Receives at most `limit` batches from another peer.
     Receive { from: usize, limit: usize },
-    /// Runs at most `limit` of the steps that bring the disk up to date.
+    /// Applies at most `limit` pending changes to the peer's disk.
     Install { limit: usize },
 }
 
@@ -45,7 +45,8 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Returns a file entry. The `content` values 0 and 1, 2 and 3, etc. get the same id prefix, so the names of their conflict copies collide.
+/// Returns a file entry. Each pair of `content` values (0 and 1, 2 and 3, ...) gets content ids with the same prefix. This makes the names
+/// of their conflict copies collide.
 fn version(content: u8, time: i64) -> Entry {
     let mut id = [content; 32];
     id[..8].fill(content / 2);

@@ -101,8 +101,8 @@ fn conflict_copy_survives_if_file_is_edited_after_crash() {
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
 
-/// Regression: a conflict copy was renamed to the original path and back, and the peer was killed before it indexed the rename. After the
-/// restart, the peer published the copy as deleted.
+/// Regression: a peer renamed a conflict copy to the file's original path, and then back again. The peer was killed before it saved this in
+/// its index. After the restart, it wrongly published the conflict copy as deleted.
 #[test]
 fn renamed_conflict_copy_survives_crash() {
     for connect_after in (0..30).map(|number| 20 * number) {
@@ -176,7 +176,8 @@ fn crash_does_not_undo_deletion_by_another_peer() {
     }
 }
 
-/// Regression: after a kill, the engine assumed that it had removed the directory itself, and missed the deletion of the files inside.
+/// Regression: a user deleted a directory while the engine was down after a kill. After the restart, the engine assumed that it had removed
+/// the directory itself. It therefore did not publish the deletion of the files inside.
 #[test]
 fn peer_detects_directory_deletion_after_crash() {
     let mut net = Net::new(2);
@@ -237,8 +238,8 @@ fn peer_publishes_deletion_after_repeated_crashes() {
     }
 }
 
-/// Regression: the version store keeps only the changed chunks of a large file's old version. Crash recovery overlooked these chunks, and
-/// wrongly concluded that the user had overwritten the version that lost a conflict.
+/// Regression: a large file lost a conflict, and the version store saved only the chunks that differed from the winning version. Crash
+/// recovery overlooked these chunks, and wrongly concluded that the user had overwritten the losing version.
 #[test]
 fn conflict_copy_of_large_file_survives_crash() {
     let mut net = Net::new(2);
@@ -260,8 +261,8 @@ fn conflict_copy_of_large_file_survives_crash() {
     assert_eq!(net.tree(1).len(), 2);
 }
 
-/// Regression: two peers wrote a large file concurrently, and a user deleted one version after a crash. Recovery missed the deletion, so
-/// that version became a conflict copy that no peer could download.
+/// Regression: two peers wrote different versions of a large file. One peer crashed, and its user deleted the file. After the restart, the
+/// peer missed the deletion, so the deleted version became a conflict copy that no peer could download.
 #[test]
 fn peer_detects_deletion_of_large_file_after_crash() {
     let mut net = Net::new(2);
@@ -325,7 +326,8 @@ fn deleted_file_stays_deleted_after_crash() {
     }
 }
 
-/// Regression: if a peer was killed after publishing a restore but before writing the file, it published the file as deleted.
+/// Regression: a user restored an old version of a file. The peer published this change, but was killed before it wrote the file. After the
+/// restart, it wrongly published the file as deleted.
 #[test]
 fn file_restore_completes_after_crash() {
     for (calls, is_there) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
@@ -393,7 +395,8 @@ fn published_change_survives_power_failure() {
     }
 }
 
-/// Regression: a request for a lost chunk list made the peer rehash the file and report itself idle, which triggered the next request.
+/// Regression: a peer had lost the list of a file's chunks. When another peer requested the list, it hashed the file again and then
+/// reported itself idle. That report made the other peer repeat the request, in an endless loop.
 #[test]
 fn peers_do_not_loop_if_chunk_list_is_lost() {
     let mut net = Net::new(2);
@@ -415,7 +418,8 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
     assert_eq!(net.agreed().len(), 1);
 }
 
-/// Regression: after a second restart, files lost in the power failure were treated as deleted.
+/// Regression: a peer lost files in a power failure, and was restarted again before it had recovered them. It then wrongly treated these
+/// files as deleted by the user.
 #[test]
 fn power_failure_recovery_resumes_after_restart() {
     let mut net = Net::new(2);
@@ -433,8 +437,8 @@ fn power_failure_recovery_resumes_after_restart() {
     assert!(!net.peers[1].lost_power);
 }
 
-/// Regression: after a crash, a directory that the user created in place of a file was mistaken for one from a peer. The file's deletion
-/// was never published, so all peers waited for the file.
+/// Regression: a user replaced a file with a directory, and the engine crashed in between. After the restart, the engine assumed that the
+/// directory came from another peer. It never published the file's deletion, so all peers kept waiting for the file's content.
 #[test]
 fn user_can_replace_file_with_directory_after_crash() {
     let mut net = Net::new(2);
@@ -455,7 +459,8 @@ fn user_can_replace_file_with_directory_after_crash() {
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// The files in the replaced directory must be published as deleted, or the other peer waits for their content forever.
+/// A user replaces a directory with a file while the engine is down. After the restart, the engine must publish the directory's files as
+/// deleted. Otherwise the other peer waits for their content forever.
 #[test]
 fn user_can_replace_directory_with_file_after_crash() {
     let mut net = Net::new(2);

@@ -1,11 +1,12 @@
 //! Replaces the content of a data directory atomically, even across a crash.
 //!
-//! The old content moves to the subdirectory `before-9f..`, which is itself a valid data directory. It is a subdirectory because the data
-//! directory may be a mount point.
+//! The old content moves to the subdirectory `before-9f..`, which is itself a valid data directory. The data directory as a whole cannot be
+//! renamed instead, because it may be a mount point.
 //!
-//! The new content is prepared in `new-cluster.tmp`, with netbelt.json written last. The replacement then moves the old netbelt.json out,
-//! moves all other files, and moves the new netbelt.json in. After a crash between these steps, only `new-cluster.tmp` has a netbelt.json,
-//! and the next process that opens the directory completes the replacement.
+//! The new content is first written to the subdirectory `new-cluster.tmp`, with the identity file netbelt.json last. Three steps follow:
+//! move the old netbelt.json out, move all other files, and move the new netbelt.json in. After a crash between these steps,
+//! `new-cluster.tmp` has a netbelt.json but the data directory has none. The next process that opens the directory then completes the
+//! steps.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -15,7 +16,7 @@ use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_erro
 
 /// Subdirectory in which the replacement content of a data directory is prepared.
 pub(super) const STAGING: &str = "new-cluster.tmp";
-/// File that stores where the old content of a data directory goes when it is replaced.
+/// File in the staging directory. It holds the name of the subdirectory to which the old content of the data directory is moved.
 pub(super) const BEFORE: &str = "before";
 pub(super) const LOG: &str = "log";
 
@@ -25,8 +26,8 @@ pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
     Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(STAGING).join(IDENTITY))?)
 }
 
-/// Finishes replacing the directory's content if the old netbelt.json is already gone. Otherwise deletes the prepared new content. The
-/// caller must hold the directory's lock.
+/// Completes or cancels a replacement of the data directory's content. If the old netbelt.json has already been moved out, completes it.
+/// Otherwise cancels it by deleting the staging directory with the new content. The caller must hold the data directory's lock.
 pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDirError> {
     let ready = path.join(STAGING);
     if is_interrupted(path)? {

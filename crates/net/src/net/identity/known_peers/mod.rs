@@ -47,7 +47,7 @@ pub struct KnownPeers {
     /// Present while this node waits for its peers at the first start of a cluster. Lock `file` before this mutex.
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
-    /// For each member, the sequence number of the last start of this node that it has seen. `None` until the member reports it.
+    /// For each member, the number of this node's latest boot (process start) that the member knows. `None` until the member reports it.
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
@@ -107,8 +107,8 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
-    /// Records the highest election term seen. In a cluster with fixed members, the rejection message for a peer that lost its data
-    /// includes this term.
+    /// Records that this node has seen the election term `term`. The highest term is used in an error message: the one that rejects a peer
+    /// that lost its data, in a cluster with fixed members.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
@@ -149,7 +149,8 @@ impl KnownPeers {
         }
     }
 
-    /// Builds the message that identifies this node to `peer`. `boot_to_prove` selects an old start of this node whose id is added.
+    /// Builds the message that identifies this node to `peer`. The message lists the random ids of this node's recent boots (process
+    /// starts). If `boot_to_prove` is the number of an older boot, the message includes that boot's id too.
     pub fn hello(&self, peer: &str, boot_to_prove: Option<u64>) -> Hello {
         let file = self.file();
         let known = file.peers.get(peer).filter(|known| !known.removed);
@@ -165,8 +166,8 @@ impl KnownPeers {
         }
     }
 
-    /// Checks whether the peer last saw this node so many restarts ago that a normal hello omits that start. If so, and the start's id is
-    /// still stored, returns its sequence number.
+    /// A peer checks that this node has the id of the last boot (process start) that the peer saw, but a hello lists only recent boots.
+    /// Returns the number of the boot that the peer's `hello` names, if that boot is too old for the list and its id is still stored.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
@@ -211,8 +212,8 @@ impl KnownPeers {
             (None, Some(known)) if known.removed && known.incarnation == hello.incarnation => {
                 Err(PeerRejected::Removed { me, peer: name })
             }
-            // The peer has this cluster's id, but this node does not know it as a member yet. Store the id of the peer's data directory
-            // anyway, so that no other node can use the peer's name later.
+            // The peer belongs to this cluster, but is not in this node's member list yet. Store the id of the peer's data directory now,
+            // so that no other node can use the peer's name later.
             (None, known) if hello.cluster.is_some() && hello.cluster == file.cluster => {
                 if is_known || known.is_some_and(|known| known.removed) {
                     return Ok(());
@@ -240,7 +241,8 @@ impl KnownPeers {
         }
     }
 
-    /// Records the last start of this node that `peer` has seen. Then deletes the ids of older starts that no member needs.
+    /// Records which boot (process start) of this node `peer` saw last. Then deletes the id of each boot for which all members have seen a
+    /// later boot.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
         let Some(known_boot) = remembered.get_mut(peer) else { return };
@@ -283,9 +285,10 @@ impl KnownPeers {
         PeerRejected::OtherIncarnation { me: self.me.clone(), peer: peer.to_owned() }
     }
 
-    /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner. A
-    /// removed member that reappears as a learner was added again, and may have a new data directory. A removed member that reappears as a
-    /// voter must keep its directory, because its removal was rolled back.
+    /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner.
+    ///
+    /// A removed member can reappear in two ways. If it is a learner, it was added again, so it may have a new data directory. If it is a
+    /// voter, its removal was rolled back, so it must still have its old data directory.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -341,7 +344,8 @@ impl KnownPeers {
         self.file().begun
     }
 
-    /// Makes a new node wait until `peers` confirm that they are new too. If `peers_have_no_data` is true, unreachable peers count as new.
+    /// Makes this node, which has no data yet, wait until `peers` confirm that they have no data either. If `peers_have_no_data` is true,
+    /// the operator has confirmed this, and the node does not wait for unreachable peers.
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
@@ -359,7 +363,7 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(and_for_unnamed(self: Self, addrs: BTreeSet<String>) -> Self => Self::waiting_for_unnamed);
 
-    /// Sets the full list of peers to wait for, once all their names are known.
+    /// Sets the names of all peers that a new node waits for at the first start of a cluster. Call this once every name is known.
     pub fn set_peer_names(&self, peers: BTreeSet<String>) {
         if let Some(bootstrap) = lock(&self.bootstrap).as_mut() {
             bootstrap.set_peer_names(peers);
@@ -373,18 +377,20 @@ impl KnownPeers {
         !*self.has_begun.borrow()
     }
 
-    /// Waits until this node has finished waiting for its peers and may take part in the protocol.
+    /// Returns once this node may take part in the protocol. At the first start of a cluster, a node must first wait for its peers.
     pub async fn begins(&self) {
         let _ = self.has_begun.subscribe().wait_for(|has_begun| *has_begun).await; // cannot fail, because `self` owns the sender
     }
 
-    /// If this node is new and still waits for its peers, records the status that `peer` reports in `hello`. Call this after `meet`.
+    /// At the first start of a cluster, records what `peer` reports in `hello`: whether it has data, and whether it knows this node's
+    /// identity. Does nothing once this node has stopped waiting for its peers. Call this after `meet` has accepted the peer.
     pub fn record_hello(&self, peer: &str, hello: &Hello) {
         self.record_status(peer, PeerStatus::from(hello, self.incarnation));
     }
     netbelt_machines::renamed!(heard(self: &Self, peer: &str, hello: &Hello) => Self::record_hello);
 
-    /// Records that `peer` is unreachable, unless it has already confirmed this node's identity or reported that it has data.
+    /// At the first start of a cluster, records that `peer` is unreachable. Does nothing if the peer has already confirmed this node's
+    /// identity, or has reported that it has data.
     pub fn record_unreachable(&self, peer: &str) {
         if !lock(&self.bootstrap).as_ref().is_some_and(|bootstrap| bootstrap.has_definite_status(peer)) {
             self.record_status(peer, PeerStatus::Unreachable);
@@ -402,7 +408,8 @@ impl KnownPeers {
         self.try_finish_founding();
     }
 
-    /// Lets this new node take part in the protocol, if all required peers have confirmed its identity and none has data.
+    /// At the first start of a cluster, ends this node's wait for its peers if possible. All required peers must have confirmed this node's
+    /// identity, and no peer may have data.
     fn try_finish_founding(&self) {
         let mut file = self.file();
         let mut slot = lock(&self.bootstrap);

@@ -5,8 +5,9 @@
 //!                                       "n3":{"incarnation":"70..","start":{"number":1,"mark":"b2.."},"removed":true}}}
 //! ```
 //!
-//! A new node also stores the peers that it meets. It sets `"begun":true` once it has finished waiting for them ([`founding`]). `awaited`
-//! lists the peers that may still connect with an empty data directory. Format 1 has no `start` fields.
+//! At the first start of a cluster, a node waits for its peers ([`founding`]), and already stores those that connect. It sets
+//! `"begun":true` when the wait ends. `awaited` lists the peers that may still connect with an empty data directory. Format 1 has no
+//! `start` fields.
 //!
 //! [`founding`]: netbelt_machines::founding
 
