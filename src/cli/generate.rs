@@ -50,7 +50,7 @@ fn fix_bash_script(name: &str, script: &[u8]) -> Vec<u8> {
         // The generated script spells a subcommand both as `tcp__echo__subcmd__serve` and as `tcp__subcmd__echo__subcmd__serve`, which
         // breaks completion after subcommands: https://github.com/clap-rs/clap/issues/6421
         .replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
-        // Bash splits `--option=value` into three words, so the word before the value is not the option.
+        // Bash splits `--option=value` into three words, so the word before the value is `=`. Go back one more word to find the option.
         .replace(PREVIOUS, &format!("{PREVIOUS}    [[ $prev != = ]] || prev=${{COMP_WORDS[COMP_CWORD - 2]}}\n"))
         .into_bytes()
 }

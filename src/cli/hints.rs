@@ -5,7 +5,7 @@ use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::address::address;
 
-/// Replaces clap's tip in an "unexpected argument" error, if the argument is a part of an address.
+/// If clap reports an "unexpected argument" that looks like a part of an address, replaces clap's tip with the correct address syntax.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     let (ErrorKind::UnknownArgument, Some(ContextValue::String(invalid_arg))) =
         (error.kind(), error.get(ContextKind::InvalidArg))

@@ -157,7 +157,7 @@ impl Client {
         let before = input.received.units(*framing);
         let expected = before + if *framing == Framing::Raw { frame.len() as u64 } else { 1 };
         let write = async {
-            // A write error is ignored, because the read also detects a closed connection.
+            // Ignore write errors. If the connection is closed, the concurrent read of the reply reports that.
             if output.write_all(&frame).await.is_ok() && last {
                 let _ = output.shutdown().await;
             }

@@ -52,7 +52,7 @@ pub enum Answers {
     Echo,
     /// Echo with injected delays, drops and resets.
     Faulty(Faults),
-    /// Discard the data (RFC 863). The server sends something only if `tcp-echo bench` requests it.
+    /// Discard the data (RFC 863). The server sends nothing back, unless the client is `tcp-echo bench` and requests a response.
     Nothing,
 }
 
@@ -98,7 +98,7 @@ pub enum End {
     Protocol(String),
     /// The server reset the connection as an injected fault.
     Reset,
-    /// The server stopped, and the pending data could not be sent in time.
+    /// The server shut down and closed the connection by force, because the remaining replies could not be sent in time.
     Cut,
     Broken(io::Error),
 }

@@ -68,8 +68,8 @@ impl Listen<'_> {
     ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // With PORT and --insecure, which is typical in a container, listen on all addresses. 0.0.0.0 is the fallback for systems
-            // without IPv6.
+            // The variable PORT together with --insecure is typical in a container, so listen on all addresses. On a system without IPv6,
+            // fall back to 0.0.0.0.
             (None, Some(port)) if self.insecure => {
                 tracing::info!(
                     "PORT with --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
@@ -108,7 +108,7 @@ pub(super) fn guess_advertised_addr(addr: SocketAddr) -> SocketAddr {
     SocketAddr::new(outward.or_else(known).unwrap_or(Ipv4Addr::LOCALHOST.into()), addr.port())
 }
 
-/// Logs one warning if a peer cannot reach this node. Such a cluster would have no leader, or several leaders.
+/// Logs one warning if a peer cannot reach this node, because the cluster could then end up with no leader or with several leaders.
 pub(super) async fn warn_if_unreachable(place: ServerAddress, mut peers: Vec<String>) {
     while matches!(place, ServerAddress::Listening(_)) && !peers.is_empty() {
         let mut unresolved = Vec::new();
@@ -158,8 +158,9 @@ pub(super) async fn wait_for_founding(known: &KnownPeers) {
     }
 }
 
-/// Returns the first request id for this process: the current time in nanoseconds. Ids are not reused after a restart, because each request
-/// takes more than a nanosecond. If the clock was set back, a forwarded write may at worst lose its response.
+/// Returns the first request id for this process: the current time in nanoseconds. This exceeds all ids from before a restart, because a
+/// node uses less than one id per nanosecond. If the clock was set back, ids can repeat. At worst, a write that was forwarded to the leader
+/// then gets no response.
 pub(super) fn first_request() -> Result<u64, Failure> {
     #[expect(clippy::disallowed_methods, reason = "names requests; nothing is decided by it")]
     let now = std::time::SystemTime::now().duration_since(std::time::UNIX_EPOCH);
@@ -173,7 +174,7 @@ pub(super) struct ProgressLog {
 }
 
 impl ProgressLog {
-    /// Logs `message`, unless it was logged recently. A new message is logged as info if `is_good` is true, otherwise as a warning.
+    /// Logs `message`, unless it was logged recently. Logs a changed message at info level if `is_good` is true. All else is a warning.
     pub(super) fn report(&mut self, message: &str, is_good: bool) {
         let last = self.last_message.as_ref();
         match last.map(|(previous, at)| (previous == message, at.elapsed())) {
@@ -210,7 +211,8 @@ pub(super) fn replay<R: Wire>(
     Ok(())
 }
 
-/// Starts the thread that writes `log` to the disk, and returns its metrics. `known` also gets the metrics, to detect a stalled disk.
+/// Starts the thread that writes `log` to the disk. Returns the writer and its metrics. Also passes the metrics to the store of known peers
+/// (`known`), which avoids writing its file while the disk is stalled.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
     log: disk::Log,
     known: Option<&KnownPeers>,

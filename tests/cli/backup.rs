@@ -262,8 +262,8 @@ fn interrupted_restore_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has had a response to a write. That is certain once the node has more keys than the `RESTORE_WRITERS` writes
-    // that can be in flight.
+    // Wait until `raft-ctl` has received a response to a write. It has at most `RESTORE_WRITERS` writes in flight, so it must have received
+    // a response once the node has more keys than that.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),

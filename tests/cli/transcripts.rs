@@ -17,7 +17,7 @@ use crate::common::WAIT_TIMEOUT;
 #[derive(Default)]
 struct Page {
     path: &'static str,
-    /// Regular expressions for the parts of this page's output that differ between test runs. They are used in addition to [`VARIES`].
+    /// Regular expressions for output that differs between test runs on this page only. [`VARIES`] has the patterns for all pages.
     varies: &'static [&'static str],
     /// Shell commands that run before the first command of the page.
     before: &'static str,
@@ -78,7 +78,7 @@ fn steps(page: &str) -> Vec<Step> {
 
 /// Patterns for output that varies between runs. Their capture groups are masked, and all other text must match the documentation.
 const VARIES: &[&str] = &[
-    // Random IDs, timestamps, process IDs, ephemeral ports and the first leader.
+    // Random IDs, timestamps, process IDs, ephemeral ports, and the node that wins the first election.
     r"\b([0-9a-f]{64}|[0-9a-f]{40}|[0-9a-f]{16})\b",
     r"([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z)",
     r#""pid":([0-9]+)|process ([0-9]+)"#,
@@ -118,8 +118,8 @@ fn groups(found: &Captures<'_>) -> Vec<Range<usize>> {
     found.iter().skip(1).flatten().map(|group| group.range()).collect()
 }
 
-/// Returns the documented output of one command, as normalised lines. The documentation may wrap a long line, so adjacent lines are joined
-/// if the result occurs in the real output `printed`.
+/// Returns the documented output of one command, as normalised lines. The documentation may wrap a long line. Adjacent documented lines are
+/// therefore joined if the joined line occurs in `printed`, which is the real output.
 fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> Vec<String> {
     let mut shapes = Vec::new();
     let mut lines = step.shown.as_slice();
@@ -179,7 +179,7 @@ fn script(page: &Page, steps: &[Step], dir: &Path) -> String {
     script + "kill $(jobs -p) 2>/dev/null; wait\n"
 }
 
-/// Returns true if the command must be skipped, because it needs a simultaneous manual action or has its own test.
+/// Returns true if the test skips this documented command. Such a command needs a manual action while it runs, or has its own test.
 fn is_left_out(command: &str) -> bool {
     command.contains("meanwhile") || command == "./scripts/raft-disaster.sh"
 }
@@ -360,7 +360,7 @@ fn raft_ctl_manual_matches_real_output() {
     ];
     let varies = &[
         TABLE,
-        // The number of writes depends on the machine's speed, both for `raft-ctl bench` and for the extra commands in `after`.
+        // The counts and versions vary, because `raft-ctl bench` and the retry loops in `after` write more on a faster machine.
         "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
         "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
     ];

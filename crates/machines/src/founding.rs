@@ -37,9 +37,9 @@ pub struct Introduction {
 pub enum Verdict {
     /// The peer has stored the current id of this node's data directory.
     Vouched,
-    /// The peer has no data either, and has not yet stored the id of this node's data directory.
+    /// The peer is itself new and has no data. It has not yet stored the id of this node's data directory.
     NotYet,
-    /// The peer may have data, and does not know the current id of this node's data directory.
+    /// The peer already takes part in the cluster and so may have data. It does not know the current id of this node's data directory.
     HasData,
 }
 
@@ -65,14 +65,15 @@ pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, intro
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
         Some(known) => known == introduction.incarnation,
-        // This node has no stored directory id for the peer. Accept the peer if it is already admitted or is declared to have no data.
+        // The peer's directory id is unknown. Accept the peer if it already takes part in the cluster, or if an operator has declared that
+        // the peer never had data.
         None => introduction.has_begun || is_awaited,
     }
 }
 crate::renamed!(takes(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool => accepts_peer);
 
-/// Returns true if every peer has confirmed this new node, so that the node may take part in the cluster. `peers` has one pair per peer:
-/// the peer's directory id as stored by this node, and as sent in the peer's confirmation. The two ids must be equal.
+/// Returns true if this new node may take part in the cluster, which requires a confirmation from every peer. `peers` has one pair of
+/// directory ids per peer: the id that this node has stored for the peer, and the id in the peer's confirmation. They must be equal.
 pub fn may_begin(peers: impl IntoIterator<Item = (Option<u64>, Option<u64>)>) -> bool {
     mutant!("wiped_node_votes") || peers.into_iter().all(|(known, vouched)| known.is_some() && known == vouched)
 }

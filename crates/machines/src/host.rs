@@ -30,9 +30,11 @@ pub struct Host<P: Protocol> {
     effects: Effects<P>,
     /// Records that the state machine has requested to write, and that `take_batch` has not returned yet.
     records: Vec<P::Record>,
-    /// Total numbers of records that have been queued for writing, passed to the disk, and synced.
+    /// Total number of records queued for writing so far.
     persisted: u64,
+    /// Total number of records passed to the disk so far.
     taken: u64,
+    /// Total number of records synced to the disk so far.
     durable: u64,
     /// Time when the current disk write started.
     taken_at: Time,

@@ -33,14 +33,14 @@ pub(super) enum EndedBy {
     Itself,
     /// The node terminated the command, for example because the node lost its leadership or is shutting down.
     Elector,
-    /// The guard terminated the command, because the lease was not renewed in time.
+    /// The guard process (a watchdog) terminated the command, because the leader's lease was not renewed in time.
     Guard,
 }
 
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
     pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
-        // Pass a separate token, because it is cancelled when stdout is closed. The node must keep running in that case.
+        // The printer cancels its token when stdout is closed. The node must keep running in that case, so pass an unrelated token.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), id, rule })
     }

@@ -103,7 +103,8 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
     }
 }
 
-/// Makes the nodes accept the copied or restored data directory of member `id`. Contacts each node, because Raft does not replicate this.
+/// Makes the nodes accept member `id` although its data directory was copied or restored. Sends the request to each node separately,
+/// because Raft does not replicate this permission.
 async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Failure> {
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };

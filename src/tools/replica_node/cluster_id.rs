@@ -1,7 +1,7 @@
 //! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
 //!
-//! A node without data never generates an ID. Otherwise a wiped node that is briefly the leader could give a new ID to a follower that has
-//! data but no stored ID yet. The rest of the cluster would then reject both nodes.
+//! A node without data never generates an ID, because it may be a wiped node that is only briefly the leader. It could pass its new ID to a
+//! follower that has data but has not stored the real ID yet. The rest of the cluster would then reject both nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct ClusterIdTask {
     pub(super) place: ServerAddress,
     /// The random ID to use if this node creates the cluster.
     pub(super) new_id: RandomId,
-    /// True if this node has never followed a leader. In that case, no earlier leader can have generated a cluster ID.
+    /// True if this node has never followed a leader. If it becomes the leader, it then assumes that no cluster ID exists yet.
     pub(super) is_first: bool,
     /// Notified when the role or the leader of the node changes.
     pub(super) role_changed: Arc<Notify>,

@@ -84,7 +84,8 @@ impl Args {
 }
 
 impl RecoveredNode {
-    /// Loads the IDs of the peers' data directories, which `--rule vote` needs. Makes a new node wait for its peers before it starts.
+    /// Loads the IDs of the peers' data directories, which `--rule vote` needs. If this node is new, also records which peers it must wait
+    /// for before it takes part in the cluster.
     fn load_known_peers(&mut self, args: &Args) -> Result<(), Failure> {
         let (dir, id) = (&self.dir, args.id.as_str());
         let known = BootHistory::begin(dir.path(), RandomId(entropy()?))

@@ -18,7 +18,7 @@ impl DeviceNames {
         Ok(Self { own: home.id(), names: home.names()? })
     }
 
-    /// Returns the name that the user has given to `device`. For the local device, returns the string `here`.
+    /// Returns the name that the user has given to `device`. The local device is always named "here".
     pub(super) fn given_name(&self, device: &DeviceId) -> Option<&str> {
         if *device == self.own { Some("here") } else { self.names.get(device).map(String::as_str) }
     }

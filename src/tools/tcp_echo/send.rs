@@ -301,7 +301,7 @@ impl Printer<'_> {
         self.output.line(&event.to_string())
     }
 
-    /// Prints received data. In text mode, unframed data is printed unchanged. In all other cases, each payload gets its own line.
+    /// Prints each received payload on its own line. As an exception, a raw stream without `--json` is printed unchanged.
     fn part(&mut self, payload: &Bytes) -> Result<(), Failure> {
         self.notice = is_notice(payload).then(|| payload.clone());
         match self.framing {

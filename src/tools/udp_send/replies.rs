@@ -19,7 +19,7 @@ pub(super) struct Inbox {
     /// Output that is not printed yet.
     pub(super) lines: Vec<u8>,
     started: Instant,
-    /// With `--stamp`: the random id in this process's datagrams, and their round-trip times in nanoseconds.
+    /// Set with `--stamp`. Holds the random id that marks this process's datagrams, and a histogram of round-trip times in nanoseconds.
     pub(super) round_trips: Option<(u64, Histogram<u64>)>,
 }
 
@@ -49,7 +49,8 @@ impl Inbox {
     /// Records a reply. `sent` is the number of datagrams sent so far, and `last` is the time of the last send.
     pub(super) fn record(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
         self.replies += 1;
-        // If several datagrams were sent, the round-trip time is known only if the reply echoes the send time that `--stamp` adds.
+        // With a single datagram, the round-trip time is the time since it was sent. With several datagrams, the reply must echo the send
+        // time that `--stamp` adds.
         let mut rtt = last.filter(|_| sent == 1).map(|last| last.elapsed());
         let mut number = None;
         if let Some((run, times)) = &mut self.round_trips

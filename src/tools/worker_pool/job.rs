@@ -29,8 +29,8 @@ use super::workers::{Throttle, WorkersFile};
 
 /// Maximum delay before a job is retried. The limit ensures that a job resumes soon after a service that it needs has recovered.
 const MAX_BACKOFF: Duration = Duration::from_secs(30);
-/// How long to retry starting a command that hits a process or file limit, if no other job is running. Unrelated processes may exit and
-/// free resources in this time.
+/// If a command cannot start because of a process or file limit, and no other job is running, the pool retries for this long. Unrelated
+/// processes may exit and free resources in this time.
 pub(crate) const START_TIMEOUT: Duration = Duration::from_secs(5);
 /// Range of the exponential backoff between attempts to start a job after hitting a process or file limit.
 pub(crate) const START_PAUSE: RangeInclusive<Duration> = Duration::from_millis(10)..=Duration::from_millis(500);
@@ -49,7 +49,7 @@ pub(super) struct Work {
     pub(super) functions: Functions,
     /// The machines that run the jobs, with `-S`.
     pub(super) hosts: Option<Arc<Hosts>>,
-    /// Thread that writes messages to stderr. Used with `-S`, because a blocked stderr must not delay the heartbeats.
+    /// Thread that writes messages to stderr. Used with remote hosts (`-S`), because a blocked stderr must not delay heartbeats to them.
     pub(super) notices: Option<Events>,
     pub(super) limits: Limits,
     pub(super) retries: u32,
@@ -80,7 +80,8 @@ pub(super) struct Work {
     pub(super) has_winner: AtomicBool,
     /// True if the pool stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// True if Ctrl-C killed a job that uses the terminal. The pool also gets SIGINT, but may handle it only after starting another job.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool then stops without waiting for its own SIGINT, because it might start
+    /// another job before it handles that signal.
     pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
     pub(super) is_stdout_closed: AtomicBool,

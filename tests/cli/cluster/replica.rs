@@ -111,7 +111,8 @@ fn paused_leader_acknowledges_no_write_after_resuming() {
     replicas.node(first).process.signal("CONT");
     for mut connection in connections {
         let response = connection.read_response(false).unwrap();
-        // The old leader may try the write, because delayed messages suggest that it still has followers. The write then times out (504).
+        // The old leader may read delayed messages from its followers, assume that it is still the leader, and attempt the write. The write
+        // then times out (504).
         assert!(matches!(response.status, 409 | 503 | 504), "{response:?}");
     }
     let fenced = eventually("that it follows", || {
@@ -157,7 +158,8 @@ fn replaced_leader_reports_lost_writes_in_async_mode() {
         }
         replicas.get(first, &format!("/key/late{number}")).expect(404);
     }
-    // The old leader may acknowledge some writes, because it may read older messages before it learns that it was replaced.
+    // After it resumes, the old leader may acknowledge some writes before it reads the messages that show it was replaced. Even then, it
+    // must have stepped down by the time it has responded to all writes.
     assert!(acknowledged == 0 || fenced.status == 503, "{statuses:?}, and {leader_id} leads");
     assert!(acknowledged < statuses.len(), "nothing was fenced: {statuses:?}");
 }
@@ -178,7 +180,7 @@ fn leader_can_be_changed_through_http_api() {
         let response = replicas.get(0, "/replica?lag=1MiB");
         if response.status == 200 { Ok(()) } else { Err(format!("{response:?}")) }
     });
-    // node-1 has the lowest id, but replaces a working leader only on request.
+    // node-1 has the lowest id and so has priority in elections. Even so, it replaces a working leader only after `POST /promote`.
     let promoted = replicas.request(0, "POST", "/promote?timeout=10s", "").expect(200).json();
     assert_eq!((&promoted["success"], &promoted["mayLose"]), (&json!(true), &json!(0)), "{promoted}");
     assert_eq!(replicas.leader(), 0);
@@ -224,7 +226,7 @@ fn leader_hands_over_before_shutdown() {
     replicas.wait_same(); // the handover needs an up-to-date follower
     assert!(replicas.stop(0).success());
     let second = replicas.leader();
-    // Count only handovers, because on a busy machine the new leader may also be replaced after a timeout.
+    // Count only leader changes that result from a handover. On a busy machine, a timeout may cause further leader changes.
     let by_hand = |event: &&Value| event["reason"] == "handed-over";
     let led = eventually("the successor to say that it leads", || {
         let led: Vec<_> = [1, 2].iter().flat_map(|number| reasons(&replicas, *number)).collect();
@@ -353,7 +355,7 @@ fn wiped_voter_is_replaced_without_downtime() {
     replicas.put(leader, "b", "2");
     replicas.start(lost);
     replicas.wait_for(lost, "b", Some("2"));
-    // The next election needs the vote of the replaced node.
+    // Kill the leader. The two remaining nodes can elect a new leader only if the wiped and replaced node votes.
     replicas.kill(leader);
     replicas.put_at_leader("c", "3");
     replicas.wait_for(lost, "c", Some("3"));

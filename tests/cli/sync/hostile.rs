@@ -250,7 +250,7 @@ fn file_is_not_created_if_peer_sends_wrong_chunk_list() {
     attacker.send(&Message::Followed);
     send_manifest(&mut attacker, &Manifest { chunks: vec![(ids[0], 150_000)] });
     attacker.expect_disconnect();
-    // Send the right chunks with wrong lengths: first with the correct total, then with a wrong total.
+    // Send chunk lists with correct ids but wrong lengths. The lengths add up to the file size in the first list, but not in the second.
     let mut attacker = Attacker::connect(&first);
     for wrong in [[80_000, 70_000], [70_000, 70_000]] {
         send_manifest(&mut attacker, &manifest(wrong));

@@ -1,4 +1,4 @@
-//! Features on top of [`kademlia`](crate::kademlia) items: named values, values larger than one item, and item files for republishing.
+//! Builds on [`kademlia`](crate::kademlia) items: named values, values that span several items, and files that save items for republishing.
 
 pub mod large;
 pub mod link;

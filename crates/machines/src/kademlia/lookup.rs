@@ -10,7 +10,7 @@ use super::id::{Distance, Id};
 use super::message::Contact;
 use super::table::K;
 
-/// Maximum number of queries in flight: Kademlia's alpha plus one.
+/// Maximum number of queries in flight. It is one more than the concurrency parameter alpha of the Kademlia paper.
 const ALPHA: usize = 4;
 /// Number of parallel queries at the start of an urgent lookup. Even if half of all nodes are offline, five queries have a 97 % chance of
 /// at least one response.
@@ -20,7 +20,7 @@ const MAX_CANDIDATES: usize = 256;
 const MAX_NODES_PER_RESPONSE: usize = 2 * K;
 /// Maximum number of nodes that a lookup skips because they store no data.
 const MAX_SKIPPED: usize = 128;
-/// Maximum number of extra queries for nodes in the id ranges next to the target.
+/// Maximum number of extra queries that a lookup sends to find nodes farther from the target (see `Probes`).
 const MAX_PROBES: u64 = 32;
 
 #[derive(Debug)]
@@ -28,7 +28,7 @@ pub(super) struct Lookup {
     target: Id,
     /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
     by_distance: BTreeMap<CandidateKey, Candidate>,
-    /// The state of the query to each bootstrap address. The node id at that address is added once a response lists it.
+    /// Maps each bootstrap address to the state of its query and to its node id. The id is unknown until a response lists the address.
     bootstrap_addrs: BTreeMap<Endpoint, (State, Option<Id>)>,
     /// Number of pending queries that have not timed out.
     in_flight: usize,
@@ -37,7 +37,8 @@ pub(super) struct Lookup {
     max_in_flight: usize,
     /// Number of closest nodes that must respond.
     width: usize,
-    /// Nodes within this distance ([`Distance::high`]) of the target may be attackers, so the lookup searches beyond them. Usually 0.
+    /// Nodes closer to the target than this distance ([`Distance::high`]) may be attackers, so the lookup also queries more distant nodes.
+    /// It is 0 unless an attack is suspected.
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
@@ -74,19 +75,19 @@ enum State {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum NodeListState {
     Complete,
-    /// The node list is incomplete, because an item or peers filled the datagram.
+    /// The node list is incomplete, because a stored item or a list of torrent peers took up the space in the datagram.
     Truncated,
-    /// The node did not respond to a separate query for the node list.
+    /// The lookup sent the node a follow-up query for more nodes, and that query timed out.
     Unavailable,
 }
 
-/// The progress of a search for nodes farther from the target. Queries for the target itself all return the same few nodes. To find more
-/// nodes, a lookup divides the id space into ranges by distance from the target, and queries one range after another.
+/// The progress of a search for additional nodes. Every query for the target returns the same few closest nodes. A lookup that needs more
+/// nodes divides the id space into ranges by distance from the target. It then queries one range after another, closest first.
 #[derive(Clone, Copy, Debug)]
 enum Probes {
     Off,
     NotStarted,
-    /// `size` is the width of one id range ([`Distance::high`]). `next` is the number of the next range to query.
+    /// The lookup is querying id ranges. Each range has the width `size` ([`Distance::high`]). Range number `next` is queried next.
     Started {
         size: u64,
         next: u64,
@@ -105,11 +106,11 @@ pub(super) struct LookupQuery {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum QueryKind {
-    /// The normal query of the search, which requests the item, the peers or the nodes.
+    /// The search's main query: `get` for an item, `get_peers` for torrent peers, or `find_node` for nodes.
     Subject,
-    /// Retries with `find_node` after the first query has timed out, because some programs ignore `get`.
+    /// A retry after a query has timed out. The retry uses `find_node`, because some DHT implementations ignore `get` queries.
     Fallback,
-    /// Repeats the normal query to a slow node that is close to the target. The lookup does not count this query as in flight.
+    /// A second copy of the main query, sent to a slow node near the target. The lookup does not count this copy as in flight.
     Repeat,
     /// Requests the nodes near this id from a node that has already responded.
     Nodes(Id),
@@ -119,13 +120,14 @@ pub(super) enum QueryKind {
 pub(super) struct LookupResponse<'a> {
     pub(super) from: Contact,
     pub(super) nodes: &'a [Contact],
-    /// False if the search needs nodes that store data, and this node returned no write token.
+    /// True if the responding node returned a write token and so accepts data. Always true if the search does not need such nodes.
     pub(super) stores: bool,
     pub(super) list: NodeListState,
 }
 
 impl Lookup {
-    /// Creates a lookup. A lookup that is not urgent starts with a single query, because the first response will list much closer nodes.
+    /// Creates a lookup. An urgent lookup starts with several parallel queries. Any other lookup starts with a single query, because the
+    /// first response will list much closer nodes than those in `known`.
     pub(super) fn new(target: Id, known: Vec<Contact>, bootstrap_addrs: &[Endpoint], is_urgent: bool) -> Self {
         let bootstrap_addrs = bootstrap_addrs.iter().filter(|at| known.iter().all(|contact| contact.at != **at));
         let mut lookup = Self {
@@ -182,8 +184,8 @@ impl Lookup {
 
     /// Returns the closest `width` candidates that have not timed out.
     ///
-    /// To stop a single attacker from taking all `width` places, three kinds of candidates are returned but not counted: nodes within
-    /// `crowd_radius`, nodes that store no data, and additional nodes at the same public address.
+    /// Three kinds of candidates are returned in addition, without counting towards `width`: nodes within `crowd_radius`, nodes that store
+    /// no data, and further nodes at the same public address. Otherwise a single attacker could supply all `width` candidates.
     fn window(&self, width: usize) -> impl Iterator<Item = &Candidate> {
         let (mut regular_left, mut crowded_left, mut skips_left, mut same_source_left) =
             (width, K, MAX_SKIPPED, width - 1);
@@ -257,8 +259,8 @@ impl Lookup {
         timed_out.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// Returns a follow-up query for more nodes, and the new value for `probes`. The query is needed if all closest nodes have responded,
-    /// but their node lists may be incomplete.
+    /// Once all closest nodes have responded, the lookup may need more nodes: a node list was truncated, or too few nodes store data.
+    /// Returns the next query for such nodes, and the value that the caller must assign to `self.probes`.
     fn query_for_nodes(&self) -> Option<(LookupQuery, Probes)> {
         if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.has_pending_candidates() {
             return None;
@@ -308,7 +310,8 @@ impl Lookup {
             None => drop(self.bootstrap_addrs.insert(query.at, (state, None))),
         }
         let (before, place) = (self.closest_known(), self.key(response.from));
-        // A slow node may respond to both the first query and the retry. Keep the first response, because only that response has a token.
+        // A slow node may respond to both the first query and the retry. The retry is a `find_node` query, whose response has no write
+        // token. So never overwrite a response that had a token.
         if !self.by_distance.get(&place).is_some_and(|node| matches!(node.state, State::Responded { stores: true, .. }))
         {
             self.by_distance.insert(place, Candidate { contact: response.from, depth: query.depth, state });
@@ -388,12 +391,12 @@ impl Lookup {
         self.responders(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
     }
 
-    /// Marks the nodes within `crowd` of the target as suspicious, so that the lookup also queries the nodes beyond them.
+    /// Treats nodes closer to the target than `crowd` as possible attackers, so that the lookup also queries more distant nodes.
     pub(super) fn set_crowd_radius(&mut self, crowd: u64) {
         self.crowd_radius = crowd;
     }
 
-    /// Returns the closest `width` nodes that responded, each with its number of hops. Suspicious nodes are not counted (see `window`).
+    /// Returns the closest `width` nodes that responded, each with its hop count. Possible attackers come in addition (see `window`).
     pub(super) fn responders(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }

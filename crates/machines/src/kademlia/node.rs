@@ -61,7 +61,7 @@ pub struct Counts {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Timer {
-    /// A query or a request of the application has timed out.
+    /// A timeout has expired, either for a query to another node or for a request from the application.
     Deadline,
     /// Periodic maintenance of the routing table and the stored data is due.
     Upkeep,

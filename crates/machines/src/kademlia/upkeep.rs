@@ -48,7 +48,8 @@ impl Kademlia {
             if self.bootstrap_addrs.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // Pass the new addresses to any search that is joining the network. If the routing table is empty, pass them to all searches.
+            // Running searches can use the new addresses too. Normally only the search that joins the network gets them. If the routing
+            // table is empty, all searches get them.
             let is_alone = self.networks[&family].table.len() == 0;
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {

@@ -1,4 +1,4 @@
-//! Tests of the state, its views and its snapshots, including property tests with random writes.
+//! Tests of the key-value state, its read views and its snapshots, including property tests with random writes.
 
 use bytes::Bytes;
 use proptest::prelude::*;
@@ -222,7 +222,8 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     }
 }
 
-/// All writes fail their condition, so the store version does not change, and a new client cannot choose a higher `since`.
+/// A client name can end in `;since=VERSION`, the store version at which the client chose the name. All conditional writes in this test
+/// fail, so that version never changes. A new client must be accepted even though it has the same `since` as an evicted client.
 #[test]
 fn new_client_is_accepted_after_others_are_evicted() {
     let mut state = State::default();

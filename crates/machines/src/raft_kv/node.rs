@@ -32,7 +32,7 @@ pub struct RaftKv {
     pub(super) state: State,
     pub(super) changes: Changes,
     pub(super) requests: BTreeMap<RequestId, Request>,
-    /// The sender of each request that is pending in Raft. A write moves to the map `proposed` once it is appended to the log.
+    /// The sender of each request that waits for a result from Raft. Once a write is in the log, `proposed` tracks it instead.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
@@ -50,7 +50,7 @@ pub(super) struct Request {
     pub(super) work: Work,
     pub(super) deadline: Time,
     pub(super) stage: Stage,
-    /// True if an earlier attempt may have succeeded. The response must then not claim that the request had no effect.
+    /// True if an earlier attempt of this request may have succeeded. An error response must then not claim that nothing changed.
     pub(super) may_be_done: bool,
 }
 
@@ -100,7 +100,8 @@ pub(super) enum Origin {
     },
 }
 
-/// The members that have reported to the leader of `term` that they support the cluster upgrade (see the `cluster_init` module).
+/// Tracks which members are ready for an upgrade of a cluster that an older netbelt version created (see `cluster_init`). The members
+/// report their readiness to the leader of `term`.
 #[derive(Debug, Default)]
 pub(super) struct UpgradeReadiness {
     pub(super) term: Term,

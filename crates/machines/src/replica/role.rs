@@ -22,15 +22,17 @@ pub(super) enum Role {
 #[derive(Debug)]
 pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
-    /// Reason to report if the election timeout expires and this node starts an election.
+    /// The cause that this node will report for its next election, if the election timeout expires.
     pub(super) reason: Reason,
-    /// Set while this node delays a rollback, so that the application can first save the discarded writes in a file.
+    /// Set while a rollback waits for the application to save the writes that will be discarded to a file.
     pub(super) diverged: Option<Diverged>,
-    /// Set once this node has warned the leader that a rollback would discard writes. Never used with `Rule::Vote`.
+    /// Set once this node has warned its leader that rolling back this node's log would discard writes. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
-    /// Last entry in common with the leader. Set only if a rollback is impossible, so that the node needs the leader's whole state.
+    /// Set if this node's log has diverged and cannot be rolled back, so that the node needs a full copy of the leader's state. Holds the
+    /// last entry that both logs have in common.
     pub(super) resync_fork: Option<Position>,
-    /// True if the application could not yet save all writes after `resync_fork`, because some were compacted out of the log.
+    /// Writes that the leader lacks are saved to a file before they are discarded. True if that is postponed until the full copy of the
+    /// leader's state has arrived, because some of the writes after `resync_fork` are no longer in the log.
     pub(super) has_unsaved_writes: bool,
     /// The full copy of the leader's state that this node is receiving.
     pub(super) incoming: Option<Box<Incoming>>,
@@ -52,8 +54,8 @@ pub(super) struct Diverged {
     pub(super) fork: Position,
 }
 
-/// Tracks a follower's warning to the leader that a rollback would discard writes. The rollback waits until the leader responds that it
-/// also has accepted writes. Never used with `Rule::Vote`.
+/// Before a follower rolls back writes, it warns the leader, because a leader without writes of its own may step down instead. This type
+/// tracks the wait for the leader's response. Never used with `Rule::Vote`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -65,8 +67,8 @@ pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
     pub(super) restorer: Restorer,
-    /// The leader's state, once all chunks have arrived. It replaces the local state after the values that would be lost are saved in a
-    /// file.
+    /// The leader's state, set once all chunks have arrived. Local values that this state would overwrite are first saved to a file. Only
+    /// then does it replace the local state.
     pub(super) complete_state: Option<State>,
 }
 
@@ -104,10 +106,10 @@ pub(super) struct Leader {
 pub(super) struct Transfer {
     /// Requested new leader. `None` selects the first follower that catches up.
     pub(super) to: Option<NodeId>,
-    /// The follower that the leader has told to take over. While this follower is connected, the leader tells no other follower, because
-    /// both could become leaders.
+    /// The follower to which the leader has sent `TakeOver`. While this follower is connected, no other follower is sent `TakeOver`,
+    /// because both could become leaders.
     pub(super) successor: Option<NodeId>,
-    /// Number of times that `TakeOver` was resent to the successor.
+    /// Number of times that the request to become the leader (`TakeOver`) was resent to the successor.
     pub(super) repeats: u8,
     /// A follower that was told to take over but did not. The leader prefers any other follower.
     pub(super) failed_successor: Option<NodeId>,
@@ -134,7 +136,8 @@ pub(super) struct Progress {
     /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
     /// response may have waited in a socket while the leader was paused.
     pub(super) acked_send_time: Option<Time>,
-    /// Start of the resend timeout: the time when the follower last made progress, or when the unacknowledged message was sent.
+    /// Time from which the resend timeout is measured. It is reset when the follower makes progress, on a resend, and when a message is
+    /// sent while no other message is in flight.
     pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
     pub(super) resends: u32,
@@ -142,8 +145,8 @@ pub(super) struct Progress {
     pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// A sample of the leader's last offset, with the sample time. When the follower reaches this offset, `behind_since` is set to this
-    /// time.
+    /// The leader's last offset at some earlier time, and that time. A follower that reaches this offset has all entries up to that time,
+    /// so `behind_since` then advances to that time.
     pub(super) lag_checkpoint: (Offset, Time),
     /// True while the follower catches up through a full copy of the state. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) is_recovering: bool,
@@ -151,7 +154,7 @@ pub(super) struct Progress {
     pub(super) last_regression: Option<Time>,
     /// Last commit offset that was sent to the follower.
     pub(super) sent_commit: Offset,
-    /// True if `TakeOver` was sent to the follower since the last heartbeat.
+    /// True if the leader has asked this follower to become the leader (`TakeOver`) since the last heartbeat.
     pub(super) is_take_over_sent: bool,
 }
 
@@ -224,7 +227,8 @@ impl Progress {
         }
     }
 
-    /// Aborts the state copy to this follower, so that the log can be compacted again. Returns the state view that the caller must close.
+    /// Stops sending a full copy of the state to this follower, so that the log can be compacted again. Returns the view of the state from
+    /// which the copy was read. The caller must close that view.
     pub(super) fn abandon_copy(&mut self) -> Option<ViewId> {
         self.is_recovering = false;
         let Flow::Install(install) = &self.flow else { return None };

@@ -27,7 +27,7 @@ impl Replica {
         let entries = self.log.last().offset.since(self.snapshot.at);
         let old_values = self.undo.total().saturating_sub(self.snapshot.undo_total);
         let memory = self.log.bytes() - self.snapshot.bytes + entries * ENTRY_MEMORY + old_values;
-        // Uncommitted entries do not count, because a snapshot cannot replace them.
+        // Only committed entries can make a snapshot due, because a snapshot cannot replace uncommitted entries.
         let waiting = || self.memory_after(self.applied);
         let backlog = self.config.backlog;
         if memory > backlog && self.applied > self.snapshot.at && memory.saturating_sub(waiting()) > backlog {
@@ -80,7 +80,7 @@ impl Replica {
         }
     }
 
-    /// Abandons the snapshot in progress and the state hashes, if a rollback to `offset` makes them invalid.
+    /// Prepares for a rollback to `offset`. Discards any unfinished snapshot and any state hash that the rollback makes invalid.
     pub(super) fn invalidate_views_after(&mut self, offset: Offset) {
         if let Some(taking) = self.snapshot.in_progress.take_if(|taking| taking.base.at.offset >= offset) {
             self.state.close_view(taking.view);
@@ -90,7 +90,8 @@ impl Replica {
         }
     }
 
-    /// Stores the log size at each lagging follower's offset, so that the follower's lag in bytes can still be computed after compaction.
+    /// Prepares for compacting the log up to `through`. For each follower that is behind `through`, stores the size of the log up to the
+    /// follower's offset. That size is needed to compute the follower's lag in bytes, and the compacted log cannot provide it.
     fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
@@ -100,8 +101,8 @@ impl Replica {
         }
     }
 
-    /// Compacts the oldest entries while the log is larger than `Config::backlog`. Keeps the entries that no snapshot covers yet. Also
-    /// keeps the entries that a follower needs after it has received a full copy of the state.
+    /// Drops the oldest entries while the log is larger than `Config::backlog`. Keeps the entries that no snapshot covers yet. If a
+    /// follower is catching up through a full copy of the state, also keeps the entries that are newer than that copy.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
         let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));

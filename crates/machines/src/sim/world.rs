@@ -14,7 +14,7 @@ use super::trace::{Flight, Keep, Loss, Moment, Trace, What};
 use crate::host::{self, Host};
 use crate::protocol::{Input, Protocol, Time};
 
-/// Range of the random delay that is added to each timer. Inputs pile up during this delay, as they do outside the simulator.
+/// Range of the random delay that is added to each timer. As on a real system, other inputs can arrive before a due timer fires.
 const TIMER_DELAY: RangeInclusive<Duration> = Duration::ZERO..=Duration::from_micros(200);
 const DISK_LATENCY: RangeInclusive<Duration> = Duration::from_micros(50)..=Duration::from_micros(500);
 /// A message that takes longer than this counts as a delay fault.
@@ -44,7 +44,7 @@ pub struct World<P: Observable> {
     occurrences: Vec<Occurrence<P>>,
     trace: Trace,
     tally: Tally,
-    /// The current second of virtual time, and the number of steps in that second.
+    /// The current second of virtual time, and the number of simulation events processed in that second.
     step_rate: (u64, u64),
 }
 
@@ -138,7 +138,7 @@ impl<P: Observable> World<P> {
         self.tally.count(kind);
     }
 
-    /// Returns the number of steps in the current second of virtual time.
+    /// Returns the number of simulation events processed in the current second of virtual time.
     pub const fn steps_this_second(&self) -> u64 {
         self.step_rate.1
     }

@@ -84,7 +84,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
         match (self.halted.get(), side_effect) {
             (Some(why), SideEffect::StateChange) => unknown(why.clone()),
-            // The node has halted because its disk rejects writes, so this request certainly had no effect.
+            // The node has halted because its disk rejects writes. A read, or a write to that disk only, therefore had no effect.
             (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
                 Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
             }

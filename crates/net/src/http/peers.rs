@@ -23,7 +23,7 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// One attempt to dial a peer. By default, this node sends only its name, and does not verify the peer.
+/// The protocol-specific steps of one attempt to dial a peer. The default methods add no headers and do not verify the peer's identity.
 pub(super) trait Call {
     /// Adds protocol-specific headers that identify the dialler.
     fn introduce(&self, _headers: &mut HeaderMap) {}

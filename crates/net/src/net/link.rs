@@ -164,7 +164,8 @@ enum Disconnect {
     Late(io::Error),
 }
 
-/// Sends queued messages until the stream fails. After an earlier failure, logs "connected" only once the connection is stable.
+/// Sends queued messages until the stream fails. Logs "connected" immediately, unless the previous connection attempt logged a warning. In
+/// that case, logs it only after the connection has lasted for `LINK_STABLE_AFTER`.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_healthy = last_warning.is_empty();

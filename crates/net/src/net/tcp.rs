@@ -114,7 +114,7 @@ pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError
 
 fn bind_to(addr: SocketAddr) -> io::Result<TcpListener> {
     let socket = Socket::new(Domain::for_address(addr), Type::STREAM.nonblocking(), Some(Protocol::TCP))?;
-    socket.set_reuse_address(true)?; // ignores lingering connections; a second listener is still rejected
+    socket.set_reuse_address(true)?; // allows binding while old connections linger, but not while another socket listens
     if addr.is_ipv6() {
         socket.set_only_v6(!addr.ip().is_unspecified())?;
     }
@@ -180,8 +180,8 @@ fn is_exhaustion(error: &io::Error) -> bool {
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Limits `wanted` to the number of connections that the open-file limit allows. Leaves `RESERVED_FILES` descriptors for other uses, but
-/// always allows connections to use a quarter of the limit.
+/// Returns `wanted`, or fewer connections if the open-file limit is too low. Connections may use all but `RESERVED_FILES` descriptors, or a
+/// quarter of the limit if that is more.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

@@ -27,10 +27,10 @@ use netbelt_machines::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::Wire;
 
-/// Maximum size of a protocol message received over UDP. It exceeds an Ethernet frame, because other programs send such large messages.
+/// Maximum size of a message received over UDP. It is larger than an Ethernet frame, because other programs send messages that large.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;
-/// Size of the UDP socket's kernel receive buffer. It holds 20 ms of small messages at 100,000 per second. A larger buffer would only lead
-/// to late responses.
+/// Size of the UDP socket's kernel receive buffer. At 100,000 small messages per second, it fills in 20 ms. In a larger buffer, messages
+/// would only wait longer and get late responses.
 const MESSAGE_RCVBUF: usize = 1 << 20;
 
 /// The UDP socket of a node. Clones share the socket, so that one task can send while another [receives](Udp::receive).
@@ -39,13 +39,14 @@ pub struct Udp {
     socket: Arc<UdpSocket>,
     /// True for an IPv6 socket, which needs IPv4 addresses in IPv4-mapped form.
     is_v6: bool,
-    /// Records which local address each peer sent to, so that the response uses that address. `None` if the socket has only one address.
+    /// A response must come from the local address at which its request arrived, so this field records that address. `None` if the socket
+    /// has only one address.
     requesters: Option<Arc<Mutex<Requesters>>>,
     metrics: UdpMetrics,
     outbox: Outbox,
 }
 
-/// Peers that sent datagrams to the same local address.
+/// A local address, and the peers whose datagrams to that address are being processed. Responses to them are sent from this address.
 #[derive(Debug, Default)]
 struct Requesters {
     destination: Option<Destination>,
@@ -122,7 +123,8 @@ impl Udp {
                         return Ok(());
                     }
                 }
-                // Wait until the driver has processed these datagrams, because their responses take the source address from `requesters`.
+                // The source address for responses is stored in `requesters`. Wait until the driver has processed these datagrams, and only
+                // then clear `requesters`.
                 if self.requesters.is_some() && handle.inspect(|_| ()).await.is_err() {
                     return Ok(());
                 }
@@ -150,7 +152,7 @@ impl Udp {
             let sent =
                 sendmmsg(self.socket.as_raw_fd(), &mut headers, rest, to, control.as_slice(), MsgFlags::MSG_DONTWAIT);
             done += match sent.map(Iterator::count) {
-                Ok(sent @ 1..) => sent, // after a partial send, the next call reports the error
+                Ok(sent @ 1..) => sent, // if only some datagrams were sent, the next `sendmmsg` call reports the error
                 Ok(0) | Err(_) => {
                     self.metrics.unsent.inc();
                     1

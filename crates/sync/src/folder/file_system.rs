@@ -105,11 +105,11 @@ pub trait FileSystem {
     /// Starts to flush a file in the background, so that a later [`Self::sync`] is faster. Does not guarantee durability.
     fn begin_sync(&self, _file: &Self::File) {}
 
-    /// Makes the content, permissions and modification time of a file durable. If a power failure lost the metadata, that would look like
-    /// an edit by the user. To make the file's name durable too, call [`Self::sync_directory`].
+    /// Makes the content, permissions and modification time of a file durable. The metadata is included because losing it in a power
+    /// failure would look like an edit by the user. To make the file's name durable too, call [`Self::sync_directory`].
     fn sync(&self, file: &Self::File) -> io::Result<()>;
 
-    /// Makes the names in a directory durable. Does not include subdirectories.
+    /// Makes the entries of a directory durable, like `fsync` on the directory. Does not recurse into subdirectories.
     fn sync_directory(&self, directory: &RelPath) -> io::Result<()>;
 
     /// Flushes the whole file system that contains the root directory.
@@ -204,7 +204,8 @@ pub struct Stat {
     pub ctime: WallTime,
     /// Identifies the file on its device, even after a rename. If the file system reports birth times, the value is never reused.
     pub inode: u64,
-    /// Identifies the file system. A mount point has an extra bit set, because a bind mount can share its parent's device number.
+    /// The device number of the file system. For a mount point, an extra bit is set in this number. Without that bit, a bind mount could
+    /// have the same number as its parent directory.
     pub device: u64,
     /// Number of hard links.
     pub links: u64,

@@ -64,7 +64,7 @@ pub(crate) fn call() -> impl Strategy<Value = Call> {
     ]
 }
 
-/// Formats the metadata on which both disks must agree. Omits the size of directories, and times that the test did not set.
+/// Formats the metadata that must be equal on the real and the simulated disk. Omits directory sizes, and times that the test did not set.
 fn format_stat(stat: &Stat) -> String {
     let Stat { kind, size, mode, mtime, links, .. } = *stat;
     match kind {

@@ -27,7 +27,7 @@ pub(super) struct State {
     pub(super) space: u64,
     /// Injected errors. Each disk call by the sync engine at or below one of these paths fails with the error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
-    /// Number of disk calls that the peer can make before it is killed.
+    /// If set, the simulation kills the sync engine after this number of further disk calls.
     pub(super) calls_left: Option<u64>,
     pub(super) scheduled_save: Option<ScheduledSave>,
     /// Inodes of the files that a program has open for writing.
@@ -43,7 +43,7 @@ pub(super) struct ScheduledSave {
     pub(super) bytes: Vec<u8>,
     /// True if the user overwrites the existing file. False if the user renames a new file over it.
     pub(super) is_in_place: bool,
-    /// The overwritten content, or `None` until the save has happened.
+    /// The content that the user's write replaced, or `None` until that write has happened.
     pub(super) old_content: Option<Vec<u8>>,
 }
 

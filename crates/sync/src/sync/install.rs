@@ -30,12 +30,13 @@ pub(super) struct Installer {
     pub(super) staged: BTreeMap<RelPath, Staged>,
     /// File contents that have just become available locally. The engine retries the paths that need them.
     pub(super) available: Vec<Available>,
-    /// Old files that could not be moved to the version store, as (temporary path, original path, index entry, new content).
+    /// Replaced or deleted files that could not be moved to the version store yet. Each tuple holds the file's temporary path, its original
+    /// path, its index entry, and the id of the content that replaced it.
     unstored: Vec<(RelPath, RelPath, IndexEntry, Option<ContentId>)>,
     /// Directories that cannot be created because this file system would alter their names. The engine does not retry, because each attempt
     /// triggers a file change notification and so would start an endless loop.
     unstorable: BTreeSet<RelPath>,
-    /// Time at which the engine renamed a file to each path. It distinguishes the engine's own renames from the user's changes.
+    /// Time of the engine's last rename to each path. Used to recognise the change notifications that the engine itself caused.
     pub(super) installed_at: BTreeMap<RelPath, Time>,
     /// Time of the last change that is not flushed yet.
     pub(super) last_unflushed_change: Option<Time>,
@@ -106,7 +107,7 @@ impl Installer {
                 if moved.on_disk.entry != *entry
                     && let Err(error) = self.set_attributes(shared, &temp, entry)
                 {
-                    self.rename(shared, &temp, from)?; // undo the move; setting attributes fails if another user owns the file
+                    self.rename(shared, &temp, from)?; // move the file back; a possible cause is that another user owns it
                     return Err(error);
                 }
                 shared.index.remove(from);
@@ -174,7 +175,7 @@ impl Installer {
         Err(io::Error::other("this disk cannot store the name of this directory: rename the directory on another peer"))
     }
 
-    /// Renames `temp` to `path`. Undoes the rename if the replaced file differs from the index.
+    /// Renames `temp` to `path`. If the replaced file turns out to have changes that are not in the index, undoes the rename.
     fn put_in_place<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -235,8 +236,8 @@ impl Installer {
         Ok(StepOutcome::NeedsScan(path.clone()))
     }
 
-    /// Records the intended rename in the index file, and then performs it by calling `act`. The record is needed because the user may
-    /// replace the file before the next [`Index::save`].
+    /// Records a rename in the index file, and then performs the rename by calling `act`. After a crash, the record shows which version was
+    /// installed. The file itself cannot show that, because the user may replace it before the next [`Index::save`].
     ///
     /// [`Index::save`]: super::index::Index::save
     fn place<F: FileSystem>(
@@ -256,8 +257,8 @@ impl Installer {
         done
     }
 
-    /// Moves a downloaded file back to `temp` after the swap with the old file was undone. If a program has meanwhile opened the downloaded
-    /// file for writing, moves it to the version store instead, so that the write is not lost.
+    /// Cleans up after the installation of a downloaded file was undone. Normally moves the file from `aside` back to `temp`. If a program
+    /// wrote to the file or opened it for writing while it was at `path`, moves it to the version store, so that the write is not lost.
     fn restage<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -355,8 +356,8 @@ impl Installer {
         Ok(StepOutcome::Applied)
     }
 
-    /// Returns true if the file that was moved to `aside` still matches its index entry. A file that was indexed right after a write is
-    /// hashed again, because a second write may have the same timestamp.
+    /// Returns true if the file that was moved to `aside` still matches its index entry. Normally compares only metadata. If the file was
+    /// indexed right after a write, also compares its hash, because a second write may have the same timestamp.
     fn matches_index<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -372,7 +373,7 @@ impl Installer {
     }
 
     /// Adds a newly installed entry to the index, and notifies the user. `ready` is the file's metadata before it was renamed into place.
-    /// It is used to detect whether a program has written to the file since.
+    /// If the current metadata differs from `ready`, a program has written to the file since the rename.
     fn record_installed<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,

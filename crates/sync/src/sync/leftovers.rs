@@ -15,7 +15,8 @@ pub(super) fn crash_leftover<F: FileSystem>(
     stamp: &Stamp,
 ) -> Option<OnDisk> {
     let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
-    // The engine wrote this version before it crashed, or a power failure reverted the file to this version.
+    // A file that equals a version in the history may not be a change by the user. The engine may have installed that version just before
+    // it crashed, or a power failure may have reverted the file to that version.
     if (shared.lost_power || known.is_none())
         && let Some(had) = shared.recovery.old_paths.get(path)
         && let Some(event) = shared.history.find(path, entry)

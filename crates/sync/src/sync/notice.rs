@@ -44,7 +44,7 @@ pub enum Notice {
         /// Total number of files.
         of: usize,
     },
-    /// A peer treats this directory as read-only and ignores its changes.
+    /// `peer` has given this device read-only access, so it ignores the changes that are made here.
     ReadOnly { peer: DeviceId },
     /// A peer violated the protocol and is disconnected.
     Offence { peer: DeviceId, what: String },
@@ -55,11 +55,12 @@ pub enum Notice {
         /// The invalid line and the reason.
         why: String,
     },
-    /// The directory got a new id, because it was restored or copied. This is detected when peers have unknown events under the old id.
+    /// The synchronised directory was restored from a backup or copied, so it got a new id. The engine detects this when peers have events
+    /// under the directory's old id that are missing here.
     Reborn { incarnation: u64 },
-    /// The full scan after a power failure is complete. If the engine stops before this notice, it must recover again at its next start.
+    /// The full scan after a power failure is complete. If the engine stops before it emits this notice, the next start repeats the scan.
     Recovered,
-    /// The engine recovered a file that the user saved just as sync-peer was killed. The original name of the file is lost.
+    /// The user saved a file just as sync-peer was killed. The engine has recovered the file as `path`, because its original name is lost.
     Rescued { path: RelPath },
     /// An old version was restored.
     Restored { path: RelPath },

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::timeline::{Arrow, Axis, Kind, MarkKind, Timeline, Words};
 
-/// Removes heartbeats that change no state, and their replies. If the trace comes from a script, also removes columns that become empty.
+/// Removes heartbeats that change no state, and their replies. If the time axis has one column per script step, also removes empty columns.
 pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let changes = changes(timeline);
     let is_idle = |arrow: &Arrow| {
@@ -13,7 +13,7 @@ pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let words = std::mem::take(&mut timeline.words);
     let (idle, mut kept): (Vec<_>, Vec<_>) =
         timeline.arrows.drain(..).partition(|arrow| is_heartbeat(arrow, &words) && is_idle(arrow));
-    // Match each reply to its heartbeat by time: the reply is sent when the heartbeat arrives. A set keeps this fast for long traces.
+    // A reply is sent at the moment when its heartbeat arrives, so match the two by that time. A set keeps this fast for long traces.
     let arrivals: BTreeSet<_> =
         idle.iter().filter_map(|beat| Some((beat.to, beat.from, beat.ended?.to_bits()))).collect();
     let answers_idle = |arrow: &Arrow| arrow.reply && arrivals.contains(&(arrow.from, arrow.to, arrow.sent.to_bits()));

@@ -24,7 +24,7 @@ pub(crate) struct Link(mpsc::Sender<Submission>);
 /// Exchanges jobs and results with one ssh process. When this value is dropped, the running jobs are reported as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
-    /// Declared first so that it is dropped first. The queue must be closed before lost jobs are retried.
+    /// Jobs that wait to be sent. This field must be dropped before `running`, so that the queue is closed before lost jobs are retried.
     queue: mpsc::Receiver<Submission>,
     running: RefCell<HashMap<u64, mpsc::Sender<Event>>>,
 }

@@ -21,7 +21,8 @@ pub(super) const RESIGN: Kind = Kind::Own("resign");
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(5);
-/// Interval for polling a paused node. A leader that is not paused must also step down within this time after its lease expires.
+/// Interval between checks whether a paused node has resumed. It is also the time that a running leader has to step down after its lease
+/// expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Commands {
@@ -54,7 +55,7 @@ struct Slot {
     /// Set while the command is scheduled but has not started: the leader's term and the planned start time.
     pending_start: Option<(Term, Time)>,
     running: Option<Running>,
-    /// Set after the command has exited: its fencing token, and the time at which the node will be notified.
+    /// Set from the command's exit until the node is notified of it. Holds the command's fencing token and the time of the notification.
     pending_exit: Option<(Term, Time)>,
     /// Time by which the leader must step down because its lease has expired. Does not apply while the node is paused.
     step_down_deadline: Option<Time>,
@@ -62,7 +63,7 @@ struct Slot {
 
 struct Running {
     token: Term,
-    /// Time at which the guard process (a watchdog) stops the command. This is the lease expiry that the node reported last.
+    /// Time at which the guard process (a watchdog) stops the command. It equals the node's most recently reported lease expiry.
     guard: Option<Time>,
     /// Time at which the command exits by itself.
     self_exit_at: Option<Time>,
@@ -203,8 +204,8 @@ impl Commands {
         }
     }
 
-    /// Notifies a node that its command has exited. A node that is still the leader resigns first. This happens if the command exited by
-    /// itself, or if the guard process stopped the command while the node was paused.
+    /// Notifies a node that its command has exited. If the node is still the leader, makes it resign first. The node can still be the
+    /// leader if the command exited by itself, or if the guard process (a watchdog) stopped the command while the node was paused.
     fn report_exit(&mut self, world: &mut World<Bully>, node: Id) {
         let now = world.now();
         let Some((token, _)) = self.slot(node).pending_exit.filter(|(_, at)| *at <= now) else { return };

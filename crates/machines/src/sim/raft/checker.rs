@@ -22,7 +22,7 @@ pub(super) struct Checker {
 #[derive(Debug, Default)]
 struct Disk {
     log: LogPositions,
-    /// The log that replaces `log` when the snapshot in progress is complete.
+    /// Set while a snapshot is being written. Holds the log that will replace `log` once the snapshot is complete.
     pending_snapshot: Option<LogPositions>,
 }
 
@@ -34,14 +34,14 @@ struct LogPositions {
 }
 
 impl Checker {
-    /// Checks that a new leader is the only leader of `term` and has all committed entries. `raft` may already be in a later term.
+    /// Checks that `node` is the only leader of `term` and has all committed entries. Skips the second check if `raft` has left that term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, raft: Option<&Raft>) -> Result<(), String> {
         let first = *self.leaders.entry(term).or_insert(node);
         if first != node {
             return Err(format!("election safety: {first} and {node} were both elected in {term:?}"));
         }
         let Some(raft) = raft.filter(|raft| raft.hard_state().current_term == term) else { return Ok(()) };
-        // The leader needs only the entries committed in earlier terms. A leader of a later term may already have committed more.
+        // Check only the entries that were committed before `term`. This leader may lack entries that a newer leader has already committed.
         match self.committed.values().rev().find(|(_, by)| *by < term) {
             Some((entry, _)) if !has(raft, entry.position) => Err(format!(
                 "leader completeness: {node} leads {term:?} without the committed entry {:?}",

@@ -3,7 +3,7 @@
 use crate::protocol::Time;
 use crate::sim::trace::{Trace, What};
 
-/// A trace and the clock for its timestamps. Advancing a single node's clock does not advance this clock; advancing all nodes does.
+/// A trace and the clock for its timestamps. This clock advances only when a script advances the time on all nodes together.
 pub(super) struct Recorder {
     pub(super) trace: Trace,
     pub(super) now: Time,

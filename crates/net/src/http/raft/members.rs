@@ -131,8 +131,8 @@ async fn remove_member(node: &RaftApi, request: &Request<Incoming>, id: &str) ->
     Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
 }
 
-/// Makes this node accept the next peer that connects as `id`, without checking the identity of the peer's data directory. This request
-/// works without a leader, because the cluster may need that peer to elect one.
+/// Makes this node accept the next peer that connects as `id`, without checking the identity of the peer's data directory. The request
+/// needs no leader, because the cluster may be unable to elect a leader until that peer is accepted.
 fn vouch(node: &RaftApi, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// Returns the name and the JSON of `event`, or `None` for a response or a rollback. [`rejected`] builds the event for a rollback.
+/// Returns the name and the JSON of `event`. Returns `None` for responses to requests, and for rolled-back writes (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {

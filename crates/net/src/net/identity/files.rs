@@ -10,13 +10,13 @@ use thiserror::Error;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
-/// File that names the directory's owner. The other files are unusable without it.
+/// File that records the tool and the node to which the data directory belongs. The other files are unusable without it.
 pub(super) const IDENTITY: &str = "netbelt.json";
 /// File with the node's boot history.
 pub(super) const STARTS: &str = "starts.json";
 /// File with the names of the peers, keyed by address.
 pub(super) const NAMES: &str = "names.json";
-/// File with the cluster id, for nodes that run without elections.
+/// File in which `replica-node` stores the cluster id.
 pub(super) const CLUSTER: &str = "cluster.json";
 pub(super) const PEERS: &str = "peers.json";
 

@@ -6,12 +6,12 @@ use std::collections::BTreeMap;
 use super::super::*;
 use super::{DIRECTORY, author, file, is_long, path, view};
 
-/// Returns the number of edits in each history. Checking all histories of five edits takes a minute in an optimised build.
+/// Returns the number of edits in each tested sequence. Only long runs use five edits, which takes a minute in an optimised build.
 fn edits() -> usize {
     if is_long() { 5 } else { 4 }
 }
 
-/// The file content that each edit writes. Some values repeat, and `TIMES` is deliberately not in ascending order.
+/// Edit number `i` writes `CONTENTS[i]` at time `TIMES[i]`. On purpose, some contents repeat and the times are not in ascending order.
 const CONTENTS: [u8; 5] = [1, 2, 3, 2, 1];
 const TIMES: [i64; 5] = [30, 10, 40, 20, 30];
 
@@ -91,8 +91,8 @@ impl Scope {
         }
     }
 
-    /// Adds the newest edit to each history that has the edit's dependencies. Checks that the tree is the same whichever edit arrives last.
-    /// By induction over the subsets of edits, this covers all orders.
+    /// Adds the newest edit to each subset of the earlier edits that contains its dependencies. For each new subset, checks that the merged
+    /// tree is the same whichever edit is applied last. Smaller subsets have passed the same check, so by induction this covers all orders.
     fn add_last(&mut self) {
         let last = self.batches.len() - 1;
         let (batch, needs) = self.batches[last].clone();

@@ -14,7 +14,7 @@ pub(super) struct Peer {
     /// The stored batches of events, in the order of their arrival.
     pub(super) log: Vec<Batch>,
     pub(super) disk: Files,
-    /// Paths at which the disk may still differ from the tree.
+    /// Paths at which the disk may still differ from the merged state of all events.
     pub(super) dirty: BTreeSet<RelPath>,
     pub(super) first_error: Option<String>,
 }
@@ -37,7 +37,8 @@ impl Peer {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
                 Some(on_disk) => on_disk.base.clone(),
-                // A new file supersedes earlier deletions of its path, but not a peer's version that has yet to reach this disk.
+                // The path is not on this disk. If it is also absent from the merged state, the new file replaces any earlier deletions.
+                // Otherwise another peer's version is not installed here yet, and the new file must not replace that version.
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };

@@ -1,4 +1,4 @@
-//! Tests of the conflict rules. The conflict copy of content 2 from device 1 has the suffix `sync-conflict-02020202-0101010`.
+//! Tests of the conflict rules. If device 1 loses a conflict with content 2, the copy's name ends in `sync-conflict-02020202-0101010`.
 
 use super::super::*;
 use super::peer::{Peer, converge};
@@ -117,7 +117,7 @@ fn conflict_copy_does_not_overwrite_existing_file() {
     all_have(&mut peers, &[("a", 3), (copy, 9), (longer, 2)]);
     delete(&mut peers[0], copy, 12);
     all_have(&mut peers, &[("a", 3), (copy, 2)]);
-    // If the user's file has both the name and the content of the conflict copy, only one file remains.
+    // A user creates a file with the same name and content as a conflict copy. The two merge into one file.
     delete(&mut peers[0], copy, 13);
     edit(&mut peers[1], "a", 2, 14);
     converge(&mut peers);
@@ -139,7 +139,7 @@ fn identical_edits_share_one_conflict_copy() {
     delete(&mut peers[3], "a.sync-conflict-02020202-0101010", 20);
     all_have(&mut peers, &[("a", 3)]);
 
-    // The deleted conflict copy does not reappear when a peer that was offline sends the same change.
+    // A peer that was offline sends the same edit that lost the conflict. The deleted conflict copy must not reappear.
     let mut away = self::peers(1, "a").remove(0);
     away.author = author(5);
     away.publish(12, vec![(path("a"), Some(file(2, 12)))]);

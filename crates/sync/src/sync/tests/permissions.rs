@@ -28,7 +28,7 @@ fn chmod_is_merged_with_concurrent_edit() {
     }
 }
 
-/// Both peers publish the same file independently, so the later edit replaces two versions.
+/// Both peers create the same file independently, so the history has two equal versions of it. A later edit replaces both versions.
 #[test]
 fn chmod_is_kept_even_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
@@ -47,7 +47,8 @@ fn chmod_is_kept_even_if_both_peers_created_the_file() {
     assert_eq!(net.peers[0].disk.editor().stat(&path("run.sh")).unwrap().mode, 0o755);
 }
 
-/// Regression: after its restart, the peer published the edit with the old permissions, which reverted the permission change.
+/// Regression: a file was edited on a stopped peer while another peer changed its permissions. After its restart, the first peer published
+/// the edit with the old permissions, which reverted the permission change.
 #[test]
 fn offline_edit_does_not_revert_remote_chmod() {
     let mut net = Net::new(2);

@@ -16,7 +16,8 @@ fn peers_converge_after_random_edits() {
     (0..60).for_each(|seed| storm(seed, 2 + seed as usize % 2));
 }
 
-/// Regression: on a case-insensitive disk, each attempt to copy a changed file postponed the scan of that file, so the sync never ended.
+/// Regression: on a case-insensitive disk, the engine kept trying to copy from a file that had changed. Each attempt postponed the scan
+/// that would have detected the change, so the sync never ended.
 #[test]
 fn changed_file_is_scanned_despite_repeated_copy_attempts() {
     storm(672, 3);

@@ -34,7 +34,7 @@ pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer,
 
 pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up(node) else { return Ok(Answer::is_down(node)) };
-    // While disk writes are pending, the application may lack committed entries, so its snapshot would be incomplete.
+    // The application receives committed entries only after pending disk writes finish. A snapshot before then could be incomplete.
     if !up.host.is_settled() {
         return Ok(Answer::not_now(format!("the disk of node {node} is held")));
     }

@@ -29,7 +29,7 @@ impl FiveSegments {
         FiveSegments { _root: root, dir, options, log, batches, places }
     }
 
-    /// Compacts the log to the first or second batch of `segment`, and waits until the old segments are removed.
+    /// Discards the log before batch number `batch` (1 or 2) of `segment`, and waits until the old segments are removed.
     fn compact_to(&mut self, segment: u64, batch: usize) -> LogOffset {
         let place = self.places[self.number(segment, batch)];
         self.log.compact_to(place).unwrap();
@@ -247,7 +247,7 @@ proptest! {
     }
 }
 
-/// The space for a snapshot must be reserved before new segments use up the space that the compaction freed.
+/// Compaction frees disk space. The log must reserve space for the next snapshot at once, before new segments fill the disk again.
 #[test]
 fn disk_space_is_reserved_again_right_after_compaction() {
     let root = tempfile::tempdir().unwrap();
