@@ -1,7 +1,7 @@
 //! netbelt: a set of small networking tools that share one library.
 //!
-//! The library consists of four crates, so that a change recompiles only the crates that depend on it. This crate contains the tools,
-//! and exports the modules of the other three. In reading order:
+//! The library consists of four crates, so that a change recompiles only the affected ones. This crate contains the tools, and re-exports
+//! the modules of the other three. Read the crates in this order:
 //!
 //! 1. `crates/machines` has the protocols as plain state machines, and the simulator: [`protocol`], [`node_id`], [`quorum`], [`deadlines`],
 //!    [`wire`], [`host`], [`raft`], [`bully`], [`kv`], [`raft_kv`], [`replica`], [`kademlia`], [`dht`], [`founding`], [`sim`],

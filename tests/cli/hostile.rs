@@ -176,7 +176,7 @@ fn lacks_memory(addr: SocketAddr) -> io::Result<bool> {
     Ok(status.ends_with(b"503"))
 }
 
-/// Clients that never read their responses, and so exhaust the node's memory for responses. They disconnect when this value is dropped.
+/// Clients that never read their responses, so that the node runs out of response memory. Dropping this value disconnects them.
 struct SlowReaders(Arc<AtomicBool>);
 
 impl SlowReaders {
@@ -189,7 +189,7 @@ impl SlowReaders {
         thread::spawn(move || {
             let mut readers = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                // The node disconnects a client that reads nothing for 20 s, so add new clients whenever memory is free again.
+                // Keep the node's response memory full. The node frees it by disconnecting clients that read nothing for 20 s, so add more.
                 if lacks_memory(addr).is_ok_and(|lacks| !lacks) {
                     readers.extend((0..32).filter_map(|_| {
                         let mut reader = Http::connect(addr).ok()?;
@@ -220,7 +220,7 @@ fn write_is_acknowledged_even_if_response_memory_is_full() {
     let (node, _dir) = alone();
     raise_priority(node.process.pid());
     let _readers = SlowReaders::of(&node);
-    // Retry, because the node may briefly have free memory until the next slow reader connects.
+    // Retry, because the read succeeds if the node has just disconnected a slow reader and the next one has not connected yet.
     eventually("a read that is rejected", || match node.get("/kv/large") {
         response if response.status == 503 && response.error() == "overloaded" => Ok(()),
         response => Err(response.status.to_string()),
@@ -296,7 +296,7 @@ fn node_reserves_connections_for_peers_and_monitoring() {
             "--peers-have-no-data",
         ]);
         let node = TestNode::start(command);
-        // Use up all connections, including those reserved for peers. Every second client sends the start of a peer request.
+        // Occupy all connection slots, including those reserved for peers. Half of the clients pose as peers by starting a `/peer` request.
         let crowd = (0..files).map(|number| {
             let mut connection = Http::connect(node.addr).unwrap();
             if number % 2 == 0 {

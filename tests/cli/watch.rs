@@ -125,8 +125,8 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// The node ends a watch stream if the requested changes were discarded. A browser's EventSource would then reconnect forever, unless it
-/// gets status 204 (see the WHATWG HTML standard).
+/// The node ends a watch stream if it has discarded the requested changes. A browser's EventSource reconnects whenever a stream ends, so
+/// the node must stop it with status 204 (see the WHATWG HTML standard).
 #[test]
 fn expired_watch_stops_browser_from_reconnecting() {
     let (node, _dir) = alone();
@@ -257,8 +257,8 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// A write must not wake every watcher's task. With 1,000 watchers, that would cut the write rate to 2 %. Even if they all watched other
-/// keys, the rate would fall to a third.
+/// If each write woke the task of every watcher, 1,000 watchers would cut the write rate to 2 %. Even 1,000 watchers of unrelated keys
+/// would cut it to a third.
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();

@@ -36,7 +36,8 @@ impl<'a> Crate<'a> {
         match import {
             Some(import) if depth < 9 && import.path[0] == "crate" => {
                 let (module, left) = self.defining_module(&import.path, depth + 1)?;
-                // If `name` refers to a module, it is not part of the remaining path. If it refers to an item in a module, it is.
+                // If `name` is an imported module, the remaining path starts after `name`. For any other imported item, it starts at
+                // `name`.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,

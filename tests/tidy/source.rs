@@ -210,8 +210,8 @@ impl File {
             used.iter().filter_map(|(_, named)| Some((named.alias.clone()?, named.path.clone()))).collect();
         let mut names = Vec::new();
         for (inner, mut named) in used.into_iter().chain(code) {
-            // Replace an imported name with its full path. Skip the `use` that defines the name, such as `use std;`, which would expand
-            // itself.
+            // If the path starts with an imported name, replace that name with its full path. Do not do this in the import itself: `use
+            // std;` would expand to itself.
             if let Some(path) = aliases.get(&named.path[0])
                 && named.alias.as_ref() != Some(&named.path[0])
             {
@@ -304,7 +304,7 @@ struct UseTreeParser<'a> {
 }
 
 impl UseTreeParser<'_> {
-    /// Parses one branch of the tree and advances past it. Appends its paths to `found`, each prefixed with `stem`.
+    /// Parses one branch of a `use` tree, such as `a::{b, c}`. Appends each path in the branch to `found`, with the prefix `stem`.
     fn read(&mut self, stem: &[String], found: &mut Vec<(usize, PathRef)>) {
         let mut path = stem.to_vec();
         let line = self.tokens[self.at].line;

@@ -65,8 +65,8 @@ impl PartialOrd for NodeId {
 
 impl Ord for NodeId {
     fn cmp(&self, other: &Self) -> Ordering {
-        // Start with the first eight bytes, because most names differ there and the comparison takes one instruction. The zero padding does
-        // not affect the order, because no name contains a zero byte.
+        // Compare the first eight bytes as one integer. That takes one instruction, and most names differ there. Short names are padded
+        // with zeros, which does not affect the order, because no name contains a zero byte.
         const HEAD: usize = size_of::<u64>();
         let head = |id: &Self| u64::from_be_bytes(*id.name.first_chunk().expect("a name has room for eight bytes"));
         let is_whole = self.name[HEAD - 1] == 0;

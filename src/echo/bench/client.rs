@@ -136,7 +136,7 @@ impl Client {
         self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// Like `set_oldest_pending`, but keeps a time that is already set. A message therefore still counts as unanswered after a reconnect.
+    /// Records `due` as the send time of the oldest unanswered message, unless a time is already set. A reconnect thus keeps the old time.
     fn set_oldest_pending_if_unset(&self, due: Instant) {
         if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
             self.set_oldest_pending(Some(due));
@@ -302,8 +302,8 @@ impl Client {
         Ok(())
     }
 
-    /// Opens a connection for a single message. On loopback, each client uses its own source address. A single address allows only about
-    /// 14,000 connections per second to one server, because a local port cannot be reused for a second.
+    /// Opens a connection for a single message. A local port cannot be reused for a second, so one source address can open only about
+    /// 14,000 connections per second to one server. On loopback, each client therefore uses its own source address.
     async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };

@@ -73,7 +73,7 @@ pub(super) enum GuardMessage {
     LeaseAck(Moment),
     /// The command has exited. Its descendants may still be running.
     Exited(CommandExit),
-    /// The lease has expired, so the guard is terminating the command.
+    /// The leader's lease has expired, so the guard process is terminating the command.
     LeaseExpired,
     /// The command does not exist or could not be executed. Contains the OS error number.
     ExecFailed(i32),

@@ -1,8 +1,8 @@
 //! Terminates all processes of a command: SIGTERM first, then SIGKILL after a grace period.
 //!
-//! Processes that have left the command's process group are terminated too ([`family`]). They are found by a mark in their environment, or
-//! as descendants of the node or its guard process, which both adopt orphans. The node and the guard may terminate the same command
-//! concurrently.
+//! Processes that have left the command's process group are terminated too ([`family`]). They are recognised by an environment variable
+//! that they inherit, or by their ancestry: the `bully-elect` node and its guard process both adopt orphans. The node and the guard may
+//! terminate the same command concurrently.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -31,7 +31,7 @@ pub(super) struct Family {
     pub(super) excluded: Option<Pid>,
 }
 
-/// Returns true if this process already has children, for example because a shell started it with `exec`.
+/// Returns true if this process already has children. It inherits those of a shell that started it with `exec`, for example.
 pub(super) fn has_children() -> bool {
     family::processes(Instant::now()).is_none_or(|all| !family::descendants(&all, getpid()).is_empty())
 }
@@ -89,8 +89,8 @@ impl Family {
         Some(processes.iter().filter(is_ours).cloned().collect())
     }
 
-    /// If `is_killed` is true, sends SIGKILL to all processes in `seen`. Otherwise sends SIGTERM once to each process that has left the
-    /// command's process group. The group itself has already received SIGTERM.
+    /// Signals the processes in `seen`. If `is_killed` is true, each gets SIGKILL. Otherwise only those outside the command's process group
+    /// get SIGTERM, once each, because the group has already received it.
     fn signal_processes(&self, seen: &[Process], is_killed: bool, signalled: &mut HashSet<Pid>) {
         for process in seen {
             if is_killed {

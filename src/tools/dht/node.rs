@@ -25,13 +25,13 @@ struct Shared {
 /// The progress of the node in joining the network.
 #[derive(Clone, Debug, Default)]
 pub(in crate::tools) struct BootstrapState {
-    /// The address families in which the node has contacts.
+    /// The address families (IPv4, IPv6) in which this node knows other nodes.
     pub(in crate::tools) known: BTreeSet<Family>,
     /// The address families in which the node has lost all its contacts.
     pub(in crate::tools) lost: BTreeSet<Family>,
     /// True once the node has been given at least one bootstrap address.
     pub(in crate::tools) has_addresses: bool,
-    /// Addresses of the bootstrap nodes that failed to respond. `None` unless the node has fallen back to cached nodes.
+    /// Set only if no bootstrap node responded and this node used cached nodes instead. Holds the addresses of those bootstrap nodes.
     pub(in crate::tools) bypassed_nodes: Option<Vec<Endpoint>>,
     /// Error message for the latest bootstrap attempt. Empty before the first attempt.
     pub(in crate::tools) error: String,
@@ -63,7 +63,9 @@ impl Dispatcher {
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
-    /// Passes the result of a search or a store to the caller that awaits it. Other events are returned, but `Event::Alone` only once.
+    /// If `event` is the result of a search or a store, passes it to the task that awaits it and returns `None`. Otherwise returns the
+    /// event for the caller to handle. `Event::Alone` is returned only when the node has just lost its contacts, not when the event
+    /// repeats.
     pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
@@ -127,7 +129,7 @@ impl NodeHandle {
         receiver.await.map_err(|_| stopped_error())
     }
 
-    /// Stores the value `what` on the nodes `places`. Takes at most `timeout`.
+    /// Stores `what` on each DHT node in `places`. Takes at most `timeout`.
     pub(in crate::tools) async fn store(
         &self,
         what: Store,

@@ -32,7 +32,7 @@ pub(super) fn nodes(bootstrap: &[String]) -> Vec<SocketAddr> {
     network.into_iter().flat_map(|network| network.nodes).map(|(node, _)| node).collect()
 }
 
-/// Adds the nodes `new` to the cache entry for these bootstrap nodes.
+/// Caches the node addresses in `new`, for the network that has the bootstrap nodes `bootstrap`.
 pub(super) fn add(bootstrap: &[String], new: &[SocketAddr]) {
     let (mut all, bootstrap) = (read(), bootstrap.iter().cloned().collect());
     // Also keep the nodes from earlier runs, because this run may have found very few: some searches end after the first response.

@@ -167,7 +167,7 @@ impl Args {
                 Ok(own(name, key))
             }
             Some(Wanted::Name(name)) => Ok(own(name, owner::read_or_make(&owner::path(self.key.as_deref())?)?)),
-            // The name is a `KEY/NAME` address, as `dht-put` prints it.
+            // The user gave a full address, `KEY/NAME`, such as an earlier `dht-put` printed.
             Some(Wanted::Address(Address { key: wanted, name })) => {
                 let path = owner::path(self.key.as_deref())?;
                 let keys = [owner::read(&path)?, Some(name.public_key())].into_iter().flatten();

@@ -244,7 +244,8 @@ impl Writer {
         loop {
             let failed = match self.send(write, &name).await {
                 Ok(answer) if answer.status.is_success() => return Ok(()),
-                // With a new client name, the cluster may apply the write twice. That is harmless, because the write is unconditional.
+                // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
+                // harmless because it is unconditional.
                 Ok(answer) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
                     self.name.renew(&self.cluster).await?;
                     name = self.name.next_key();

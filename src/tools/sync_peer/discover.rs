@@ -134,7 +134,7 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
     }
 }
 
-/// Returns the warning for a discovered directory that has this device's id. Peers keep dropping one of the two for the other.
+/// Returns the warning that another directory on the network has this device's id. A peer cannot stay connected to both of them.
 fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
     let dir = connections.home().root.display();
     format!(
@@ -151,7 +151,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 
 fn beacon(connections: &Connections) -> Beacon {
     let trusted = connections.home().trusted().unwrap_or_default();
-    // Include this device's own id among the recipients, so that a copy of this directory can detect the duplicate id.
+    // Address the announcement to this device's own id too. A copy of this directory has the same id, and can thus detect the duplicate.
     let ids = trusted.into_keys().chain([connections.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
     Beacon::new(&connections.home().key, &keys)
@@ -167,5 +167,6 @@ fn interfaces() -> Vec<Ipv4Addr> {
 }
 
 fn nonce() -> u64 {
-    getrandom::u64().unwrap_or_default() // 0 is a safe fallback: it only reveals that two packets are from the same device
+    // Falling back to 0 is safe. With a repeated nonce, an observer learns only that two packets come from the same device.
+    getrandom::u64().unwrap_or_default()
 }

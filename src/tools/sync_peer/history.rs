@@ -119,7 +119,8 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
 }
 
-/// Returns the id of the last change that `device` made. Returns `None` if the device is in sync, and thus has the current files.
+/// Returns the id of the event as of which `ls` shows the files of the peer `device`: the last change that this peer made. Returns `None`
+/// if the peer is in sync, because its files are then the current ones.
 pub(super) async fn last_event_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
     let home = Home::open(dir)?;
     if let Some(Ok(now)) = send_request(&home, &Request::Status).await?
@@ -229,7 +230,7 @@ fn text_of(bytes: Option<Vec<u8>>) -> Option<String> {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).filter(|text| !text.contains('\0'))
 }
 
-/// Writes the files to another directory, `out`, as they were at `at` (a time or an event id). The default is the latest state.
+/// Writes the files as they were at `at` (a time or an event id) into the directory `out`. Without `at`, writes the latest versions.
 pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     let tree = tree_at(&history, at)?;
@@ -318,7 +319,8 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     };
     let (mut versions, mut seen) = (Vec::new(), BTreeSet::new());
     let heads = history.tree().heads(path);
-    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id))); // a conflict copy has no events, so use an event of the original file
+    // No event names the path of a conflict copy. For such a copy, start at an event of the original file.
+    let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id)));
     while let Some(event) = next.take().filter(|event| seen.insert(event.id)) {
         next = latest(&event.change.replaces, &event.change.path);
         if let (None, Some(from), Some(entry)) = (&next, &event.change.moved_from, &event.change.entry) {

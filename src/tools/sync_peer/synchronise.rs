@@ -171,7 +171,7 @@ pub(super) struct Mode {
     pub(super) shows_progress: bool,
 }
 
-/// Synchronises one or more directories. With several directories, each has its own thread and continues if another one fails.
+/// Synchronises one or more directories. Each of several directories gets its own thread, and a failure in one does not stop the others.
 pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result<(), Failure> {
     let rates = Arc::new([RateLimiter::new(run.rate), RateLimiter::new(run.rate)]);
     if run.more.is_empty() {
@@ -195,7 +195,8 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
         let (result_sender, ended) = oneshot::channel();
         let work = move |runtime: &Runtime| {
             let dir = run.dir.display().to_string();
-            let _span = tracing::error_span!("directory", %dir).entered(); // error level enables the span at any verbosity, so every log line names the directory
+            // The span adds the directory to every log line. It has level `error`, so that it is enabled at any verbosity.
+            let _span = tracing::error_span!("directory", %dir).entered();
             let new_printer = || EventPrinter::new(&output, Some(dir.clone()));
             let result = runtime.block_on(synchronise_one(run, mode, rates, new_printer(), &output));
             if let Err(failure) = &result {
@@ -228,7 +229,7 @@ fn nth_port(listen: &str, number: u16) -> Result<String, Failure> {
     }
 }
 
-/// Synchronises one directory until `stop` is cancelled. With `once`, ends when one peer is in sync or the time limit expires.
+/// Synchronises one directory until `stop` is cancelled. `sync-peer once` also ends when a peer is in sync or its time limit expires.
 async fn synchronise_one(
     run: Run,
     Mode { once, stop, shows_progress }: Mode,
@@ -339,7 +340,7 @@ async fn wait_until_displaced(dir: &Path) {
         std::io::Result::Ok((at.dev(), at.ino(), own.ino()))
     };
     let Ok(before) = place() else { return };
-    // Only a missing path counts as a move. Other errors are ignored.
+    // If `place` fails with "not found", the directory was moved or removed. After any other error, keep waiting.
     while place().map_or_else(|error| !is_absent(&error), |now| now == before) {
         tokio::time::sleep(PATH_CHECK_INTERVAL).await;
     }

@@ -93,7 +93,7 @@ fn edit_of_hard_linked_file_is_synced_under_both_names() {
     folder.agree_on(&[("three", "2"), ("two", "3")]);
 }
 
-/// After the rename, two hard links both look like the new location of the same file. This must not crash `sync-peer`.
+/// Two hard links share an inode. After their directory is renamed, both look like the new path of one file, which must cause no crash.
 #[test]
 fn rename_of_directory_with_hard_links_is_synced() {
     let folder = Folder::of(2);
@@ -226,7 +226,7 @@ fn nested_state_directory_is_reported_as_not_synced() {
         .expect_stderr(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
 }
 
-/// A peer must send the new directory before the file in it. Otherwise the file appears to conflict with the old symlink.
+/// A peer replaces a symlink with a directory. It must send the directory before the file in it, or the file conflicts with the symlink.
 #[test]
 fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);

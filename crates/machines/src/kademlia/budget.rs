@@ -8,11 +8,11 @@ use crate::protocol::Time;
 
 /// Size of the largest response, which fills a datagram.
 const MAX_RESPONSE_BYTES: u64 = 1_472;
-/// Maximum number of source addresses that are rate-limited separately in one second. All further addresses share a single quota.
+/// In each second, at most this many source addresses get their own rate limit. All further addresses share one limit.
 const MAX_SOURCES: usize = 16_384;
 
-/// Counts the bytes of responses in the current second. Responses to local addresses are not limited, because they cannot flood a third
-/// party.
+/// Limits the bytes that this node sends in responses per second. Responses to local addresses are exempt, because they cannot flood a
+/// third party.
 ///
 /// Responses cannot be limited to a small multiple of the query size, because a valid `get` of 88 bytes can return 1,439 bytes.
 #[derive(Debug, Default)]

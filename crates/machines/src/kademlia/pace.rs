@@ -13,9 +13,9 @@ use crate::protocol::Time;
 
 /// Average interval between two queries to one address, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// Average interval between queries to a public netbelt node. It is not zero, because netbelt rate-limits its responses (`Budget`).
+/// Average interval between queries to a netbelt node at a public address. Such a node limits its responses (`Budget`), so this is not 0.
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
-/// How far the sender may run ahead of the rate limit. This value allows a burst of four queries.
+/// A query may be sent this much earlier than the average rate permits. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]

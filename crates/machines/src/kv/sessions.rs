@@ -5,10 +5,10 @@
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
-//! Older versions of netbelt do not record these names, so they apply a retry from an evicted client again. To keep old and new nodes
-//! consistent, a cluster starts to record names only after an [`Operation::InitCluster`](super::command::Operation::InitCluster) with
-//! `keep_forgotten` set. An older node stops at this log entry. No client is evicted before a cluster is initialised, because fewer than
-//! `MAX_CLIENTS` writes are accepted until then.
+//! Older versions of netbelt do not record the names of evicted clients, so they would apply such a client's retry a second time. Old and
+//! new nodes must stay consistent. A cluster therefore records names only after it has applied an
+//! [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set. A node of an older version stops when it
+//! reaches that log entry. Until a cluster is initialised, it accepts fewer than `MAX_CLIENTS` writes, so it evicts no client.
 
 use std::collections::BTreeMap;
 
@@ -30,7 +30,7 @@ pub struct Sessions {
     /// Maximum number of sessions. Only simulations change it from `MAX_CLIENTS`.
     max_clients: usize,
     clients: BTreeMap<Bytes, Client>,
-    /// Client names, least recently used first. The key is the client's `last_used`.
+    /// The name of each client, indexed by its `last_used` value. The least recently used client is therefore first.
     by_age: BTreeMap<u64, Bytes>,
     /// Logical clock for the least-recently-used order. It increases with each recorded request.
     clock: u64,
@@ -71,7 +71,7 @@ pub enum Known {
     New,
     /// The request was already applied, with this outcome.
     Answered(Outcome),
-    /// The request's condition failed on the first attempt, so the request must not be applied.
+    /// The request is a retry of a conditional write whose condition failed. The retry must not be applied either.
     Failed,
     /// The request is so old that its result is no longer stored.
     Forgotten,
@@ -164,7 +164,7 @@ impl Sessions {
         self.forgotten.get_or_insert_default();
     }
 
-    /// Stops recording the names of evicted clients and discards them, to match older versions of netbelt.
+    /// Discards the names of evicted clients, and records no more. Used if an older netbelt, which records none, initialised the cluster.
     pub fn forget_names(&mut self) {
         self.forgotten = None;
     }

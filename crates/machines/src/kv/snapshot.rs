@@ -6,12 +6,12 @@
 //! |---|---|
 //! | 1 | format: [`FORMAT`], or 1 if the names of evicted clients are not recorded |
 //! | 8 | version of the store |
-//! | 1, 8 | 0; or 1 and the cluster id |
+//! | 1 or 9 | optional cluster id |
 //! | 8 | logical clock of the sessions |
 //! | 4 | number of clients |
 //! | 8 | number of keys |
-//! | 1, 8 | from format 2: 0; or 1 and the highest `since` version in the name of any evicted client |
-//! | 4 | from format 2: number of evicted client names |
+//! | 1 or 9 | since format 2, optional: the highest `VERSION` of any evicted client named `NAME;since=VERSION` |
+//! | 4 | since format 2: number of evicted client names |
 //!
 //! The clients follow, least recently used first:
 //!
@@ -19,12 +19,14 @@
 //! |---|---|
 //! | 1 + n | name, prefixed with its length |
 //! | 8 | logical clock at the client's last request |
-//! | 1, 8 | 0; or 1 and the highest sequence number whose outcome was discarded |
+//! | 1 or 9 | optional: the highest sequence number whose outcome was discarded |
 //! | 1 | number of outcomes, which follow in ascending order of sequence number |
-//! | 21 each | sequence number; operation checksum; 1 set, 2 deleted, 3 condition failed; version, or whether the key existed, or 0 |
+//! | 21 each | sequence number (8), operation checksum (4), kind (1), detail (8) |
 //!
-//! The [names of evicted clients](super::forgotten) follow as 8-byte hashes, in batches that are each sorted. The keys come last, in
-//! ascending order:
+//! An outcome has kind 1 for a set, 2 for a deletion, and 3 for a failed condition. Its detail is the new version for a set, 1 for the
+//! deletion of an existing key, and otherwise 0.
+//!
+//! The [names of evicted clients](super::forgotten) follow as 8-byte hashes, in sorted batches. The keys come last, in ascending order:
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -32,7 +34,7 @@
 //! | 8 | version of the key |
 //! | 4 + n | value, prefixed with its length |
 //!
-//! Numbers are big-endian.
+//! Numbers are big-endian. An optional field is either the byte 0, or the byte 1 followed by the 8-byte value.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;

@@ -16,8 +16,8 @@ impl Raft {
         self.log.configuration()
     }
 
-    /// Returns true if this node is a voter, or if its removal is not committed yet. A node that is being removed may still start
-    /// elections, because it may be the only node with a log that is long enough to win. Its own vote does not count (thesis §4.2.2).
+    /// Returns true if this node may start an election. A voter may. So may a removed voter until its removal is committed, because it may
+    /// be the only node whose log is long enough to win. The removed voter's own vote does not count (thesis §4.2.2).
     pub(super) fn may_campaign(&self) -> bool {
         let id = self.config.id;
         let is_open = self.log.configuration_position().index > self.commit_index;
@@ -86,8 +86,8 @@ impl Raft {
         }
     }
 
-    /// Promotes a learner to a voter once it has caught up. The learner must have replicated its latest backlog of entries in less than the
-    /// minimum election timeout (thesis §4.2.1).
+    /// Promotes a learner to a voter once it has caught up (thesis §4.2.1). A learner catches up in rounds, each of which replicates the
+    /// entries that existed when the round began. It has caught up when a round takes less than the minimum election timeout.
     pub(super) fn promote(&mut self, now: Time, learner: NodeId, out: &mut Effects<Self>) {
         if self.configuration().is_voter(learner) {
             return;

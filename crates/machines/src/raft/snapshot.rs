@@ -80,8 +80,8 @@ impl Raft {
         }
     }
 
-    /// Frees the log entries that the latest snapshot covers. Keeps the newest `retained_bytes` of them, so that a slightly lagging
-    /// follower needs no snapshot. Also keeps the entries that a follower will need after a snapshot transfer in progress.
+    /// Frees the log entries that the latest snapshot covers, with two exceptions. The newest `retained_bytes` stay, so that a slightly
+    /// lagging follower needs no snapshot. If a follower is receiving a snapshot, the entries after that snapshot stay too.
     ///
     /// Each call removes one batch only, because freeing 100,000 entries at once would delay writes for too long.
     pub(super) fn compact(&mut self, out: &mut Effects<Self>) {
@@ -132,7 +132,7 @@ impl Raft {
         }
     }
 
-    /// Lowers `through`, the last index to compact, so that the log keeps all entries after any snapshot that is being sent.
+    /// A follower that is receiving a snapshot will need the entries after it. Lowers `through`, the last index to compact, to keep them.
     fn limit_to_installs(&self, through: Index) -> Index {
         let in_flight =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
@@ -145,7 +145,7 @@ impl Raft {
 
 /// Sending a snapshot to a follower.
 impl Raft {
-    /// Starts to send a snapshot to a follower that needs compacted entries. Does nothing if the follower is unreachable.
+    /// Starts to send a snapshot to a follower, because the log no longer has the entries that it needs. Skips an unreachable follower.
     pub(super) fn begin_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to).filter(|progress| progress.reachable) else { return };
@@ -317,7 +317,7 @@ impl Raft {
     }
 }
 
-/// Returns true if a correct leader of `term` could send a snapshot that ends at `last`.
+/// Returns true if `last`, the last position of a received snapshot, is possible for a leader of `term`.
 fn is_plausible_snapshot(last: Position, term: Term) -> bool {
     last.term <= term && last.index.0 < MAX_SNAPSHOT_INDEX
 }

@@ -10,8 +10,8 @@ use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
 impl RaftKv {
-    /// Handles a write that a follower forwarded. A possible duplicate gets no response, because a rejection would wrongly imply that the
-    /// original write had no effect.
+    /// Handles a write that a follower forwarded. If the write may be a duplicate, it is ignored. It is not rejected, because the follower
+    /// would conclude that the write had no effect, although the first copy may have been applied.
     pub(super) fn on_forward(
         &mut self,
         now: Time,
@@ -33,7 +33,7 @@ impl RaftKv {
         let result = if !leads {
             Forwarding::NotLeader
         } else {
-            // Record the request id even if the request is rejected below. Otherwise a duplicate could be accepted later.
+            // Record the id before the overload check. Otherwise the leader could reject the request now, and apply a duplicate later.
             self.forwards.insert(term, node, id);
             if self.accepts_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);

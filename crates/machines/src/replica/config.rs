@@ -18,7 +18,7 @@ const REPLICA_WINDOW: usize = 4 << 20;
 /// A leader resends data that a follower has not acknowledged within this time. The time is longer than a disk write, and much shorter than
 /// the election timeout.
 const REPLICA_RESEND: Duration = Duration::from_millis(250);
-/// How long a leader waits for an append that can carry the new commit offset, before it sends the offset in a separate message.
+/// A new commit offset normally reaches the followers with the next append. If none is sent within this time, the offset is sent alone.
 const COMMIT_NOTICE_DELAY: Duration = Duration::from_millis(2);
 
 /// Configuration of a node. The election rule, the replication mode and the timeouts must be the same on all nodes.
@@ -34,9 +34,9 @@ pub struct Config {
     pub sticky: bool,
     pub replication: Replication,
     /// Minimum number of followers. Its meaning depends on the replication mode:
-    /// - `semi-sync`: followers that must have a write before it is acknowledged.
-    /// - `sync`: followers that always stay in the in-sync set.
-    /// - `async` with a `lag_timeout`: followers whose lag must be below that timeout.
+    /// - `semi-sync`: a write is acknowledged once this many followers have it.
+    /// - `sync`: the set of nodes that must store each write (the in-sync set) always keeps this many followers.
+    /// - `async` with a `lag_timeout`: a write is accepted only if this many followers lag by less than that timeout.
     pub min_replicas: usize,
     /// Maximum lag of a follower. Its effect depends on the replication mode:
     /// - `async`: the leader rejects writes while fewer than `min_replicas` followers are within this lag. `None` disables the check.
@@ -46,7 +46,7 @@ pub struct Config {
     pub heartbeat: Duration,
     /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Number of log bytes to keep, so that a follower can catch up after an outage. This much log growth also triggers a snapshot.
+    /// Number of log bytes to keep, so that a follower can catch up after an outage. A snapshot is taken whenever the log grows by as much.
     pub backlog: u64,
     /// Number of writes between two consistency checks, in which all nodes hash their state. Zero disables the checks.
     pub hash_every: u64,
@@ -56,7 +56,7 @@ pub struct Config {
     pub window: usize,
     /// Time after which an unacknowledged append or chunk is resent.
     pub resend: Duration,
-    /// How long the leader waits for an append that can carry the new commit offset, before it sends the offset in a separate message.
+    /// A new commit offset normally reaches the followers with the next append. If none is sent within this time, the offset is sent alone.
     pub note: Duration,
     /// Seed for the random id that each new leader generates. The seed must be random and must never be reused.
     pub seed: u64,
@@ -69,7 +69,7 @@ pub enum ConfigError {
     /// Without heartbeats, the peers would consider this node dead.
     #[error("the heartbeat must be longer than zero, such as 2s")]
     NoHeartbeat,
-    /// The election timeout could expire between two heartbeats of a live leader.
+    /// The election timeout is too short: it could expire between two heartbeats of a live leader.
     #[error(
         "the election timeout ({timeout:?}) must be longer than the heartbeat ({heartbeat:?}): raise --election-timeout to three \
          heartbeats or more"
@@ -158,8 +158,9 @@ impl Config {
         *self.election_timeout.start()
     }
 
-    /// Returns the range of the random delay before a candidate retries an election. The delay is short, so that a split vote is resolved
-    /// quickly: one to two times the width of the `election_timeout` range. If that width is zero, the delay is one election timeout.
+    /// Returns the range for the random delay before a candidate retries an election. The delay is short, to resolve a split vote quickly.
+    /// It is one to two times the difference between the longest and the shortest election timeout. If these two are equal, the delay is
+    /// one election timeout.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {
@@ -173,8 +174,8 @@ impl Config {
         self.lag_timeout.unwrap_or(self.timeout())
     }
 
-    /// Returns the minimum size of the in-sync set. With `Rule::Vote`, the set is at least a majority, so that no node can be elected
-    /// without a vote from the set.
+    /// Returns the minimum number of nodes that must store each write in `sync` mode (the in-sync set). With `Rule::Vote`, this is at least
+    /// a majority, so that every winner of an election needs a vote from one of these nodes.
     pub fn min_in_sync(&self) -> usize {
         let replicas = self.min_replicas + 1;
         if self.rule == Rule::Vote { replicas.max(majority(self.nodes())) } else { replicas }

@@ -46,8 +46,8 @@ impl Replica {
         self.complete_promotions(out);
     }
 
-    /// Returns the in-sync set that a new leader must announce, which is the previous set plus the leader. If there is no previous set, it
-    /// contains all nodes. Returns `None` if the set does not change.
+    /// In `sync` mode, a leader must belong to the set of nodes that store each write (the in-sync set). Returns the set for a new leader
+    /// to announce: the previous set plus this node, or all nodes if no set exists yet. Returns `None` if no change is needed.
     fn first_in_sync_set(&self) -> Option<BTreeSet<NodeId>> {
         if self.config.replication != Replication::Sync {
             return None;
@@ -96,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// Accepts `from` as the leader and returns true. Returns false if `from` has a stale term, or if the current leader has the same term
-    /// and a preferred id.
+    /// Accepts `from` as the leader and returns true. Rejects `from` and returns false if its term is stale, or if that term already has
+    /// another leader whose id the election rule prefers.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -180,7 +180,8 @@ impl Replica {
                 peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
-                // Stop sending a full copy of the state to this peer. When the peer returns, the leader starts a new copy if needed.
+                // If the leader is sending its whole state to this peer, abort that transfer. It starts again, if needed, when the peer
+                // returns.
                 if let Role::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.followers.get_mut(id)
                     && let Some(view) = progress.abandon_copy()
@@ -200,8 +201,8 @@ impl Replica {
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
-    /// Returns true if a majority has acknowledged a message that this leader sent within the last election timeout. Those followers cannot
-    /// have voted for another node yet. With rules other than `Rule::Vote`, always returns true on a leader.
+    /// Returns true if a majority has acknowledged a recent message of this leader, sent within the last election timeout. These nodes
+    /// cannot have voted for another node yet. Only `Rule::Vote` needs a majority: with other rules, a leader always gets true.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows =
@@ -209,8 +210,8 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader for the leadership if this follower has caught up and the election rule prefers its id. Does nothing with
-    /// `Rule::Vote` or `Config::sticky`.
+    /// Asks the leader to hand over to this follower, if the follower has caught up and the election rule prefers its id to the leader's.
+    /// Does nothing if leaders are elected by majority (`Rule::Vote`) or keep their role (`Config::sticky`).
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };

@@ -20,10 +20,10 @@ pub struct Message {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Heartbeat that a follower or candidate sends to all peers. With rules other than `Rule::Vote`, the leader also sends it to a node
-    /// that has no leader.
+    /// Heartbeat that a follower or candidate sends to all peers. Unless the election rule is `Rule::Vote`, a leader also sends this
+    /// message, in response to a heartbeat from a node that has no leader.
     Alive {
-        /// Position of the sender's last client write, or of its last entry if the rule is `Rule::Vote`.
+        /// Log position that ranks the sender in an election: its last entry with `Rule::Vote`, and otherwise its last client write.
         last: Position,
         /// The leader that the sender follows.
         leader: Option<NodeId>,
@@ -54,8 +54,8 @@ pub enum Body {
         sent: Time,
         matched: Offset,
     },
-    /// Rejects an append because the follower lacks the previous entry. Describes the follower's log, so that the leader can find the last
-    /// common entry.
+    /// A follower rejects an append, because its log lacks the entry that precedes the new entries. The fields describe the follower's log,
+    /// so that the leader can find the last entry that both logs share.
     Histories {
         /// Epoch (period of leadership) of the rejected append.
         epoch: Epoch,
@@ -117,8 +117,8 @@ pub struct Chunk {
     pub sent: Time,
     /// Summary of the log entries that the full copy replaces.
     pub base: Base,
-    /// The first offset of each epoch (period of leadership) that starts after `base`, oldest first. The follower uses this list to find
-    /// where its log diverges from the leader's log.
+    /// For each epoch (period of leadership) that starts after `base`, the offset of its first entry, oldest first. The follower uses this
+    /// list to find where its log diverges from the leader's log.
     pub later: Vec<(Epoch, Offset)>,
     /// Offset of the leader's last entry.
     pub last: Offset,
@@ -128,16 +128,16 @@ pub struct Chunk {
     pub done: bool,
 }
 
-/// Summary of the entries that a snapshot has replaced. The log continues after these entries.
+/// A summary of the log entries that a snapshot has replaced. The remaining log starts right after them.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Base {
     /// Position of the last replaced entry.
     pub at: Position,
     /// Size of the log up to `at`.
     pub bytes: u64,
-    /// The first offset of each epoch (period of leadership) up to `at`, oldest first. If there are too many, the oldest are dropped.
+    /// For each epoch (period of leadership) up to `at`, the offset of its first entry, oldest first. A long list loses its oldest epochs.
     pub histories: Vec<(Epoch, Offset)>,
-    /// The in-sync set at position `at`. Empty if the log had none.
+    /// The nodes that had to store each write (the in-sync set) at position `at`. Empty if the log had not defined such a set.
     pub in_sync: BTreeSet<NodeId>,
 }
 
@@ -148,14 +148,14 @@ pub struct RequestId(pub u64);
 pub enum Command {
     /// Starts a request. The node responds with [`Event::Answered`], at the latest after `timeout`.
     Ask { id: RequestId, ask: Ask, timeout: Duration },
-    /// Confirms that the writes of an [`Event::Rejected`] are durably saved in a file.
+    /// Allows a rollback to proceed: the application has durably saved the writes that [`Event::Rejected`] listed.
     Saved {
         /// The `fork` field of the `Rejected` event.
         fork: Position,
     },
-    /// Reports the name of a peer whose name was unknown so far.
+    /// Reports the name of a peer that was known only by its address until now.
     Introduced { peer: NodeId },
-    /// Reports that a peer address belongs to this node itself or to an already known peer. The cluster therefore has one node fewer.
+    /// Reports that a configured peer address is a duplicate: it leads to this node or to a known peer. The cluster has one node fewer.
     NoPeer,
 }
 
@@ -180,7 +180,7 @@ pub enum Ask {
     },
     /// Makes this node the leader.
     Promote {
-        /// Promotes this node even if a peer is ahead of it. Ignored with `Rule::Vote`.
+        /// If true, this node is promoted even if a peer has a newer log. Ignored if leaders are elected by majority (`Rule::Vote`).
         force: bool,
     },
     /// Makes all nodes hash their state, and compares the hashes.
@@ -258,7 +258,7 @@ pub enum RequestError {
     /// The write was rejected because too many followers lag behind (`async` mode with a lag timeout).
     #[error("only {close} followers are within --lag-timeout of the leader, and a write needs {needed}")]
     TooFewReplicas {
-        /// Number of followers whose lag is below the lag timeout.
+        /// Number of followers that lag behind the leader by less than `--lag-timeout`.
         close: usize,
         needed: usize,
     },
@@ -333,16 +333,16 @@ pub enum Event {
         last: Position,
         entries: u64,
     },
-    /// The in-sync set has changed. Only the leader emits this event, in `sync` mode.
+    /// The set of nodes that must store each write (the in-sync set) has changed. Only a leader in `sync` mode emits this event.
     InSync { nodes: BTreeSet<NodeId> },
     /// This node has started or finished receiving a full copy of the leader's state.
     Resync {
         /// Last entry that the copy covers.
         at: Position,
-        /// True if the copy is installed, false if it has just started.
+        /// False when the node starts to receive the full copy, and true when the node has installed it.
         done: bool,
     },
-    /// A hash shows that this node's state is wrong. The node rejects reads until it has received a full copy.
+    /// A comparison of hashes shows that this node's data is wrong. The node rejects reads until it has received a full copy of the data.
     Differs {
         /// Offset at which the state was hashed.
         at: Offset,
@@ -363,7 +363,7 @@ pub struct Rejected {
     pub fork: Position,
     /// This node's writes after `fork`, oldest first.
     pub writes: Vec<RejectedWrite>,
-    /// False if a snapshot has replaced some of the writes, so that only the final value of each key is known.
+    /// True if `writes` lists every write. False if a snapshot has replaced some of them: only each key's final value is then known.
     pub complete: bool,
 }
 
@@ -393,7 +393,7 @@ pub enum Reason {
     HigherTerm,
     /// A peer has newer writes than this leader, and does not follow this leader.
     Behind,
-    /// The leader's hash differs from the hash on which a majority agrees.
+    /// The leader's data is wrong: a majority of the nodes agree on a state hash that differs from the leader's.
     Differs,
     /// The leader had no response from a majority for an election timeout (`Rule::Vote` only).
     LostMajority,
@@ -421,7 +421,7 @@ pub enum Timer {
     Heartbeat,
     /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
-    /// Expires once all queued inputs are processed. The leader then appends the pending writes in one batch.
+    /// Batches writes. The timer expires when the node has processed all queued inputs, and the leader then appends all pending writes.
     Flush,
     /// Sends the new commit offset to the followers.
     Note,

@@ -48,7 +48,7 @@ pub fn may_answer(
     } else if from.port() == port && (source == to.ip || source.is_loopback() || own.contains(&source)) {
         Err(Withheld::OwnAddress)
     } else if to.ip.is_multicast() || broadcast || to.ip != to.local {
-        // Comparing the header's destination (`to.ip`) with the local address (`to.local`) also catches subnet broadcasts.
+        // `to.ip != to.local` detects a subnet broadcast, whose destination address differs from the local address that received it.
         Err(Withheld::ManyDestinations)
     } else {
         Ok(to)

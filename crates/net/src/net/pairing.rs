@@ -157,8 +157,8 @@ mod tests {
         assert_eq!(dials.receive(PairingMessage::Nonce([3; 16])), Err(Cheated), "no second try");
     }
 
-    /// The attacker has a handshake with each side, and wins if both sides show the same code. The test compares only two digits, so
-    /// guessing wins once in a hundred runs.
+    /// An attacker pairs with each device separately, and succeeds if both devices show the same code. The test compares only two digits of
+    /// the codes, so a guess succeeds once in a hundred runs.
     #[test]
     fn man_in_the_middle_succeeds_only_by_chance() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -180,14 +180,16 @@ mod tests {
                 let (mut listens, _) = Pairing::new(End::Listens, right, random(&mut rng));
                 let Some(PairingMessage::Commitment(_)) = promise else { unreachable!() };
                 let (seen_by_dialer, seen_by_listener) = if strategy == 0 {
-                    // The attacker pairs with the responder first, then picks a nonce without knowing the initiator's nonce.
+                    // The attacker gets the responder's code first. To match it, the attacker needs the initiator's nonce, which is still
+                    // secret.
                     let own = random(&mut rng);
                     listens.receive(PairingMessage::Commitment(commitment(&own))).unwrap();
                     let (_, theirs) = listens.receive(PairingMessage::Nonce(own)).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&left, &[0; 16], nonce));
                     (dials.receive(PairingMessage::Nonce(chosen)).unwrap().1, theirs)
                 } else {
-                    // The attacker pairs with the initiator first, then must commit without knowing the responder's nonce.
+                    // The attacker gets the initiator's code first. To match it, the attacker needs the responder's nonce, which is still
+                    // secret.
                     let (_, theirs) = dials.receive(PairingMessage::Nonce(random(&mut rng))).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&right, nonce, &[0; 16]));
                     listens.receive(PairingMessage::Commitment(commitment(&chosen))).unwrap();

@@ -33,7 +33,8 @@ impl FileHasher {
         Self { hasher: Hasher::new(size), size, data, old: old.collect(), old_size }
     }
 
-    /// Hashes the next part of the file: one buffer or one unchanged chunk, plus any preceding hole. Returns false at the end of the file.
+    /// Hashes the next part of the file, and returns false at the end of the file. A part is one buffer of data, or one chunk that is
+    /// unchanged since the previous version. In a sparse file, the part includes the hole before it.
     pub fn work<F: FileSystem>(&mut self, disk: &F, file: &F::File, buffer: &mut [u8]) -> io::Result<bool> {
         if self.hasher.offset() >= self.data.end && self.hasher.offset() < self.size {
             self.data = match disk.next_data(file, self.hasher.offset())? {

@@ -1,7 +1,7 @@
 //! Protects against accidental mass deletion.
 //!
-//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. Until the user confirms such a deletion,
-//! the engine neither sends it to peers nor, if it came from a peer, applies it locally.
+//! If many files disappear at once, a disk may be missing, or the user may have made a mistake. Such a deletion therefore waits for the
+//! user's confirmation. Until then, a local deletion is not sent to peers, and a peer's deletion is not applied.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -24,7 +24,7 @@ pub(super) enum Verdict {
 
 #[derive(Debug, Default)]
 pub(super) struct Deletes {
-    /// Time of each deletion within `WINDOW`, and the total number of files before that deletion.
+    /// One item per deletion within the last `WINDOW`: its time, and how many files the directory had just before it.
     file_counts: Vec<(Time, usize)>,
     /// Paths whose deletion waits for the user's confirmation, including directories.
     pub(super) held: BTreeSet<RelPath>,
@@ -47,8 +47,9 @@ impl Deletes {
         self.confirmed.extend(self.held.iter().cloned());
     }
 
-    /// Decides whether deleting the files in `deleted` needs confirmation. `files` is the total number of files before the deletion. A
-    /// deletion that already awaits confirmation (`was_held`) still needs it, even if many files were added since.
+    /// Decides whether the user must confirm the deletion of the files in `deleted`. `files` is the total number of files before the
+    /// deletion. `was_held` is true if the deletion is already waiting for confirmation. It then keeps waiting, even if so many files were
+    /// added since that it is no longer a mass deletion.
     ///
     /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
     pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {

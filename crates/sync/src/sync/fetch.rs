@@ -19,7 +19,7 @@ use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
 
 /// Local files up to this size are copied in one step. Larger files are copied incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 8 << 20;
-/// Number of bytes of a large file that the engine tries to copy from local files before it yields to other work.
+/// A large file is built from local data in steps, so that other work can run in between. Each step covers this many bytes.
 const BYTES_PER_STEP: u64 = 16 << 20;
 /// Maximum number of requested bytes in flight per peer. It is large enough to keep the peer busy until the next request arrives.
 const WINDOW: u64 = 8 << 20;
@@ -58,7 +58,7 @@ impl<F: FileSystem> Fetches<F> {
         self.waiting.contains_key(&content)
     }
 
-    /// Drops a failed request for file content that is no longer needed.
+    /// Forgets the request for `content`. Called if the peer lacks the content and no path needs it any more.
     pub(super) fn drop_request(&mut self, content: ContentId) {
         self.in_flight.remove(&content);
     }
@@ -124,7 +124,8 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Requests a small file from one peer. Does nothing if the file is already requested, or while a peer is pushing files on its own.
+    /// Requests a small file from one peer, unless a request is already in flight. Also does nothing while any peer is sending the small
+    /// files that follow a batch of events, because the file may be among them.
     fn request_small(&mut self, shared: &mut Shared<F>, content: ContentId) {
         if self.in_flight.contains_key(&content) || shared.peers.values().any(|peer| peer.contents_follow) {
             return;
@@ -148,7 +149,7 @@ impl<F: FileSystem> Fetches<F> {
             peer.on_response(content);
         }
         self.in_flight.remove(&content);
-        // If the buffer is full, drop an unrequested content. It will be requested when a path needs it.
+        // If the buffer is full and no path is waiting for this content, drop it. It is requested if a path needs it later.
         if self.waiting.contains_key(&content) || self.buffered.len() < MAX_BUFFERED {
             self.buffered.insert(content, bytes);
             self.wake_waiting(shared, content);
@@ -189,7 +190,7 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Clears the receive buffer, unless a peer is still pushing files without a request.
+    /// Discards the buffered contents of small files. Does nothing while a peer is still sending the files that follow a batch of events.
     pub(super) fn clear_buffer(&mut self, shared: &mut Shared<F>) {
         if shared.peers.values().all(|peer| !peer.contents_follow) {
             self.buffered.clear();
@@ -202,7 +203,7 @@ impl<F: FileSystem> Fetches<F> {
         waiting.into_iter().for_each(|path| shared.record_error(path, why));
     }
 
-    /// Handles a manifest (a file's list of chunks) from a peer. The inner error means that the peer violated the protocol.
+    /// Handles a manifest (a file's list of chunks) from a peer. Returns `Ok(Err(reason))` if the peer violated the protocol.
     pub(super) fn on_manifest(
         &mut self,
         shared: &mut Shared<F>,
@@ -292,7 +293,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Moves the open requests for `content` from `peer` to other peers. `None` moves all requests, for example after a disconnect.
+    /// Moves the requests for `content` that `peer` has not answered to other peers. If `content` is `None`, moves all such requests, for
+    /// example because the peer has disconnected.
     pub(super) fn reassign_requests(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
         let is_selected = |other: &ContentId| content.is_none_or(|content| content == *other);
         let all =
@@ -323,7 +325,7 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, 0)?;
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
-                // A recently written file can change again without getting a new timestamp, so verify its copy by the hash.
+                // If the source was indexed just after a write, it may have changed again with the same timestamp. Then hash the copy.
                 if is_same(&file) && (!is_racy || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
@@ -450,7 +452,7 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // A file that was indexed just after a write can change again without a new timestamp, so verify the chunk's hash.
+                // If the source was indexed just after a write, it may have changed again with the same timestamp. Then hash the chunk.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
                     assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next
@@ -499,8 +501,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Requests missing contents again, because a peer may have obtained them in the meantime. Reports the paths whose content no peer has.
-    /// `sought` lists the contents that the user is restoring.
+    /// Requests all missing file contents again, because a peer may have obtained them in the meantime. Reports each path whose content no
+    /// peer has. `sought` lists the contents of the old versions that the user is restoring.
     pub(super) fn retry_requests(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
         let mut waiting = std::mem::take(&mut self.waiting);
         // Stop waiting for a content if a newer version has replaced it, or if the user has saved the same content locally.
@@ -587,13 +589,13 @@ impl<F: FileSystem> Fetches<F> {
     ) -> io::Result<Option<RelPath>> {
         let Entry::File { content, size, mtime, mode } = entry else { return Ok(None) };
         if let Some(complete) = self.complete.remove(content) {
-            let temp = shared.new_temp(); // rename the file, so that another download of the same content can use its name
+            let temp = shared.new_temp(); // free the download's file name for another download of this content
             shared.disk.rename_new(&complete, &temp)?;
             shared.disk.set_mtime(&temp, *mtime)?;
             return Ok(Some(temp));
         }
         if *size > WHOLE && is_staged {
-            self.wait_for(path, *content); // another path is about to get the same content, so wait and copy that file
+            self.wait_for(path, *content); // wait until another path has this content, then copy that file
             return Ok(None);
         }
         let bytes = match self.buffered.get(content) {
@@ -612,8 +614,8 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
             None => self.copy_from_local_file(shared, *content, &temp, &file),
         };
-        // Keep the file readable and writable by its owner, so that it can be reopened and flushed. This is safe, because other users
-        // cannot enter the temporary directory.
+        // Flushing reopens the file, so its owner must be able to read and write it. If `mode` forbids that, use 0o600 for now. This is
+        // safe, because other users cannot enter the temporary directory.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
         let written =
             written.and_then(|is_written| shared.disk.set_attributes(&file, ready, *mtime).map(|()| is_written));

@@ -23,7 +23,7 @@ pub enum Message {
         /// True if the contents of the small files in this batch are sent next, without a request. [`Message::Followed`] marks their end.
         contents_follow: bool,
     },
-    /// Marks the end of the unrequested file contents that follow a `Batch` message.
+    /// After a `Batch`, a peer may send the contents of its small files without a request. This message marks the end of those contents.
     Followed,
     /// Requests the content of a small file, which fits into one message.
     GetContent(ContentId),
@@ -32,7 +32,8 @@ pub enum Message {
     /// Requests the manifest (the list of chunks) of a large file.
     GetManifest {
         content: ContentId,
-        /// An older version that the requester has. The response then contains only the difference from this version.
+        /// An older version of the file that the requester has. If set, the response contains only the difference from that version's
+        /// manifest.
         like: Option<ContentId>,
     },
     /// The manifest (the list of chunks) of a large file.
@@ -54,8 +55,8 @@ pub enum Message {
     Chunk(Bytes),
     /// Error response: the sender does not have the requested content.
     Lacking(ContentId),
-    /// Reports that the sender is idle. The value is a digest of the sender's events, so peers with the same events send the same value. A
-    /// sender that could not apply all events to its disk sends a deliberately different digest.
+    /// Reports that the sender is idle. The value is a digest of the sender's events, so two peers that are in sync send the same value. If
+    /// the sender could not apply all events to its disk, it alters the digest, so that it does not appear to be in sync.
     Settled(EventId),
 }
 

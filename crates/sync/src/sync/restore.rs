@@ -1,4 +1,4 @@
-//! Restores old versions of files. Also publishes late writes, which a program makes to an open file that the engine has already replaced.
+//! Restores old versions of files. Also publishes late writes: writes by a program that kept a file open while the engine replaced it.
 //!
 //! A restore is published as an ordinary change, which all peers apply. The engine therefore first obtains the old content, either from the
 //! local version store or from a peer.
@@ -11,14 +11,14 @@ use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
 
-/// Maximum number of replaced files that are checked for modifications before other work can run.
+/// The engine checks replaced files for later writes in steps, so that other work can run in between. Each step checks this many files.
 const LATE_CHECKS_PER_STEP: usize = 100;
 
 /// The state of a restore in progress.
 pub(super) enum Restore {
     /// The old version is being downloaded.
     Fetching(Entry),
-    /// The restore is published, but the file is not written to the disk yet.
+    /// The restore is recorded as an event for the peers, but the file is not written to the local disk yet.
     Installing,
     /// The old version is only downloaded into the version store. No file is changed.
     StoreOnly(Entry),
@@ -109,13 +109,13 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Notifies the engine that a program has written to a file that was already replaced or deleted. `content` is the file's old id.
+    /// Notifies the engine that a program has written to a replaced or deleted file. `content` is the file's content id before that write.
     pub fn touch_old(&mut self, content: ContentId) {
         self.shared.late.suspects.insert(content);
     }
 
-    /// Publishes writes to open files that the engine had already replaced or deleted. Each write is treated like a concurrent edit by
-    /// another device. Returns false if there are no such writes.
+    /// A program may keep a file open, and write to it after the engine has replaced or deleted it. Publishes each such write like a
+    /// concurrent edit by another device. Returns false if there are no such writes.
     pub(super) fn publish_late_writes(&mut self) -> io::Result<bool> {
         let mut some = std::mem::take(&mut self.shared.late.suspects);
         if let Some(next) = some.iter().nth(LATE_CHECKS_PER_STEP).copied() {
@@ -144,11 +144,12 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Builds the change for a file that a program modified after the engine had replaced it. `old` is the file's earlier content.
+    /// Builds the change that publishes a write to a file that the engine had already replaced. `old` is the content before that write.
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
         let history = &self.shared.history;
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
-        // If the inode is unknown, fall back to the latest event with this content whose file has since been replaced.
+        // The inode normally identifies the event that created the file. If it does not, use the latest event that has the content `old`
+        // and whose path no longer holds that content.
         let by_content = || {
             let is_replaced =
                 |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.on_disk.entry));
@@ -219,7 +220,7 @@ impl<F: FileSystem> Engine<F> {
                 Some(why) => Notice::NotRestored { path, why },
             });
         }
-        // If the requested version is already the latest published one, write it to the disk without a new event.
+        // If the event log already has the requested version as the current one, no new event is needed. Only write it to the disk.
         let is_in_tree = |(path, entry): &mut (RelPath, Entry)| {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };

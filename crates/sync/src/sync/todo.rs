@@ -31,7 +31,7 @@ pub(super) struct Todo {
     pub(super) throttles: BTreeMap<RelPath, Throttle>,
 }
 
-/// Paths with remote changes that are not on the disk yet. Paths that must wait are kept separately, because there can be thousands.
+/// Paths whose remote changes are not on the disk yet. Blocked paths are kept apart from ready ones, because thousands may be blocked.
 #[derive(Debug, Default)]
 pub(super) struct InstallQueue {
     ready: BTreeSet<RelPath>,
@@ -117,13 +117,14 @@ pub(super) enum Writer {
     Unknown,
     /// The file has changed, and the file system watcher has not yet reported that the file was closed.
     MayWrite,
-    /// The writing program closed the file, at the given time if known. A later change means that the file is being written again.
+    /// The program that wrote the file has closed it. Holds the time of the close, if known. If the file has changed after that time, a
+    /// program is writing it again.
     Closed(Option<WallTime>),
 }
 
 impl Writer {
-    /// Returns how long a file must be unchanged before it is read. The time is longer if an indexed file has changed without a close
-    /// notification, because a program probably still has the file open.
+    /// Returns how long a file must stay unchanged before the engine reads it. The time is longest if a known file has changed and the
+    /// watcher has not reported that it was closed, because a program is then probably still writing it.
     pub(super) fn quiet_period(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,

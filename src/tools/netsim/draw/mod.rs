@@ -1,6 +1,6 @@
 //! `netsim draw`: draws a trace as a space-time diagram.
 //!
-//! - `reader` parses each `line` of a trace into a `timeline`, and `columns` positions the steps of a script.
+//! - `line` parses one line of a trace, `reader` builds a `timeline` from the lines, and `columns` positions the steps of a script.
 //! - `idle` removes heartbeats that change nothing, and `window` selects the part that is drawn.
 //! - `picture` computes the layout, `svg` and `legend` draw it, and `colour` defines the light and dark themes.
 //! - `page` builds an HTML page that steps through the diagram.

@@ -31,9 +31,9 @@ pub(super) struct Picture<'a> {
     pub(super) top: f64,
     /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// True if arrows are labelled with the indices of their log entries. `label_answers` is the same for the yes/no labels of votes. Both
-    /// kinds of label are omitted if there would be too many.
+    /// True if arrows are labelled with the indices of their log entries. False if the picture would have too many such labels.
     pub(super) label_entries: bool,
+    /// True if votes are labelled "yes" or "no". False if the picture would have too many such labels.
     pub(super) label_answers: bool,
     /// The arrow labels that are already placed, as (x, y, half width).
     pub(super) labels: Vec<(f64, f64, f64)>,
@@ -115,7 +115,8 @@ pub(super) const fn is_ballot(kind: Kind) -> bool {
     matches!(kind, Kind::Vote | Kind::PreVote)
 }
 
-/// Returns how far the label of a script line extends to the right of its step. At 50 degrees, each 13 px character adds about 4.6 px.
+/// Returns how many pixels the label of a script line extends to the right of its column. The label is rotated by 50 degrees, so each
+/// character of the 13 px font adds about 4.6 px.
 fn width_beside_step(text: &str) -> f64 {
     4.6 * label(text).chars().count() as f64 + 14.0
 }

@@ -12,7 +12,7 @@ use crate::wire::{Wire, WireError};
 /// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;
 
-/// Maximum bencoded size of a value in a reply. It exceeds 1,000 bytes because some implementations do not count the length prefix.
+/// Maximum bencoded size of a value in a received reply. Some implementations apply the 1,000-byte limit without the prefix `1000:`.
 const MAX_READ: usize = 1005;
 
 /// Encoded size of a node in `nodes` (IPv4) and in `nodes6` (IPv6).
@@ -72,8 +72,8 @@ impl Message {
 
     /// Shrinks a reply to at most `limit` bytes if possible, and returns the new size of the message.
     ///
-    /// Removes the farthest nodes first, starting with the address family that the receiver does not use. Then removes peers, but never the
-    /// item. Removes the fields `v` and `ip` only if the datagram would otherwise be fragmented.
+    /// Removes nodes first, starting with the farthest ones of the address family that the receiver does not use. Then removes peers. A
+    /// stored item is never removed. The fields `v` and `ip` are removed only if the datagram would otherwise be fragmented.
     pub(super) fn shrink(&mut self, to: Family, limit: usize) -> usize {
         let bytes = self.encoded_len();
         let Body::Reply(reply) = &mut self.body else { return bytes };
@@ -81,7 +81,7 @@ impl Message {
         if over == 0 {
             return bytes;
         }
-        // Keep eight nodes in a reply to `get_peers`. Dropping peers does less harm, because the reply has only a sample of them anyway.
+        // If the reply lists peers, keep eight nodes and drop peers instead. That does less harm, because the peers are only a sample.
         let keeps_nodes = if reply.peers.is_empty() { 0 } else { 8 };
         for (family, least) in [(to.other(), 0), (to, keeps_nodes)] {
             let there = reply.nodes.iter().filter(|node| node.at.family() == family).count();
@@ -210,7 +210,7 @@ impl Method {
                     }
                     signed.write(out);
                 }
-                write_target(&item.target(), out); // the `mainline` crate drops a `put` that has no `target`
+                write_target(&item.target(), out); // the `mainline` crate ignores a `put` without this field
                 out.put(b"5:token");
                 put_string(out, token);
                 if let Self::HandOver { seconds, .. } = self {

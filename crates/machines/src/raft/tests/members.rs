@@ -48,7 +48,7 @@ fn leader_rejects_membership_change_before_its_first_commit() {
     assert!(node.remove(3).refusals().is_empty());
 }
 
-/// If a new member could vote at once, a member that never starts would increase the size of the majority.
+/// A new member must not be a voter at once. If it never started, the cluster would need a larger majority from the same live nodes.
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
     let mut node = established_leader();
@@ -128,7 +128,7 @@ fn leader_steps_down_after_its_removal_is_committed() {
     assert!(node.fire(Timer::Election).sent.is_empty());
 }
 
-/// The node that is being removed has the longest log, so no other node can win an election (simulation seed 90).
+/// A node that is being removed may have the longest log. It is then the only node that can win an election (simulation seed 90).
 #[test]
 fn node_can_be_elected_while_its_removal_is_uncommitted() {
     let mut node = TestNode::with(2, vec![]);

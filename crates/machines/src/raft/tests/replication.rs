@@ -11,7 +11,7 @@ fn append_from_older_term_is_rejected() {
     assert_eq!(node.machine.leader(), None);
 }
 
-/// Raft, Figure 2, AppendEntries RPC 2, and the fast back-off of §5.3.
+/// The rejection tells the leader where to retry, so that it can skip a whole term (Raft §5.3; Figure 2, AppendEntries RPC, rule 2).
 #[test]
 fn follower_rejects_append_if_previous_entry_does_not_match() {
     let mut node = TestNode::with_log(5, &[1, 1, 4, 4]);
@@ -42,7 +42,7 @@ fn delayed_append_does_not_truncate_log() {
     assert_eq!((node.log_terms(), effects.persisted.len()), (vec![1, 3, 3, 3], 0));
 }
 
-/// Raft, Figure 2, AppendEntries RPC 5: "min(leaderCommit, index of last new entry)".
+/// A follower commits at most up to the last entry that the append has confirmed (Raft, Figure 2, AppendEntries RPC, rule 5).
 #[test]
 fn follower_does_not_commit_entries_that_may_conflict() {
     let mut node = TestNode::with_log(3, &[1, 2, 2]);

@@ -1,8 +1,10 @@
 //! Simulation of Kademlia. Large networks of ten thousand nodes measure performance, and small networks with faults check correctness.
 //!
-//! - `large`: measures a large network and collects `figures`. It runs on `swarm`, a lightweight simulator that uses `address`, `chance`
-//!   (random distributions) and `crowd` (colluding attackers);
-//! - `nodes`: the scenario for small networks, with `witness` (checks of one node), `aftermath` (growth and restarts) and `observe`;
+//! - `large` measures a large network, and `figures` holds the statistics;
+//! - `swarm` is the lightweight simulator for large networks. `address` assigns IP addresses, `chance` has the random distributions, and
+//!   `crowd` simulates colluding attackers;
+//! - `nodes` is the scenario for small networks. `witness` checks each node, `aftermath` adds and restarts nodes after the faults end,
+//!   and `observe` describes nodes and messages for traces;
 //! - `script`: the DHT-specific part of scripts.
 
 pub mod address;

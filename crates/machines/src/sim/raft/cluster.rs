@@ -212,7 +212,7 @@ impl Scenario for Cluster {
             }
             Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
                 if role == RoleName::Leader {
-                    // The machine may already have stepped down when this event is handled.
+                    // The event may be outdated: the node may have stepped down since it became the leader.
                     self.checker.on_leader(node, term, world.machine(node).map(RaftKv::raft))?;
                 }
                 invariants::election_safety(world.machines().map(RaftKv::raft))
@@ -288,7 +288,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Shuts down the nodes whose removal from the cluster is committed. A fault may have hidden the removal from the simulated operator.
+    /// Shuts down the nodes whose removal from the cluster is committed. The simulated operator may have missed a removal because of a
+    /// fault.
     fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
         for node in operator::non_members(world) {
             world.retire(node);
@@ -298,8 +299,8 @@ impl Cluster {
         self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
     }
 
-    /// Checks that the node's committed entries match those of all other nodes. Skips a node with pending disk writes, because a leader
-    /// counts itself towards the majority before its own write has finished.
+    /// Checks that the node's committed entries match those of all other nodes. The check is skipped while the node has pending disk
+    /// writes. A leader counts itself towards a majority before its own write ends, so its commit index is not reliable until then.
     fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
         world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
     }

@@ -1,7 +1,7 @@
 //! Simulation of the replication protocol.
 //!
-//! - [`cluster`]: the scenario, with its `clients`, its `operator` and its `application`, which saves rejected writes;
-//! - `checker`: checks the safety properties, with the log histories in `chains` and the disk models in `disks`;
+//! - [`cluster`]: the scenario. It uses simulated `clients`, an `operator`, and an `application` that saves writes before a rollback;
+//! - `checker`: checks the safety properties. It uses `chains` to reconstruct each node's log, and `disks` to model each node's disk;
 //! - `ledger`: counts acknowledged and lost writes;
 //! - [`script`]: the replica-specific part of scripts;
 //! - `observe`: describes machines and messages for traces.

@@ -12,7 +12,7 @@ use crate::sim::world::World;
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
 
-/// The fault kind under which the statistics count the simulated operator's requests.
+/// The statistics count each request of the simulated operator as a fault of this kind.
 pub(super) const OPERATOR: Kind = Kind::Own("operator");
 
 /// Sends administrative requests at random intervals.

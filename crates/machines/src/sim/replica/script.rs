@@ -37,8 +37,8 @@ pub struct ReplicaScript {
     put_results: BTreeMap<usize, String>,
     get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
-    /// The safety guarantees that all nodes' configurations share. Not checked after a disk is wiped, because the wiped node forgets its
-    /// votes.
+    /// The safety guarantees to check: those that hold for the configuration of every node. None is checked once the script has wiped a
+    /// disk, because a wiped node forgets its votes.
     guarantees: Option<Guarantees>,
     is_wiped: bool,
     /// Number of calls of `on_settled`. The checker uses this count as its clock.
@@ -66,13 +66,13 @@ pub enum Setting {
     Rule(Rule),
     /// The replication mode, which determines when a write is acknowledged.
     Replication(Replication),
-    /// Minimum number of followers that must store each write. In `async` mode, the minimum number whose lag must be below the timeout.
+    /// Number of followers that must store each write. In `async` mode, the number that must lag by less than `LagTimeout` instead.
     MinReplicas(usize),
     /// Maximum lag of a follower, in milliseconds.
     LagTimeout(u64),
     /// If true, the current leader stays the leader when a node with a preferred id returns.
     Sticky(bool),
-    /// If true, a node delays each rollback until the script's `save` command saves the affected writes.
+    /// Writes are saved in a file before a node rolls them back. If true, this happens only when the script runs `save`.
     SavesByHand(bool),
 }
 
@@ -86,12 +86,12 @@ pub struct Settings {
     saves_by_hand: bool,
 }
 
-/// The application state of a node: the writes that it must save before a rollback.
+/// The simulated application of a node. Before the node rolls back writes, the application must save them in a file.
 #[derive(Default)]
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
-    /// Rollback positions for which the affected writes have been saved. The node has not been notified yet.
+    /// Rollbacks whose writes are saved, but for which the node has not received `Command::Saved` yet. Each is given by its `fork`.
     saved: Vec<Position>,
 }
 
@@ -101,7 +101,7 @@ pub enum Own {
     Write(usize, Write, Option<Term>),
     /// Reads a key, optionally only after the node has applied the given offset.
     Read(usize, Bytes, Option<Offset>),
-    /// Requests a node to become the leader. The flag forces the promotion.
+    /// Asks a node to become the leader. If the `bool` is true, the promotion is forced even if a peer is ahead.
     Promote(usize, bool),
     /// Makes a leader step down, optionally in favour of the given node.
     StepDown(usize, Option<usize>),
@@ -109,7 +109,7 @@ pub enum Own {
     Verify(usize),
     /// Makes a node write a snapshot.
     Snapshot(usize),
-    /// Saves the writes that a node is waiting to roll back.
+    /// Saves the writes that a node must roll back in a file, so that the rollback can proceed.
     Save(usize),
     /// Advances the time and delivers all messages that are sent meanwhile.
     Run(Duration),
@@ -311,8 +311,8 @@ impl Scripted for ReplicaScript {
         (machine.expect("such settings work, and the records are its own"), application)
     }
 
-    /// Returns the output of the `state` command. `lacks` lists the acknowledged writes that the node does not have. `rejected` lists the
-    /// writes that the node has rolled back and saved.
+    /// Returns the output of the `state` command. In the output, the field `lacks` lists the acknowledged writes that the node does not
+    /// have. The field `rejected` lists the writes that the node has rolled back and saved.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);
@@ -528,7 +528,7 @@ impl ReplicaScript {
         Ok(())
     }
 
-    /// Adds rolled-back writes to the node's simulated file, unless the file already has them.
+    /// Saves the writes that a node rolls back in its simulated file. Skips the writes that the file already contains.
     fn save_rejected(&mut self, node: usize, rejected: &Rejected) {
         let file = self.rejected.entry(node).or_default();
         for write in &rejected.writes {
@@ -544,7 +544,7 @@ impl ReplicaScript {
     }
 }
 
-/// Saves the writes that a node is waiting to roll back, and notifies the node.
+/// Runs the `save` command: saves the writes that the node must roll back, and then allows the rollback to proceed.
 fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String> {
     let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
     let waiting = std::mem::take(&mut up.application.waiting);
@@ -558,7 +558,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
     Ok(Answer::Done)
 }
 
-/// Describes a write that no running node has. The description lists where the write still exists: on stopped nodes or in saved files.
+/// Describes a lost write, and where it survives: on the disk of a stopped node, or in a node's file of rolled-back writes.
 fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }: &Acknowledged) -> LostWrite {
     let script = &nodes.own;
     let has_rejected = |(_, writes): &(&usize, &Vec<(Position, String)>)| writes.iter().any(|(at, _)| at == entry);

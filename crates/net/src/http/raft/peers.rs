@@ -29,8 +29,8 @@ pub struct Dialler {
     pub members: Arc<Members>,
 }
 
-/// Dials peer `to` at `addr`. Returns `None` if either node has a new, empty data directory. Also returns `None`, and logs the reason, if
-/// the peer's identity has changed since an earlier connection.
+/// Connects to peer `to` at `addr`. Returns `None` if the connection must not be used, but the caller has no error to report. This happens
+/// while either node's data directory is still new. It also happens if the peer's identity has changed, which is logged here.
 ///
 /// # Errors
 /// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.
@@ -101,7 +101,7 @@ impl Admission for Members {
         let known = self.known_peers();
         if let Err(rejected) = handshake::verify_peer(known, from, hello, self.member_addr(from).as_ref()) {
             if matches!(rejected, PeerRejected::NotAMember { .. }) && self.is_empty() {
-                // Members often dial a joining node before that node has received the cluster configuration. This is normal and temporary.
+                // This node is joining, and has no member list yet. Members often dial it this early, so the rejection is only temporary.
                 let why = format!("{id} does not know its cluster yet");
                 return Err(refuse(StatusCode::SERVICE_UNAVAILABLE, &why));
             }

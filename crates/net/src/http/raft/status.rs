@@ -167,7 +167,7 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // If the member is connected, the rejected process merely used the same name, so no warning is needed.
+                // This node rejected a connection under the member's name. If the member is connected, that was another process: ignore it.
                 (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,

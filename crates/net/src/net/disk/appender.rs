@@ -69,7 +69,7 @@ impl Appender {
 struct Blocks(Vec<u8>);
 
 impl Blocks {
-    /// Returns the first `len` bytes of the buffer, and grows it if necessary. Growing is rare, and keeps only the data of the first block.
+    /// Returns the first `len` bytes of the buffer. In the rare case that the buffer must grow, only its first block keeps its data.
     fn first(&mut self, len: usize) -> &mut [u8] {
         if self.0.len() < len + BLOCK {
             let mut grown = vec![0; (len + BLOCK).next_power_of_two()];

@@ -162,7 +162,7 @@ proptest! {
             place.store.remove(&place.disk, item).unwrap();
         }
         prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
-        // The first version entered the store at time 2 of the test clock, hence `2..` below.
+        // The test clock advances by 1 per version. The first version was replaced at time 2, so `became_old` starts at 2.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0), "{became_old}");
@@ -250,8 +250,8 @@ fn shared_chunks_are_kept_when_version_is_removed() {
     }
 }
 
-/// A program writes to a replaced file just before the file moves into the store. The store must then keep the whole file, because storing
-/// only the chunks that differ from the new version would lose this write.
+/// A program may write to a replaced file just before the file moves into the store of old versions. The store normally keeps only the
+/// chunks that differ from the new version. Here it must keep the whole file, or the write would be lost.
 #[test]
 fn late_write_to_replaced_file_is_not_lost() {
     for (before, after) in [(random("a", 300_000), random("a", 300_010)), (b"a".to_vec(), b"ab".to_vec())] {

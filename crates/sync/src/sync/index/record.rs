@@ -12,9 +12,9 @@ use netbelt_machines::wire::{WireError, put_sized, take_sized};
 pub(super) enum Record {
     Removed,
     Present(IndexEntry),
-    /// The engine was about to change the path on the disk.
+    /// The engine was about to change this record's path on the disk. After a crash, the state of that path is unknown.
     InstallStarted,
-    /// The engine was about to rename a temporary file to the path.
+    /// The engine was about to rename a temporary file to this record's path. After a crash, the rename may or may not have happened.
     Placement(Placement),
     /// Number of events from the event log that the index reflects.
     IndexedEvents(u64),
@@ -90,7 +90,8 @@ pub(in crate::sync) struct Placement {
 }
 
 impl Placement {
-    /// Returns true if the rename has happened. Compares size and mtime, not inodes, because a restored backup has different inodes.
+    /// Returns true if the temporary file has been renamed, so that it is no longer at `temp`. The file is recognised by its size and
+    /// mtime. Its inode is not used, because inodes change when a directory is restored from a backup.
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
         let key = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let at_temp = disk.find(&self.temp)?.map(|stat| key(Stamp::of(&stat)));
@@ -98,10 +99,11 @@ impl Placement {
     }
 }
 
-/// Identifies the version of a replaced or deleted file, in case a program that still has the file open writes to it.
+/// Records which version a replaced or deleted file held. A program that still has the file open may write to it, and the engine must then
+/// know which version was edited.
 ///
-/// Both the creating event and the path are stored. Several files can have the same content id, and a conflict copy has a different path
-/// than its event.
+/// The content id would not be enough, because several files can have the same content. The event alone would not be enough either, because
+/// a conflict copy is not at the path that its event names.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,
