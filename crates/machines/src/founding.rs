@@ -59,8 +59,8 @@ crate::renamed!(word(own: u64, introduction: &Introduction) -> Verdict => verdic
 
 /// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's directory id.
 ///
-/// `has_begun` is true if this node has been admitted to the cluster. `known` is the directory id that this node remembers for the peer.
-/// `is_awaited` is true if an operator has declared that the peer never had data.
+/// `has_begun` is true if this node already takes part in the cluster. `known` is the id of the peer's data directory, as this node has
+/// stored it. `is_awaited` is true if an operator has declared that the peer never had data.
 pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool {
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,

@@ -6,7 +6,7 @@
 //! - makes the records from [`Host::take_batch`] durable, and then calls [`Host::batch_durable`];
 //! - carries out the effects from [`Host::next_output`].
 //!
-//! At most one batch is being written at a time. Records persisted in the meantime form the next batch.
+//! At most one batch is being written at a time. Records that the state machine emits during that write form the next batch.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::ops::RangeInclusive;

@@ -196,7 +196,8 @@ impl Work {
 
     /// Runs `command` until it succeeds or the retries are used up. Returns the start time of the first attempt.
     ///
-    /// A job keeps its worker while it waits for a retry. So if all jobs fail, the pool slows down instead of piling up retries.
+    /// A job occupies its worker even while it waits for a retry. If all jobs fail, the pool therefore slows down instead of queueing ever
+    /// more retries.
     async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
         let (mut backoff, mut start_time) = (self.backoff, Instant::now());
         let streams = match &self.output_mode {

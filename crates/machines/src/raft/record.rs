@@ -21,8 +21,8 @@ pub enum Record {
     /// Appends consecutive entries. They replace all existing entries at the same or higher indices.
     Append(Vec<Entry>),
     SnapshotBegin(Checkpoint),
-    /// A copy of the log entries that are newer than the snapshot. It is written directly after `SnapshotBegin`. Unlike `Append`, this
-    /// record does not truncate the current log, so a crash during the write loses no entries.
+    /// Follows `SnapshotBegin` directly, and holds a copy of the log entries that are newer than the snapshot. `Append` is not used for
+    /// this copy, because it would truncate the current log. A crash during the write could then lose entries.
     SnapshotTail(Vec<Entry>),
     /// A chunk of the snapshot in progress.
     SnapshotChunk(Bytes),

@@ -1,5 +1,5 @@
-//! Builds an HTML page that steps through a trace. Each step shows the picture so far, the events of the step, and the state of each node.
-//! `page.html` is the template.
+//! Builds an HTML page in which the user steps through a simulation trace. Each step shows the sequence diagram up to that point, the
+//! events of the step, and the state of each node. `page.html` is the template.
 
 use std::io;
 
