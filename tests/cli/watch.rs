@@ -141,10 +141,10 @@ fn expired_watch_stops_browser_from_reconnecting() {
 /// Number of writes that [`missed_changes`] makes, and therefore the version of its last write.
 const LATEST: u64 = 140;
 
-/// Writes to a node `LATEST` times. Meanwhile, a fast watcher reads every event and a slow watcher reads nothing.
+/// Makes a watcher miss changes: writes to a node `LATEST` times, while a fast watcher reads every event and a slow one reads nothing.
 ///
-/// Returns the node, its directory, the fast watcher, the last version sent to the slow watcher, and the oldest stored version. Returns
-/// `None` if the machine was so busy that the node disconnected the slow watcher first.
+/// Returns the node, its directory, the fast watcher, the last version that the slow watcher got, and the oldest version that the node
+/// still stores. Returns `None` if the computer was so busy that the node disconnected the slow watcher before the writes ended.
 #[expect(clippy::disallowed_methods, reason = "the node disconnects a client that reads nothing for a time")]
 fn missed_changes() -> Option<(TestNode, tempfile::TempDir, Stream, u64, u64)> {
     // Use tmpfs if available. On a slow disk, writing 40 MiB takes so long that the node would disconnect the slow watcher.
