@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs all the tests. Builds what it needs; arguments go to cargo test.
+# Builds and runs all tests. Arguments are passed to cargo test.
 set -eu
 name=test.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -7,19 +7,19 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
-# Tests of time limits fail if other programs take all the processor time. Only root may change that.
+# Raise the priority, because tests with time limits fail if other programs use all the processor time. This works only as root.
 renice -n -10 -p $$ >/dev/null 2>&1 || true
-# A test program ends with cargo, also if cargo is killed.
+# Make the kernel kill each test program when cargo exits, even if cargo is killed.
 if setpriv --pdeathsig KILL true 2>/dev/null; then
     host=$(rustc -vV | sed -n 's/^host: //p' | tr 'a-z-' 'A-Z_')
     export "CARGO_TARGET_${host}_RUNNER=setpriv --pdeathsig KILL"
 fi
-# The programs under test inherit blocked signals, and a program that blocks SIGTERM cannot be stopped.
+# Unblock all signals. The programs under test would inherit a blocked SIGTERM, and could then not be stopped.
 clean=''
 if [ -n "$(sed -n 's/^SigBlk:[[:space:]0]*//p' /proc/self/status 2>/dev/null)" ] && env --default-signal true 2>/dev/null; then
     clean='env --default-signal'
 fi
-# Most tests that start programs wait: for processes, and for time-outs.
+# Use four threads per processor, because the CLI tests mostly wait for processes and timeouts.
 wait_threads=${RUST_TEST_THREADS:-$((4 * $(nproc)))}
 if [ $# -gt 0 ]; then
     # shellcheck disable=SC2086
@@ -27,7 +27,7 @@ if [ $# -gt 0 ]; then
 fi
 
 cargo test --locked --no-run
-# The simulations use the processor time that the programs under test leave.
+# Run the other tests at low priority while the CLI tests run.
 others=$(mktemp)
 # shellcheck disable=SC2086
 nice -n 15 $clean cargo test --locked --no-fail-fast --lib --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
