@@ -30,7 +30,7 @@ impl Signals {
         Self::with_exit_after(2)
     }
 
-    /// Like `new`, but only the third SIGINT or SIGTERM ends the process. For tools that handle the second signal themselves.
+    /// Installs the signal handlers for a tool that handles the second SIGINT or SIGTERM itself. The third one ends the process.
     pub fn patient() -> Result<Self, Failure> {
         Self::with_exit_after(3)
     }
@@ -91,7 +91,7 @@ impl Handlers {
         })
     }
 
-    /// Forwards signals to `queue`. Ends the process when the number of SIGINT and SIGTERM signals reaches `last`.
+    /// Forwards signals to `queue`, and counts SIGINT and SIGTERM together. Ends the process when that count equals the limit `last`.
     async fn forward(mut self, queue: &mpsc::Sender<Signal>, last: usize) {
         let mut stops = 0;
         loop {

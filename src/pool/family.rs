@@ -45,7 +45,7 @@ pub fn marks_with(mark: &str) -> OsString {
     marks
 }
 
-/// Returns a list of all processes that was read from `/proc` no earlier than `since`. Returns `None` if `/proc` is missing.
+/// Returns all processes in `/proc`, or `None` if `/proc` is missing. A cached list is reused only if it is not older than `since`.
 pub fn processes(since: Instant) -> Option<Arc<Vec<Process>>> {
     static LAST: Mutex<Option<(Instant, Arc<Vec<Process>>)>> = Mutex::new(None);
     let mut last = LAST.lock().unwrap_or_else(PoisonError::into_inner);
@@ -93,7 +93,7 @@ impl Process {
     pub fn read(pid: Pid) -> Option<Self> {
         let of = |what| fs::read(format!("/proc/{}/{what}", pid.as_raw_pid()));
         let mut process = Self::parse(pid, &of("stat").ok()?)?;
-        // The environment of another user's process is unreadable. That is harmless, because the pool could not signal it either.
+        // Another user's process has an unreadable environment. This does no harm, because the pool cannot signal such a process anyway.
         let environment = of("environ").unwrap_or_default();
         let mut variables = environment.split(|byte| *byte == 0);
         let marks = variables.find_map(|one| one.strip_prefix(MARKS.as_bytes())?.strip_prefix(b"="));
@@ -106,8 +106,8 @@ impl Process {
         Self::read(Pid::from_raw(self.parent)?)
     }
 
-    /// Returns true if this process has no ancestor that is in the same session but in another process group. A shell with job control
-    /// would be such an ancestor. Without one, no shell can resume the process after it is suspended.
+    /// Returns true if no shell could resume this process after a suspension. A shell with job control would be an ancestor in the same
+    /// session but in another process group, so this function searches for such an ancestor.
     pub fn is_orphaned(&self) -> bool {
         let mut ancestor = self.parent();
         while let Some(process) = ancestor {
@@ -122,8 +122,8 @@ impl Process {
         true
     }
 
-    /// Parses `/proc/PID/stat` (proc(5)). The name is in parentheses and can contain any character. It is followed by state, parent, group
-    /// and session. The start time is the 20th field after the name.
+    /// Parses `/proc/PID/stat` (proc(5)). The process name is in parentheses and can contain any character. The fields after the name begin
+    /// with state, parent, group and session. The 20th of these fields is the start time.
     fn parse(pid: Pid, stat: &[u8]) -> Option<Self> {
         let end = stat.iter().rposition(|byte| *byte == b')')?;
         let fields = String::from_utf8_lossy(&stat[end + 1..]);

@@ -41,7 +41,7 @@ fn escape(word: &[u8]) -> String {
     escaped
 }
 
-/// Quotes a command as GNU parallel does in its job log. Newlines become NUL bytes, and other bytes are not escaped.
+/// Quotes a command in the format of GNU parallel's job log. Newlines become NUL bytes. Other control characters stay unchanged.
 pub fn for_joblog(words: &[OsString]) -> Vec<u8> {
     let quote = |word: &[u8]| {
         if !word.is_empty() && word.iter().all(|byte| byte.is_ascii_alphanumeric() || b"-_.+/".contains(byte)) {
@@ -137,7 +137,7 @@ mod tests {
         }
     }
 
-    /// Quotes `words` and returns them as `shell` parses them, each followed by a NUL byte.
+    /// Quotes `words` and lets the program `shell` parse the result. Returns the parsed words, each followed by a NUL byte.
     fn read_by(shell: &str, words: &[OsString]) -> Vec<u8> {
         let script = format!(r"printf '%s\0' {}", line(words));
         let output = Command::new(shell).arg("-c").arg(script).output();

@@ -14,7 +14,7 @@ pub(super) enum Context {
     Word,
     /// In double quotes or in a here-document. The parameter is not split, and must not be quoted again.
     Text,
-    /// In `$((..))` or `((..))`. Quotes are not special, and the shell evaluates the value.
+    /// Inside `$((..))` or `((..))`. Quotes have no special meaning, and the shell evaluates the parameter as an arithmetic expression.
     Arithmetic,
     /// In single quotes, where parameters are not expanded.
     SingleQuotes,

@@ -72,8 +72,8 @@ fn node_loads_data_directory_of_older_version() {
     assert!(peers.contains(r#""removed":true"#), "{peers}");
     assert_eq!(status["members"].as_array().map(Vec::len), Some(1), "n2 came and went");
 
-    // Retry three writes that the older version processed, with the same idempotency keys, and expect the original responses. One write is
-    // in the snapshot, one failed, and one is in the log after the snapshot.
+    // Retry three writes that an earlier build has processed. Each retry has the original idempotency key, and must get the original
+    // response. One write is in the snapshot, one failed, and one is in the log after the snapshot.
     let order = r#"{"key":"order","value":"first"}"#;
     let failed = r#"{"key":"order","value":"second","if_value":"none"}"#;
     let tea = r#"{"key":"tea","value":"grün ☕"}"#;

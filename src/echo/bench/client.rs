@@ -136,7 +136,7 @@ impl Client {
         self.shared.oldest_pending[self.number].store(since, Ordering::Relaxed);
     }
 
-    /// Records `due` as the send time of the oldest unanswered message, unless a time is already set. A reconnect thus keeps the old time.
+    /// Sets the send time of the oldest unanswered message to `due`. Keeps an existing time, so that a reconnect does not reset it.
     fn set_oldest_pending_if_unset(&self, due: Instant) {
         if self.shared.oldest_pending[self.number].load(Ordering::Relaxed) == 0 {
             self.set_oldest_pending(Some(due));
@@ -302,8 +302,8 @@ impl Client {
         Ok(())
     }
 
-    /// Opens a connection for a single message. A local port cannot be reused for a second, so one source address can open only about
-    /// 14,000 connections per second to one server. On loopback, each client therefore uses its own source address.
+    /// Opens a connection for a single message. A local port stays blocked for one second after use, so one source address can open only
+    /// about 14,000 connections per second to one server. On loopback, each client therefore uses its own source address.
     async fn reconnect(&self) -> io::Result<TcpStream> {
         let route = &self.shared.load.route;
         let Route::Tcp { to, from: None, keep_alive: None } = route else { return route.connect().await };

@@ -1,4 +1,5 @@
-//! The guard is a child process of a `bully-elect` node (the elector). It runs the user's command, and stops it if the node hangs or dies.
+//! The guard is a child process of a `bully-elect` node. It runs the user's command, and stops the command if the node hangs or dies. The
+//! node's own process is called the elector. These processes are involved:
 //!
 //! ```text
 //! bully-elect ── socket ──▶ bully-elect guard ── starts ──▶ bully-elect launch, which becomes CMD: a process group of its own
@@ -256,7 +257,7 @@ fn reap_all_but(command: Pid) -> Option<CommandExit> {
     }
 }
 
-/// Replaces this process with the command, which receives SIGTERM when the guard dies. Returns only on failure.
+/// Replaces this process with the user's command, and arranges that it gets SIGTERM if the guard dies. Returns only on failure.
 pub(super) fn launch(options: &LaunchOptions) -> Failure {
     let (program, arguments) = options.command.split_first().expect("there is a command");
     if let Err(error) = set_parent_process_death_signal(Some(Signal::TERM)) {
@@ -265,7 +266,8 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
     if getppid().map(Pid::as_raw_pid) != Some(options.parent) {
         return Failure::new(Kind::Interrupted { signal: 15 }, ""); // the guard has already exited
     }
-    // Stdin is a pipe on which an `exec` error is reported to the parent. Keep a duplicate of the pipe, which closes if `exec` succeeds.
+    // Stdin is a pipe for reporting an `exec` error to the parent. Duplicate it, because the command's stdin is set to `/dev/null`. A
+    // successful `exec` closes the duplicate.
     let copied = io::stdin().as_fd().try_clone_to_owned();
     let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
@@ -279,7 +281,7 @@ pub(super) fn launch(options: &LaunchOptions) -> Failure {
 /// Checks that `program` exists and is executable. Like `exec`, searches `PATH` unless the name contains a slash.
 ///
 /// # Errors
-/// Fails with the exit code that a shell would use if the program cannot be run.
+/// Fails if the program cannot be run. The failure has the exit code that a shell would use.
 pub(super) fn check_program(program: &OsStr) -> Result<(), Failure> {
     let found = |path: &Path| {
         let is_file = std::fs::metadata(path)?.is_file();

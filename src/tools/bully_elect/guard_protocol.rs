@@ -45,7 +45,7 @@ impl std::ops::Add<Duration> for Moment {
     }
 }
 
-/// The only message from a node to its guard process: the end time of the leader's lease. To stop the command, the node disconnects.
+/// The end time of the leader's lease, which a node sends to its guard process. There is no stop message: the node disconnects instead.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct LeaseEnd(pub(super) Moment);
 

@@ -1,7 +1,7 @@
 //! Starts the user's command when this node becomes the leader, and terminates the command when the leadership ends.
 //!
-//! Without `--quorum`, the election does not wait for the previous leader's command to exit. A new leader therefore delays its own command
-//! by the time that the previous command gets to exit (the grace period), plus a margin for clock drift.
+//! Without `--quorum`, the election does not wait for the previous leader's command to exit. That command has a grace period in which to
+//! exit. A new leader therefore waits for the grace period, plus a margin for clock drift, before it starts its own command.
 
 use std::io;
 use std::ops::RangeInclusive;
@@ -24,7 +24,7 @@ use crate::http::bully::CommandState;
 use crate::net::driver::{Handle, Stopped};
 use crate::tools::entropy;
 
-/// Range of the exponential backoff before bully-elect restarts a leader's command that has exited.
+/// If the leader's command exits, it is restarted after a delay. The delay grows exponentially within this range.
 const RESTART_PAUSE: RangeInclusive<Duration> = Duration::from_millis(100)..=Duration::from_secs(30);
 /// A leader steps down if its command fails to start this many times in a row, so that another node can take over. The node then waits for
 /// the maximum restart delay before it starts an election.
@@ -64,13 +64,13 @@ enum EndReason {
     Exited(CommandExit),
     /// The command could not be executed. Contains the OS error number.
     ExecFailed(i32),
-    /// The guard process, which watches the command, has failed or has terminated the command because the leader's lease expired.
+    /// The guard process, which supervises the command, ended the run. Either the guard failed, or the leader's lease expired.
     Guard(EndedBy),
     /// The node is shutting down.
     Stopped,
 }
 
-/// Backoff state for restarts of the command. `start_at` is the time of the next or current start, and `delay` is the next backoff.
+/// The restart schedule of the command. `start_at` is the time of the latest planned start. `delay` is the wait after the next exit.
 struct Restarts {
     start_at: Instant,
     delay: Duration,
@@ -122,8 +122,8 @@ impl Supervisor {
                 let until = match machine.leads_until() {
                     Some(until) => Moment::of(epoch + until.since_epoch()),
                     None if machine.config().quorum => Moment::NEVER, // a cluster of one node
-                    // A separate guard process stops the command when the lease expires. Without `--quorum` the election has no leases, so
-                    // make one up. The guard then stops the command if this node hangs, because the peers would elect another leader.
+                    // Without `--quorum`, the election has no leases. Create an artificial lease, which expires if this node hangs. The
+                    // guard process then stops the command. This is needed because the peers replace a leader that hangs.
                     None => Moment::now() + lease,
                 };
                 let now = Lease(leads.then_some((machine.term(), until)));
@@ -150,7 +150,7 @@ impl Supervisor {
         }
     }
 
-    /// Runs until the node stops or the command has exited for good. In the second case, returns the command's exit code.
+    /// Runs until the node stops, or until the command exits and will not be restarted. In the second case, returns the exit code.
     pub(super) async fn run(mut self) -> Option<u8> {
         let code = self.follow().await;
         // Resign before exiting, so that another node can take over immediately. Otherwise the peers would have to wait for a timeout.
@@ -183,7 +183,7 @@ impl Supervisor {
             loop {
                 match self.run_command(&spec, term, restarts.start_at).await {
                     EndReason::Stopped => return None,
-                    // The node is shutting down, and the same stop signal has probably ended the command.
+                    // The node is shutting down. The command has probably exited because it received the same stop signal.
                     EndReason::Exited(_) if self.stop.is_cancelled() => return None,
                     EndReason::SteppedDown => {
                         self.notify_command_ended().await;
@@ -234,7 +234,7 @@ impl Supervisor {
         }
     }
 
-    /// Gives up the leadership because the guard failed or the command cannot start. The node starts no election until `rest` has passed.
+    /// Steps down as the leader, and starts no election for the duration `rest`. Called if the guard fails or the command cannot start.
     async fn give_up_leadership(&self, rest: Duration) {
         let _ = self.handle.request(Command::Lose { rest }).await; // fails only if the driver has stopped
         self.notify_command_ended().await;

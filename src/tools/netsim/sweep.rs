@@ -77,8 +77,8 @@ fn names<S: Experiment>(separator: &str) -> String {
     S::faults().into_iter().map(Fault::as_str).collect::<Vec<_>>().join(separator)
 }
 
-/// Runs the simulation for `--seed` or `--seeds`, and fails with the message `usage` if neither is given. `choices` holds the settings from
-/// the command line, by option name. All other settings are derived from the seed.
+/// Runs the simulation with the seeds from `--seed` or `--seeds`. If neither option is given, fails with `usage` as the error message.
+/// `choices` maps option names to the values that the user has set. Each run derives its other settings from its seed.
 pub(super) async fn run<S: Experiment>(
     command: &str,
     usage: &'static str,

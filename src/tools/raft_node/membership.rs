@@ -45,7 +45,7 @@ pub(super) async fn follow(dialler: Dialler) {
     dialler.members.follow(keep_up).await;
 }
 
-/// Starts the Raft state machine. At its first start, a node first waits until its peers confirm that they have no data.
+/// Starts the Raft state machine. If the data directory is new, waits beforehand until the peers confirm that they have no data.
 pub(super) async fn begin(machine: Handle<RaftKv>, members: Arc<Members>) {
     node::wait_for_founding(members.known_peers()).await;
     let _ = machine.start().await; // fails only if the driver has stopped
@@ -59,8 +59,8 @@ pub(super) async fn learn_cluster(node: Handle<RaftKv>, members: Arc<Members>) {
     }
 }
 
-/// Joins a cluster by sending join requests to the node at `at` until the member list arrives. Reports success once this node is in the
-/// list and also knows a leader. The leader is required because the list could otherwise be outdated.
+/// Joins a cluster through the node with the address `at`, and repeats the request until the member list arrives. Reports success once this
+/// node is in the list and knows a leader. Without a known leader, the list could be outdated.
 pub(super) async fn join(at: String, node: Handle<RaftKv>, dialler: Dialler, output: Output) {
     let Dialler { id, members, .. } = &dialler;
     let (id, known) = (*id, members.known_peers());
@@ -101,7 +101,7 @@ async fn retry_join(
             () = &mut attempt => {}
             found = &mut joined => {
                 found?;
-                attempt.await; // the node has joined, but still needs the cluster ID and its own address from the pending response
+                attempt.await; // the node has joined, but wait for the response: it provides the cluster ID and the advertised address
                 return Ok(());
             }
         }

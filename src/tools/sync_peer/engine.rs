@@ -57,7 +57,7 @@ pub(super) enum Input {
         message: Message,
         permit: OwnedSemaphorePermit,
     },
-    /// Changes that the file watcher has detected, and a time. The watcher has reported every change that happened before that time.
+    /// Changes that the file watcher has detected. The second field is the time up to which the watcher has reported all changes.
     Changed(Vec<Change>, WallTime),
     /// The send queue of a peer has space again.
     Writable,
@@ -99,7 +99,7 @@ pub(super) struct Limits {
 }
 
 impl Limits {
-    /// With a `rate` limit, sizes each peer's send queue to about 100 ms of data, so that small messages are not delayed for long.
+    /// Creates the limits. If `rate` is set, each send queue holds about 100 ms of data, so small messages never wait long in it.
     pub(super) fn new(rate: Option<usize>, keep: Keep) -> Self {
         Self {
             queue: rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES)),

@@ -211,7 +211,7 @@ struct Report {
     megabytes_per_s: Option<f64>,
     schedule: Option<RateCheck>,
     stall: Option<Stall>,
-    /// Number of bytes that the server reports to have read. Set only with `--server-result`.
+    /// Number of bytes that the server has read, according to its own reports. Set only with `--server-result`.
     reported: Option<u64>,
 }
 

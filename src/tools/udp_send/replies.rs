@@ -49,8 +49,8 @@ impl Inbox {
     /// Records a reply. `sent` is the number of datagrams sent so far, and `last` is the time of the last send.
     pub(super) fn record(&mut self, reply: &Datagram<'_>, sent: u64, last: Option<Instant>) {
         self.replies += 1;
-        // With a single datagram, the round-trip time is the time since it was sent. With several datagrams, the reply must echo the send
-        // time that `--stamp` adds.
+        // If only one datagram was sent, the reply must belong to it, so its send time gives the round-trip time. Otherwise the round-trip
+        // time is known only if the reply echoes the timestamp that `--stamp` adds.
         let mut rtt = last.filter(|_| sent == 1).map(|last| last.elapsed());
         let mut number = None;
         if let Some((run, times)) = &mut self.round_trips
@@ -78,7 +78,7 @@ impl Inbox {
             serde_json::to_writer(&mut self.lines, &event).expect("a Vec takes all");
             self.lines.push(b'\n');
         } else if number.is_some() {
-            // With `--stamp`, text mode prints no replies. The summary reports their round-trip times.
+            // In text mode, replies to `--stamp` datagrams are not printed. Only their round-trip times appear, in the summary.
         } else if self.hex {
             hex::push(reply.bytes, &mut digits);
             writeln!(self.lines, "{digits}").expect("a Vec takes all");

@@ -168,8 +168,8 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     printer.conclude(outcome, control.signal)
 }
 
-/// Connects to the remote hosts (`-S`). Installs the signal handlers first: the ssh processes ignore signals, so after a signal this
-/// process must stay alive to kill them.
+/// Installs the signal handlers, and then connects to the remote hosts (`-S`). The handlers must come first because the ssh processes
+/// ignore signals. This process must survive a signal in order to kill them.
 async fn connect(
     options: &Options,
     print_notice: impl Fn(&str),
@@ -193,7 +193,7 @@ fn check_terminal(reads_jobs_from_terminal: bool) -> Result<(), Failure> {
     File::open(TERMINAL).map(drop).map_err(|error| Failure::local(format!("--tty: there is no terminal: {error}")))
 }
 
-/// Returns the initial number of workers and, with `--workers FILE`, the file that controls this number.
+/// Returns the initial number of workers. With `--workers FILE`, also returns the file that controls this number.
 fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
     if let Some(slots) = hosts.map(Hosts::slots) {
         let too_many = || {

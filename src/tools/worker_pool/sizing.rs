@@ -13,7 +13,7 @@ use super::options::Options;
 /// With `--workers FILE`, the user can raise the number of workers while the pool runs. The pool therefore creates at least this many
 /// workers at start-up. Each idle worker uses over a kilobyte of memory.
 const FOLLOWED_WORKERS: usize = 1024;
-/// Number of threads that start in addition to the worker threads: the reader and the printer.
+/// Number of threads that the pool needs besides its worker threads. One reads the jobs, and one prints the results.
 const HELPERS: usize = 2;
 
 /// Configures a pool that runs `workers` jobs at a time, or fewer if the system's limits require it.
@@ -55,11 +55,11 @@ fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
 
 /// File descriptors per worker thread: three for its runtime, plus those needed to spawn a command.
 const FILES_PER_THREAD: u64 = 3 + process::FILES_TO_START;
-/// File descriptors reserved for watching stdout, counting the jobs on stdin, and reading `/proc`.
+/// File descriptors reserved for three tasks: watching stdout, counting the jobs on stdin, and reading `/proc`.
 const OTHER_FILES: u64 = 4;
 
-/// Shrinks the pool to fit the limit of open files. Returns the pool and its thread count. A finished job still counts against the limit
-/// until its result is printed, because long output is stored in temporary files.
+/// Shrinks the pool to fit the limit of open files. Returns the pool and its thread count. Long output is stored in temporary files, so
+/// even a finished job needs file descriptors until its result is printed.
 fn fit_to_file_limit(
     pool: Pool,
     workers: NonZeroUsize,
@@ -76,8 +76,8 @@ fn fit_to_file_limit(
     let files = |jobs: u64, threads: NonZeroUsize| {
         OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
     };
-    // While a job is spawned, the pool temporarily restores the original limit of open files. So raise the limit only if the files that the
-    // pool needs without any job fit under the original limit.
+    // Whenever the pool spawns a job, it briefly restores the original limit of open files. The files of an idle pool must therefore fit
+    // within the original limit. Raise the limit only if they do.
     if files::left() >= files(0, threads) {
         files::raise(files(open, threads));
     }
@@ -99,8 +99,8 @@ fn fit_to_file_limit(
 
 const TWO: NonZeroUsize = NonZeroUsize::new(2).unwrap();
 const THREE: NonZeroUsize = NonZeroUsize::new(3).unwrap();
-/// The `--keep-order` window limits the number of unprinted results, and depends on the number of workers. With `--workers FILE`, that
-/// number can grow later, so the window is sized for at least this many workers.
+/// With `--keep-order`, the limit on unprinted results depends on the number of workers. With `--workers FILE`, the user can add workers
+/// later, so the limit is computed for at least this many workers.
 const MIN_WINDOW_WORKERS: NonZeroUsize = NonZeroUsize::new(64).unwrap();
 const RESIZABLE_WORKERS: NonZeroUsize = NonZeroUsize::new(FOLLOWED_WORKERS).unwrap();
 const WINDOW: NonZeroUsize = NonZeroUsize::new(WINDOW_PER_WORKER).unwrap();

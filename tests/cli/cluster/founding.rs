@@ -84,7 +84,7 @@ fn new_cluster_waits_for_all_nodes_by_default() {
     cluster.restart_with(1, &["--peers-have-no-data"]);
     let leader = cluster.leader_among(&[0, 1]);
     cluster.node(leader).set("a", "1");
-    // The cluster accepts n3 when it starts late, but rejects it once its data directory has been wiped.
+    // n3 starts late, and the cluster accepts it. After n3's data directory has been wiped, the cluster rejects n3.
     cluster.restart(2);
     cluster.leader();
     assert_eq!(cluster.node(2).value("a").as_deref(), Some("1"));
@@ -111,7 +111,7 @@ fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     assert_no_leader(&cluster, &[0, 1, 2]);
 }
 
-/// A wiped node stores no member list while its peers reject it. It can therefore be restarted with `--join` on the same directory.
+/// A node that lost its data is rejected by its peers, and must not store a member list. It can then use `--join` with the same directory.
 #[test]
 fn wiped_node_can_rejoin_as_new_member() {
     let mut cluster = Cluster::of_three();

@@ -42,7 +42,7 @@ kill_marked "$1"
 struct Program {
     /// Prefix of `NETBELT_TEST` in all child processes. The prefix is random, so that test programs do not kill each other's children.
     mark: String,
-    /// The process that kills leftover children when its stdin closes, which happens when this program exits.
+    /// A helper process that kills leftover children. It does so when this test program exits, because that closes the helper's stdin.
     guard: Mutex<Child>,
 }
 
@@ -80,8 +80,8 @@ pub(crate) fn mark() -> String {
 
 /// Sets `NETBELT_TEST` on a command so that its processes can be cleaned up, and gives the command its own process group.
 ///
-/// Closing the terminal sends SIGHUP to the test program's whole process group. Under `nohup`, the test program would survive, but children
-/// in the same group would not.
+/// The separate group matters under `nohup`. Closing the terminal sends SIGHUP to the test program's whole process group. The test program
+/// would survive the signal, but children in its group would not.
 pub(crate) fn adopt(mut command: Command) -> Command {
     command.env(MARK, mark()).process_group(0);
     command

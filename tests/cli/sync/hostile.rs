@@ -184,8 +184,8 @@ fn files_are_never_written_through_symlinks() {
     let first = folder.start(0, &[]);
     first.process.out.event("idle");
     let mut attacker = Attacker::connect(&first);
-    // The attacker tries to write outside the directory through two symlinks. The attacker creates the symlink `d`. The local user creates
-    // the symlink `mine` in place of a directory.
+    // The attacker tries to write outside the synchronised directory through two symlinks. The first, `d`, comes from the attacker. The
+    // second, `mine`, is a directory that the local user has just replaced with a symlink.
     let link = line(&format!(r#""type":"symlink","path":"d","target":"{}""#, outside.display()));
     let behind = chain_after(&file("d/x", content(b"evil"), 4), 2, &link);
     let mine = chain_after(&file("mine/y", content(b"evil"), 4), 3, &behind);

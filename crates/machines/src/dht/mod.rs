@@ -1,4 +1,4 @@
-//! Builds on [`kademlia`](crate::kademlia) items: named values, values that span several items, and files that save items for republishing.
+//! Features on top of [`kademlia`](crate::kademlia) items: named values, large values made of several items, and files for republishing.
 
 pub mod large;
 pub mod link;

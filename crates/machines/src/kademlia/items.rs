@@ -62,7 +62,7 @@ impl Items {
         self.by_target.range((start, Bound::Unbounded)).next().map(|(target, _)| *target)
     }
 
-    /// Returns the items that were stored after the write with the serial number `change`.
+    /// Returns the items whose serial number is greater than `change`. An item gets a new serial number each time it is stored.
     pub(super) fn changed_after(&self, change: u64) -> impl Iterator<Item = &StoredItem> {
         self.by_change.range(change + 1..).map(|(_, target)| &self.by_target[target].1)
     }

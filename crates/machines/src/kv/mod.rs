@@ -1,9 +1,9 @@
-//! A replicated key-value store.
+//! A replicated key-value store. It has these modules:
 //!
 //! - [`command`]: the requests, and their encoding in a log entry.
 //! - [`state`]: the deterministic replicated state. It consists of the [`store`] and the [`sessions`], which detect retried requests.
 //! - [`forgotten`]: the names of clients whose sessions were evicted.
-//! - [`view`], [`snapshot`], [`restore`]: reading the state as of one moment while writes continue, encoding it, and decoding it.
+//! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
 //! - [`changes`]: the latest changes, for watchers.
 //!
 //! [`raft_kv`](crate::raft_kv) combines Raft and this state into one machine.

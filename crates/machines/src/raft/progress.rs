@@ -27,7 +27,7 @@ pub struct Progress {
     pub catching_up: CatchingUp,
 }
 
-/// One round of bringing a non-voting member up to date. The round ends when that member has the log up to `target` (thesis §4.2.1).
+/// One round of catching up a non-voting member (thesis §4.2.1). The round ends when the member's log reaches the index `target`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub struct CatchingUp {
     /// Index of the leader's last entry at the start of this catch-up round.
@@ -56,7 +56,7 @@ pub enum Flow {
 /// A snapshot that the leader is sending to a follower.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Install {
-    /// Number of the current chunk. The chunk is either in flight, or the application has yet to provide it.
+    /// Number of the current snapshot chunk. This chunk is in flight, or the leader is waiting for the application to provide it.
     pub number: u64,
     /// The last entry that the snapshot replaces. `None` until the application has provided chunk 0.
     pub last: Option<Position>,
@@ -123,7 +123,7 @@ impl Progress {
         (self.heard, self.answered, self.reachable) = (now, now, true);
     }
 
-    /// Returns permission to send another append with entries, or `None` if the leader must wait for the follower.
+    /// Returns a permit to send more entries to the follower, or `None` if the leader must first wait for a response.
     pub fn room(&mut self, window: Window) -> Option<Room<'_>> {
         match &mut self.flow {
             Flow::Probe { awaiting } => (!*awaiting).then_some(Room::Probe { awaiting }),

@@ -7,8 +7,8 @@ use crate::defaults::MAX_REQUESTS;
 use crate::node_id::NodeId;
 use crate::raft::Term;
 
-/// The ids of the requests that followers have forwarded to this leader in one term, so that no request is proposed twice. Holds the latest
-/// [`MAX_REQUESTS`] ids of each follower.
+/// Detects duplicates among the requests that followers forward to this leader, so that no request is proposed twice. For one term, it
+/// stores the latest [`MAX_REQUESTS`] request ids of each follower.
 #[derive(Debug)]
 pub(super) struct ForwardsSeen {
     /// The latest term for which the request ids are no longer known. Any request from this term or an earlier one may be a duplicate.

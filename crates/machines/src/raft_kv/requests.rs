@@ -52,8 +52,8 @@ impl RaftKv {
         self.requests.len().max(self.tickets.len() + self.proposed.len()) >= MAX_REQUESTS
     }
 
-    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. With a stalled disk, writes would
-    /// pile up, because clients keep sending new writes as their old ones time out.
+    /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. A stalled disk would make writes
+    /// pile up, because a client sends a new write whenever its previous write times out.
     pub(super) fn accepts_writes(&self, now: Time) -> bool {
         !self.is_overloaded()
             && !self.raft.disk_stands_still(now)
@@ -131,8 +131,8 @@ impl RaftKv {
 
 /// Completing, retrying and timing out requests.
 impl RaftKv {
-    /// Fails the requests that have timed out, and retries those that wait for a leader. Also closes the backups that their clients have
-    /// stopped reading.
+    /// Fails the requests that have timed out, and retries the requests that are waiting for a leader. Also cancels each backup download
+    /// whose client has stopped reading.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {
         let requests = self.requests.iter().map(|(id, request)| (*id, request.deadline));
         for id in self.deadlines.take_due(now, requests, out) {
@@ -211,7 +211,7 @@ impl RaftKv {
     pub(super) fn answer(&mut self, id: RequestId, answer: Result<Answer, RequestError>, out: &mut Effects<Self>) {
         let Some(request) = self.requests.remove(&id) else { return };
         let is_forgotten = matches!(&answer, Ok(Answer::Written(Outcome::Forgotten | Outcome::NameForgotten)));
-        // If the cluster has forgotten the client's session or result, it cannot tell whether an earlier attempt succeeded.
+        // An earlier attempt of this write may have succeeded. If its result or the client's session was evicted, the outcome is unknown.
         let answer = if is_forgotten && request.may_be_done { Err(RequestError::OutcomeUnknown) } else { answer };
         if answer.as_ref().is_err_and(|error| error.is_independent_of_disk()) {
             out.emit_at_once(Event::Answered { id, answer });

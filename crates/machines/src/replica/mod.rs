@@ -2,16 +2,16 @@
 //!
 //! The leader appends writes to its log and sends them to its followers. Two settings decide how safe an acknowledged write is: how the
 //! leader is chosen ([`Rule`]), and how many disks must have a write before it is acknowledged ([`Replication`]). [`Config::guarantee`]
-//! describes the resulting guarantee.
+//! describes the resulting guarantee. The table lists lessons from other systems, and shows how this module applies them.
 //!
 //! | technique or known problem (source) | implementation |
 //! |---|---|
 //! | A random id distinguishes two leaders of one term, so that a partial resync is enough after a failover (Redis, PSYNC2) | [`Epoch`], `common` in [`log`](self) |
 //! | A follower truncates its log at the last common entry, not at its commit offset (Kafka, KIP-101) | [`following`](self) |
 //! | Writes that are rolled back are saved in a file (MongoDB, pg_rewind) | [`Event::Rejected`], `diverge` and `on_saved` in [`following`](self) |
-//! | A smaller in-sync set is durable before a write is acknowledged without the removed nodes (Kafka's ISR, Patroni) | [`commit`](self) |
+//! | When nodes leave the in-sync set, the new set is made durable before any write is acknowledged without them (Kafka's ISR, Patroni) | [`commit`](self) |
 //! | A node that loses its latest entries in a crash can become the leader again and make the others lose them too (Kafka, KIP-966) | A node acknowledges an entry only after fdatasync, and a node that has lost its data directory cannot vote |
-//! | Readers do not see a write that still waits for its copies, because a failover may roll it back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
+//! | Readers do not see a write until enough nodes have it, because a failover may roll it back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
 //! | A leader needs a majority of durable votes. A node votes once per term, and never for an older log (Raft §5.2, §5.4.1) | [`election`](self) |
 //! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
 //! | Hashes detect a state that differs from the leader's state (etcd's consistency check) | [`hash`](self) |

@@ -11,8 +11,8 @@ pub type Facts = Map<String, Value>;
 
 /// A machine whose state and messages can be shown in a trace.
 pub trait Observable: Protocol {
-    /// Returns the visible state of the machine. `number` maps a peer to its node number in the trace. Some names are reserved: see
-    /// [`Look::new`] and [`Label::new`].
+    /// Returns the machine's state for the trace. The closure `number` maps a peer to its node number in the trace. [`Look::new`] and
+    /// [`Label::new`] list the reserved names, which implementations must not use.
     fn looks(&self, number: impl Fn(Self::Peer) -> usize) -> Vec<Look>;
 
     fn label(message: &Self::Message) -> Label;
@@ -29,11 +29,11 @@ const RESERVED_MESSAGE_FIELDS: [&str; 8] = ["time_us", "step", "event", "msg", "
 /// A named group of values ("facts") from a node's state. When one value changes, the trace records the whole group as one event.
 ///
 /// The name of the group determines how `netsim draw` shows it:
-/// - `role`: a band on the node's timeline, coloured by the value `state`. `leader`, `candidate` and `follower` get Raft's colours. If the
-///   group has a number `voters`, the message types of the trace are also treated as Raft's;
-/// - `commit` with a number `commit`: the commit index of the node;
-/// - `log` with the numbers `first` and `keep` and with `entries`: the log, drawn under the timeline;
-/// - any other name, or a group without the required values: a mark that lists the values.
+/// - `role` is drawn as a band on the node's timeline. The fact `state` selects the colour, and `leader`, `candidate` and `follower` get
+///   Raft's colours. If the group also has the numeric fact `voters`, the trace's messages are drawn as Raft messages.
+/// - `commit` is drawn as the node's commit index. It needs the numeric fact `commit`.
+/// - `log` is drawn as a log under the timeline. It needs the fact `entries` and the numeric facts `first` and `keep`.
+/// - Any other group, or a group that lacks a required fact, is drawn as a mark that lists the values.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Look {
     pub(super) event: &'static str,

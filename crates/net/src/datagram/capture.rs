@@ -54,8 +54,8 @@ pub fn whole_length(mut file: BufReader<impl Read + Seek>, length: u64) -> io::R
     Ok(valid_len)
 }
 
-/// Appends a datagram to `out` as a pcap record. `port` is the local port, and `kept` is the maximum number of payload bytes to store. The
-/// datagram must not be truncated, because the UDP checksum covers the whole payload.
+/// Appends a datagram to `out` as a pcap record, with at most `kept` bytes of its payload. `port` is the local port. The caller must still
+/// pass the complete datagram, because the UDP checksum covers the whole payload.
 pub fn append(datagram: &Datagram<'_>, port: u16, kept: usize, out: &mut Vec<u8>) {
     let from = datagram.from;
     let to = datagram.to.map_or(IpAddr::V6(Ipv6Addr::UNSPECIFIED), |to| to.ip);

@@ -53,7 +53,7 @@ struct Head {
     body_len: usize,
 }
 
-/// The cause of a failed request. `Connection` adds the server address.
+/// The cause of a failed request, without the server address. `Connection` adds the address when it reports the error.
 enum ExchangeError {
     Lost(io::Error),
     Protocol(String),

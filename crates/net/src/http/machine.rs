@@ -39,7 +39,7 @@ pub(super) struct Machine<P: Protocol, A> {
 }
 
 impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
-    /// The caller must deliver the state machine's responses to `pending`. `first_id` must be higher than all request ids of earlier runs.
+    /// Wraps `handle`. The caller must pass the machine's responses to `pending`. `first_id` must exceed all request ids of earlier runs.
     pub(super) fn new(
         handle: Handle<P>,
         pending: Arc<PendingRequests<A>>,
@@ -84,7 +84,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
         match (self.halted.get(), side_effect) {
             (Some(why), SideEffect::StateChange) => unknown(why.clone()),
-            // The node has halted because its disk rejects writes. A read, or a write to that disk only, therefore had no effect.
+            // The node halted because its disk rejects writes. This request only reads or only writes to that disk, so it had no effect.
             (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
                 Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
             }

@@ -19,8 +19,8 @@ use super::upgrade::{self, PeerProtocol};
 
 const SEC_FETCH_SITE: HeaderName = HeaderName::from_static("sec-fetch-site");
 
-/// Rejects cross-origin requests and requests for an unknown host name. `addr` and `names` are this node's address and host names. Upgrade
-/// requests for the peer `protocol` always pass.
+/// Rejects a request if it is cross-origin or names an unknown host. `addr` and `names` are this node's address and host names. A peer's
+/// request to upgrade the connection to `protocol` is always accepted.
 pub(super) fn check<B>(
     request: &Request<B>,
     on_loopback: bool,

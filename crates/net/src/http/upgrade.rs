@@ -1,4 +1,5 @@
-//! Upgrades an HTTP connection to a peer link, so that clients and peers share one port.
+//! Upgrades an HTTP connection to a peer link, so that clients and peers share one port. The node that opens the connection is called the
+//! dialler. It sends this request:
 //!
 //! ```text
 //! GET /peer HTTP/1.1
@@ -11,9 +12,9 @@
 //! netbelt-format: 2         the format of the dialler's data directory
 //! ```
 //!
-//! The dialler is the node that opens the connection. After the response 101, it sends [envelopes](netbelt_machines::wire::envelope). If
-//! `netbelt-to` is not the receiver's name, the receiver rejects the request with a reason, so a mistake in `--peer` is found immediately.
-//! A protocol can add more headers, which its `Admission` checks.
+//! If the response has status 101, the dialler starts to send [envelopes](netbelt_machines::wire::envelope). If `netbelt-to` is not the
+//! receiver's name, the receiver rejects the request with a reason, so a mistake in `--peer` is found immediately. A protocol can add more
+//! headers, and checks them in its implementation of `Admission`.
 //!
 //! A node that knows only a peer's address queries the peer's name. The response is 200 with a header such as `netbelt-is: n1`.
 //!
@@ -101,7 +102,7 @@ pub(super) trait Admission {
     /// Parses a peer's identity from `headers`. The error message describes the missing headers.
     fn hello_in(headers: &HeaderMap) -> Result<Self::Hello, &'static str>;
 
-    /// Decides whether to accept peer `from`. Returns this node's identity headers, or the error response that rejects the peer.
+    /// Decides whether to accept a connecting peer. Returns this node's identity headers if so, and an error response if not.
     fn admit(
         &self,
         from: NodeId,
@@ -115,7 +116,7 @@ pub(super) trait Admission {
         None
     }
 
-    /// Waits until this node also has an outgoing connection to `from`. Returns false on timeout.
+    /// Waits until this node has its own outgoing connection to a peer that has just connected. Returns false on timeout.
     fn wait_until_connected(&self, _from: NodeId) -> impl Future<Output = bool> + Send {
         std::future::ready(true)
     }
@@ -180,7 +181,7 @@ pub enum DialError {
     TimedOut { addr: String },
 }
 
-/// Queries the name of the node at `addr`. Returns the name and the response headers. `from` is this node's name and address.
+/// Queries the name of the node at `addr`. Returns the name and the response headers. The argument `from` identifies this node.
 ///
 /// # Errors
 /// Fails if no node responds in time, or if the node uses another protocol.
@@ -201,8 +202,8 @@ pub(super) async fn query_name(
     query.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
-/// Sends an upgrade request for peer `to` to `addr`. If `to` is `None`, only queries the peer's name. `introduce` adds protocol-specific
-/// headers. Returns the response and the address that this node advertised, if any.
+/// Sends an upgrade request to `addr`. The argument `to` is the peer's expected name. If it is `None`, the request only queries the name.
+/// The closure `introduce` adds protocol-specific headers. Returns the response, and the address that this node advertised, if any.
 pub(super) async fn send_request(
     addr: &str,
     protocol: PeerProtocol,
@@ -214,7 +215,7 @@ pub(super) async fn send_request(
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let stream = tcp::dial(addr).await.map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
     prepare(&stream, PEER_STALL);
-    // Errors are ignored here. They mean that the connection is closed, so sending the request will fail too.
+    // Ignore errors in reading the socket's addresses. They mean that the connection is closed, so the request will fail anyway.
     let own =
         stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;

@@ -53,7 +53,7 @@ pub struct Pairing {
 }
 
 impl Pairing {
-    /// Starts a pairing with the nonce `own`. Also returns the first message to send, if this side is the initiator.
+    /// Starts a pairing, with `own` as this device's nonce. On the initiator's side, also returns the first message to send.
     pub fn new(end: End, binding: [u8; 32], own: Nonce) -> (Self, Option<PairingMessage>) {
         let first = (end == End::Dials).then(|| PairingMessage::Commitment(commitment(&own)));
         (Self { end, binding, own, peer_commitment: None }, first)
@@ -158,7 +158,7 @@ mod tests {
     }
 
     /// An attacker pairs with each device separately, and succeeds if both devices show the same code. The test compares only two digits of
-    /// the codes, so a guess succeeds once in a hundred runs.
+    /// the codes, so the chance of success is one in a hundred.
     #[test]
     fn man_in_the_middle_succeeds_only_by_chance() {
         let mut rng = ChaCha8Rng::seed_from_u64(1);
@@ -180,16 +180,16 @@ mod tests {
                 let (mut listens, _) = Pairing::new(End::Listens, right, random(&mut rng));
                 let Some(PairingMessage::Commitment(_)) = promise else { unreachable!() };
                 let (seen_by_dialer, seen_by_listener) = if strategy == 0 {
-                    // The attacker gets the responder's code first. To match it, the attacker needs the initiator's nonce, which is still
-                    // secret.
+                    // The attacker learns the responder's code first. To make the initiator show the same code, the attacker would need the
+                    // initiator's nonce, which is still secret.
                     let own = random(&mut rng);
                     listens.receive(PairingMessage::Commitment(commitment(&own))).unwrap();
                     let (_, theirs) = listens.receive(PairingMessage::Nonce(own)).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&left, &[0; 16], nonce));
                     (dials.receive(PairingMessage::Nonce(chosen)).unwrap().1, theirs)
                 } else {
-                    // The attacker gets the initiator's code first. To match it, the attacker needs the responder's nonce, which is still
-                    // secret.
+                    // The attacker learns the initiator's code first. To make the responder show the same code, the attacker would need the
+                    // responder's nonce, which is still secret.
                     let (_, theirs) = dials.receive(PairingMessage::Nonce(random(&mut rng))).unwrap();
                     let chosen = best(two(theirs), &|nonce| code(&right, nonce, &[0; 16]));
                     listens.receive(PairingMessage::Commitment(commitment(&chosen))).unwrap();
@@ -203,7 +203,7 @@ mod tests {
         let (mut listens, _) = Pairing::new(End::Listens, [0; 32], [0; 16]);
         listens.receive(PairingMessage::Commitment(commitment(&[1; 16]))).unwrap();
         assert_eq!(listens.receive(PairingMessage::Nonce([2; 16])), Err(Cheated));
-        // Without a commitment, the attacker could always find a nonce that gives the wanted code.
+        // This is why the initiator commits to its nonce first: an attacker who knows the other nonce can produce any code.
         let chosen = best(42, &|nonce| code(&[5; 32], nonce, &[6; 16]));
         assert_eq!(code(&[5; 32], &chosen, &[6; 16]).0 % 100, 42);
     }

@@ -101,7 +101,7 @@ fn remove_stale(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
     match Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)?.connect(addr) {
         Err(error) if error.kind() == ErrorKind::ConnectionRefused => Ok(fs::remove_file(path)?),
         Err(error) if error.kind() == ErrorKind::PermissionDenied => Err(error.into()), // the server may be running
-        // Any other error also means that a server is running: its backlog may be full, or it may use datagrams.
+        // A server is running if the connection succeeds or fails in any other way: its backlog may be full, or it may use datagrams.
         Ok(()) | Err(_) => Err(ListenError::Taken),
     }
 }

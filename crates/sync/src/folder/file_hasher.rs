@@ -77,7 +77,7 @@ impl FileHasher {
         let found = starts.into_iter().flatten().find_map(|at| self.old.binary_search_by_key(&at, |old| old.0).ok());
         let (start, chunk, len) = self.old[found?];
         let end = at + u64::from(len);
-        // The old version's last chunk ended only because the file ended. It can therefore be reused only at the end of the new file.
+        // The old version's last chunk was cut off by the end of the file. So reuse that chunk only if the new file also ends with it.
         let ends_alike = start + u64::from(len) < self.old_size || end == self.size;
         (ends_alike && end <= self.data.end.min(self.size)).then_some((chunk, len))
     }

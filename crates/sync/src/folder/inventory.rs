@@ -50,12 +50,12 @@ impl Inventory {
         self.items.iter().map(|item| item.bytes).sum()
     }
 
-    /// Returns the stored items to remove. Selects all items older than `since`, and then the oldest remaining items until the rest fits
-    /// into `max_bytes`.
+    /// Selects the stored items to remove. First selects all items that were stored before the time `since`. Then selects further items,
+    /// oldest first, until the total size of the remaining items is at most `max_bytes`.
     ///
-    /// An item larger than `max_bytes` is selected first, because keeping it would evict all other items.
+    /// An item that alone exceeds `max_bytes` takes priority over the oldest items, because keeping it would evict all others.
     ///
-    /// Never selects data of the `needed` file versions, or the chunk list of a current file.
+    /// Two kinds of item are never selected: the data of the file versions in `needed`, and the chunk lists of current files.
     pub fn garbage<F: FileSystem>(
         mut self,
         disk: &F,

@@ -40,8 +40,8 @@ pub(super) fn longer(copy: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
     Name { copy: Some((2 * digits, device)), ..name }.write(copy, digest)
 }
 
-/// The parts of a file name. `extension` includes the dot. `copy` is set only for a conflict copy, whose name contains two hexadecimal ids.
-/// It holds the length of the content id and the text of the device id.
+/// The parts of a file name. `extension` includes the dot. The name of a conflict copy also contains a content id and a device id, both in
+/// hexadecimal. For such a name, the field `copy` holds the number of digits in the content id, and the text of the device id.
 struct Name<'a> {
     stem: &'a [u8],
     copy: Option<(usize, &'a [u8])>,

@@ -7,13 +7,13 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use super::id::{Author, DeviceId, EventId};
 use netbelt_machines::wire::{Wire, WireError, take};
 
-/// A sample of the event ids that a peer has, grouped by author. An author's events form chains, and a peer that has an event also has all
-/// earlier events of its chain. For each chain, the sample holds the last event and the events 1, 2, 4, 8, ... positions before it. From
-/// this sample, another peer can find the last event that both peers have, or a slightly older one.
+/// A sample of the event ids that a peer has, grouped by author. Another peer uses it to find the last event that both peers have, or a
+/// slightly older one. This works because an author's events form chains, and a peer never has an event without its predecessors. For each
+/// chain, the sample holds the last event and the events 1, 2, 4, 8, ... positions before the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
-/// Encodes the authors in ascending order. Each has a device id, the random id of its directory, a count, and that many event ids.
+/// Encodes each author, in ascending order, as: device id, random id of the directory, number of event ids, and the event ids.
 impl Wire for Known {
     fn encode(&self, out: &mut BytesMut) {
         for (author, ids) in &self.0 {

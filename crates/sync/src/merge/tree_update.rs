@@ -1,11 +1,11 @@
-//! Updates the tree after new events.
+//! Updates the merged directory tree after new events have been added.
 //!
 //! The entry at a path depends on three inputs: the events of the path, whether the path has children, and any conflict copies that would
-//! get this path. After a change, the update recomputes the path and all paths that depend on it. These are the parent, and the paths of
-//! conflict copies that appear or disappear.
+//! get this path. After a change, the update recomputes the path and its dependants. The dependants of a path are its parent and each of
+//! its conflict copies that appears or disappears.
 //!
-//! The update terminates, because the names of copies only get longer and parents only get closer to the root. The result does not depend
-//! on the order of the events.
+//! The update terminates, because each step leads either to a parent, which is closer to the root, or to a conflict copy, which has a
+//! longer name. The result does not depend on the order of the events.
 
 use std::collections::BTreeSet;
 use std::mem;
@@ -121,8 +121,8 @@ fn resolve(
     let mut copies = ConflictCopies::new();
     let is_shown = |number: u32| matches!(shown, Occupant::Event(shown) if records.are_alike(shown, number));
     let digest = |number: u32| copy_name::digest(&records[number].node.as_ref()?.entry);
-    // Concurrent edits with identical content share one conflict copy. Once a user has deleted or edited that copy, none of these edits
-    // gets a copy again. This includes identical edits that arrive later.
+    // Concurrent edits with identical content share one conflict copy. Deleting or editing that copy resolves the conflict for all these
+    // edits. The copy is then never recreated, even if another identical edit arrives later.
     let is_resolved = |own: u32| {
         let is_same =
             |other: &u32| *records[own].replaces == *records[*other].replaces && digest(own) == digest(*other);

@@ -131,7 +131,7 @@ impl Net {
         Clock { now: Time::after_epoch(self.now), wall: WallTime(wall) }
     }
 
-    /// Starts a peer that is down. The peer may stay down if its disk has a fault.
+    /// Starts a stopped peer. The start may fail if the peer's disk has a fault.
     ///
     /// # Panics
     /// Panics if the start fails although the disk has no fault.
@@ -142,7 +142,7 @@ impl Net {
         }
     }
 
-    /// Starts a peer that is down, and kills it after `calls` disk calls. With a small `calls`, the kill happens during start-up.
+    /// Starts a stopped peer, and kills it once it has made the given number of disk calls. A small number kills it during start-up.
     #[cfg(test)]
     pub(crate) fn start_and_kill_after(&mut self, peer: usize, calls: u64) {
         self.peers[peer].disk.stop_after(calls);
@@ -246,7 +246,7 @@ impl Net {
         }
     }
 
-    /// Runs the engines, and stops at the first step after which `holds` returns true. Returns false if the time `within` expires first.
+    /// Runs the engines until the predicate `holds` is true. Returns false if this does not happen before the timeout `within`.
     pub fn run_until(&mut self, within: Duration, holds: impl Fn(&Self) -> bool) -> bool {
         let end = self.now + within;
         while !holds(self) {
@@ -342,7 +342,7 @@ impl Net {
         has_delivered
     }
 
-    /// Calls `act` on the engine of a peer. Returns `None` if the peer is down, or if a kill or a disk fault stops it during the call.
+    /// Runs the closure `act` on a peer's engine. Returns `None` if the peer is down, or is stopped by a kill or a disk fault meanwhile.
     fn with_engine<T>(&mut self, peer: usize, act: impl FnOnce(&mut Engine<SimDisk>) -> io::Result<T>) -> Option<T> {
         let one = &mut self.peers[peer];
         let done = act(one.engine.as_mut()?);
@@ -417,7 +417,7 @@ impl Net {
         }
     }
 
-    /// Returns a message and the path for each entry that a peer cannot synchronise.
+    /// Returns the paths that some peer cannot synchronise, as pairs of error message and path.
     pub fn troubles(&self) -> BTreeSet<(String, String)> {
         let engines = (1..).zip(&self.peers).filter_map(|(number, peer)| Some((number, peer.engine.as_ref()?)));
         let troubles = |(number, engine): (usize, &Engine<SimDisk>)| {

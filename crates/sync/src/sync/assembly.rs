@@ -27,7 +27,7 @@ pub(super) struct Assembly<F: FileSystem> {
     pub(super) wanted: BTreeMap<ChunkId, Vec<Range<u64>>>,
     pub(super) manifest: Option<Manifest>,
     pub(super) unsynced: u64,
-    /// The value that `unsynced` had when the last background flush of the temporary file started.
+    /// Number of unflushed bytes (`unsynced`) at the start of the last background flush of the temporary file.
     pub(super) flush_started_at: u64,
 }
 

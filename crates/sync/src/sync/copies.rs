@@ -1,8 +1,8 @@
 //! Tracks backup copies of the current files. When the user changes or deletes a file, its backup copy is kept as the old version.
 //!
 //! Without a backup copy, only other peers would have the old version of a locally changed file. The copies are stored in `.sync/copies`
-//! and named by content id. Once no current file has a copy's content, the copy moves to the store of old versions. Copies are flushed to
-//! disk. Otherwise a power failure could damage a copy, and the damage would be mistaken for a program's write to the file.
+//! and named by content id. When no current file matches a copy any more, the copy moves to the store of old versions. Copies are flushed
+//! to disk. Otherwise a power failure could damage a copy, and the engine would assume that a program had written to the file.
 
 use std::collections::BTreeSet;
 use std::io;
@@ -17,7 +17,7 @@ pub enum Copies {
     /// Keep the existing copies, but make no new copies.
     #[default]
     Existing,
-    /// Make no new backup copies, and remove the existing ones. The copy of a file that has since changed is kept, as its old version.
+    /// Make no new backup copies, and remove the copies of unchanged files. If a file has changed, its copy becomes an old version.
     Never,
     /// Copy all files, but only if the file system supports reflinks, which take no extra space.
     Shared,
@@ -31,7 +31,7 @@ pub(super) struct OwnCopies {
     pub(super) contents: BTreeSet<ContentId>,
     /// Ids of the file contents for which making a backup copy failed.
     pub(super) skipped: BTreeSet<ContentId>,
-    /// Version of the index when the last round of backup copies finished. No new copies are needed until the index changes.
+    /// The index's version number when the engine last finished making backup copies. No new copies are needed until the index changes.
     pub(super) complete_at_version: Option<u64>,
     /// True if at least one file has been copied since the engine started.
     pub(super) has_copied: bool,

@@ -26,7 +26,7 @@ impl<F: FileSystem> Engine<F> {
         if paths.is_empty() {
             return Ok(Ok(Vec::new()));
         }
-        // Publish tombstones for the current versions of each path, and then for all past versions, so that peers erase those too.
+        // Publish tombstones for the current versions of each path. Add tombstones for all past versions, so that peers erase those too.
         let mut changes: Vec<_> = paths.iter().map(|path| forget_tombstone(path, tree.heads(path))).collect();
         for (path, past) in self.shared.history.past_of(&paths) {
             changes.extend(past.chunks(MAX_REPLACES).map(|some| forget_tombstone(path, some.to_vec())));
@@ -46,8 +46,8 @@ impl<F: FileSystem> Engine<F> {
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
-    /// Erases the data of files that a user named in a `forget` command, both in the version store and in the downloads. If another file
-    /// has the same content, the data is kept until that file is deleted.
+    /// Erases the data of the files named in `forget` commands from the store of old versions and from the downloads. If another file has
+    /// the same content, the data is kept until that other file is deleted.
     pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());

@@ -10,8 +10,8 @@ use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Rescues a user's file that a crash left in the temporary directory. If peers know its content from a published change, the file joins
-/// the saved old versions. Otherwise, the file holds an unpublished change and is renamed to `rescued-N`.
+/// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
+/// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.
 fn rescue<F: FileSystem>(shared: &mut Shared<F>, aside: &RelPath) -> io::Result<()> {
     let Stat { size, mtime, .. } = shared.disk.stat(aside)?;
     if let Some(manifest) = shared.read_manifest(aside, size)?
@@ -79,8 +79,9 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
                 && (is_in_store(shared, path, &known).unwrap_or(true)
                     || is_moved(shared, path, &known, &unfinished, &placed));
             if !is_taken || mutant!("sync_trusts_the_index_after_a_kill") {
-                // The crash interrupted an update of this path, but the user's file was not replaced, or was put back because the user had
-                // just edited it. If the new version was briefly in place, record that the user's next edit supersedes both versions.
+                // The crash interrupted an update of this path, and the user's file is still here. The engine either never replaced the
+                // file, or put it back because the user had just edited it. The new version may have been in place briefly. If so, record
+                // that the user's next edit supersedes both versions.
                 let seen = new.into_iter().flat_map(|new| &new.on_disk.base);
                 let base: BTreeSet<_> = known.on_disk.base.iter().chain(seen).copied().collect();
                 let on_disk = OnDisk { base: base.into_iter().collect(), ..known.on_disk };
@@ -129,8 +130,8 @@ fn replay_own_events<F: FileSystem>(shared: &mut Shared<F>) {
     }
 }
 
-/// Returns true if the file that the index lists at `path` is among the saved old versions. This proves that the engine replaced or deleted
-/// the file. For a large file, the chunks that also occur in a newer version need not be among the saved ones.
+/// Returns true if the indexed version of `path` was saved as an old version, which proves that the engine replaced or deleted the file. A
+/// large file also counts as saved if the only missing chunks are those that it shares with a newer version.
 fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> io::Result<bool> {
     let Entry::File { content, size, .. } = known.on_disk.entry else { return Ok(true) };
     let is_whole = shared.store.has_content(&shared.disk, content)?;
@@ -142,7 +143,7 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     for event in shared.history.events_of(path) {
         let Some(Entry::File { content: newer, size, .. }) = event.change.entry else { continue };
         if newer != content && size > WHOLE && !seen.contains(&event.id) {
-            // Without a local list of its chunks, the newer version was never on this disk, so it cannot have replaced the file.
+            // A version whose chunk list is not stored locally was never on this disk. Such a version cannot have replaced the file.
             let newer = shared.store.manifest(&shared.disk, newer)?;
             newer_chunks.extend(newer.into_iter().flat_map(|newer| newer.chunks).map(|(chunk, _)| chunk));
         }
@@ -151,8 +152,8 @@ fn is_in_store<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexE
     unshared_chunks.try_fold(true, |is_kept, (chunk, _)| Ok(is_kept && shared.store.has_chunk(&shared.disk, *chunk)?))
 }
 
-/// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. The new name is searched among
-/// the paths that the engine was changing (`unfinished`) and the files that it had already put in place (`placed`).
+/// Returns true if the engine renamed the file at `path` before a crash. `known` is the file's index entry. Looks for the file at the paths
+/// that the engine was still updating (`unfinished`), and at those where it had already put a new file (`placed`).
 fn is_moved<F: FileSystem>(
     shared: &mut Shared<F>,
     path: &RelPath,

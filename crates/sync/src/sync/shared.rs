@@ -51,12 +51,12 @@ pub struct Clock {
 /// State of the recovery after a crash.
 #[derive(Default)]
 pub(super) struct Recovery {
-    /// After a crash: the paths at which the engine may have written a version without recording it in the index. Each path maps to the
-    /// events of its previous version, if they are known.
+    /// Paths where the engine may have written a file just before the crash, without updating the index. The value lists the events that
+    /// produced the path's previous version, and is empty if those events are unknown.
     pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
     /// Paths that were removed from the index because they were unreadable after a power failure.
     pub(super) unreadable: BTreeSet<RelPath>,
-    /// Paths that the user has changed, starting from an unknown version. Such a change is published without replacing any other version.
+    /// Paths where the engine does not know which version the user has edited. Such an edit is published, but supersedes no version.
     pub(super) unknown_base: BTreeSet<RelPath>,
 }
 
@@ -80,7 +80,7 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) todo: Todo,
     pub(super) deletes: Deletes,
     pub(super) keep: Keep,
-    /// Total size of the files that peers have deleted since old versions were last cleaned up.
+    /// Total size of the files that were deleted at the request of peers. Each clean-up of old versions resets the total.
     pub(super) deleted_bytes: u64,
     pub(super) recovery: Recovery,
     /// True if the disk was full, so old versions must be removed to free space.
@@ -94,8 +94,8 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) has_to_forget: bool,
     /// Earliest time for the next periodic save of the index.
     pub(super) save_at: Time,
-    /// An unused id for this directory. If a copy of the directory turns out to use the current id (`author.incarnation`) too, the engine
-    /// switches to this id.
+    /// A spare random id for the synchronised directory. The engine switches to the spare id if it finds that a copy of the directory also
+    /// uses the current id (`author.incarnation`).
     pub(super) next_incarnation: u64,
     /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
@@ -111,8 +111,8 @@ pub(super) struct Shared<F: FileSystem> {
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // A "disk full" error comes either from the OS, or from the engine's own check that a download would not fit. An error from the OS
-        // always triggers a clean-up. The engine's own error does so only if there are backup copies of current files to remove.
+        // If the OS reports a full disk, always request a clean-up. The engine also raises this error itself when it predicts that a
+        // download will not fit. In that case, request a clean-up only if backup copies of current files take up space.
         let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
         self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
         match why.kind() {
@@ -148,8 +148,8 @@ impl<F: FileSystem> Shared<F> {
         RelPath::private(&format!("tmp/{}", self.next_temp))
     }
 
-    /// Returns an unused temporary path to which a user's file is moved while the engine replaces it. After a crash, the engine deletes
-    /// ordinary temporary files, but preserves the files at these paths.
+    /// Returns an unused temporary path for a user's file. The engine moves a file to such a path while it installs the replacement. Crash
+    /// recovery preserves the files at these paths, whereas it deletes other temporary files.
     pub(super) fn new_aside(&mut self) -> RelPath {
         self.next_temp += 1;
         RelPath::private(&format!("tmp/x{}", self.next_temp))
@@ -212,7 +212,7 @@ impl<F: FileSystem> Shared<F> {
         known().any(is_missing) && !known().any(is_same)
     }
 
-    /// Returns true if this file version is still current, either at its own path or as a conflict copy.
+    /// Returns true if the file version in the index entry `known` is still current, either at its own path or as a conflict copy.
     pub(super) fn is_live_version(&self, known: &IndexEntry) -> bool {
         known.on_disk.base.iter().any(|event| self.history.is_live(event))
     }
@@ -248,7 +248,7 @@ impl<F: FileSystem> Shared<F> {
             || self.store.has_content(&self.disk, content)?)
     }
 
-    /// Copies a byte range of `from` to `offset` in `to`, skipping holes. The target range must be a hole.
+    /// Copies `range` of the source file into the target file at `offset`, and skips holes. The target range must be a hole.
     pub(super) fn copy_data(&self, from: &F::File, range: Range<u64>, to: &F::File, offset: u64) -> io::Result<()> {
         let mut at = range.start;
         while let Some(data) = self.disk.next_data(from, at)?.filter(|data| data.start < range.end) {
@@ -283,12 +283,12 @@ impl<F: FileSystem> Shared<F> {
         self.is_recovering && self.lost_power
     }
 
-    /// Returns the number of events whose changes the index reflects. Returns `None` while the engine recovers from a power failure.
+    /// Returns how many events of the history have been applied to the index. Returns `None` during recovery from a power failure.
     pub(super) fn indexed_events(&self) -> Option<usize> {
         (!self.may_have_lost_writes()).then(|| self.history.count())
     }
 
-    /// Queues a new batch for all peers except `from`, the peer that sent the batch.
+    /// Queues a new batch of events for sending to the peers. If the batch came from a peer (`from`), that peer is skipped.
     pub(super) fn announce(&mut self, number: usize, from: Option<DeviceId>, contents: &[ContentId]) {
         for (_, peer) in self.peers.iter_mut().filter(|(id, peer)| Some(**id) != from && peer.has_sent_known) {
             peer.push_queue.push_back(Push::Batch { number, contents: contents.to_vec(), is_old: false });
@@ -321,8 +321,8 @@ impl<F: FileSystem> Shared<F> {
     /// Publishes changes to the peers before the engine applies them to the local files. Returns `Ok(Err(_))` if the disk is full. Nothing
     /// is published in that case.
     pub(super) fn publish_before_install(&mut self, changes: Vec<Change>) -> io::Result<io::Result<()>> {
-        // The index stores an event count. Crash recovery assumes that this device's events beyond that count are already applied to the
-        // files. These changes are not applied yet, so first save the largest possible count.
+        // The saved index records how many events it covers. After a crash, recovery assumes that any later events of this device were
+        // already applied to the files. That would be wrong for `changes`, so first save the index with a count that covers all events.
         if let Err(error) = self.index.save(&self.disk, self.indexed_events().and(Some(usize::MAX)), false) {
             return Ok(Err(error));
         }
@@ -390,8 +390,8 @@ impl<F: FileSystem> Shared<F> {
         verdict
     }
 
-    /// Schedules a new check of all deletions that wait for the user's confirmation. They are checked together, because a part of them
-    /// alone may be too small to count as a mass deletion.
+    /// Schedules a new check of all deletions that wait for the user's confirmation. They must be checked together, because a subset may be
+    /// too small to count as a mass deletion.
     pub(super) fn judge_held_again(&mut self) {
         for path in std::mem::take(&mut self.deletes.held) {
             self.recheck(path.clone());

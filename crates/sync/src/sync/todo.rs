@@ -97,7 +97,7 @@ impl Extend<RelPath> for InstallQueue {
 pub(super) struct Check {
     pub(super) due: Time,
     pub(super) writer: Writer,
-    /// True if the previous check found the path missing or renamed. The change counts only if this second check confirms it.
+    /// True if this check must confirm that the path is missing or renamed. Such a change counts only after two checks have seen it.
     pub(super) is_second: bool,
     /// Number of reads that failed because the file changed during the read.
     pub(super) tries: u32,
@@ -117,14 +117,14 @@ pub(super) enum Writer {
     Unknown,
     /// The file has changed, and the file system watcher has not yet reported that the file was closed.
     MayWrite,
-    /// The program that wrote the file has closed it. Holds the time of the close, if known. If the file has changed after that time, a
-    /// program is writing it again.
+    /// The program that wrote the file has closed it. The field is the time at which it did so, if known. A change after that time means
+    /// that a program is writing the file again.
     Closed(Option<WallTime>),
 }
 
 impl Writer {
-    /// Returns how long a file must stay unchanged before the engine reads it. The time is longest if a known file has changed and the
-    /// watcher has not reported that it was closed, because a program is then probably still writing it.
+    /// Returns how long a file must stay unchanged before the engine reads it. There is no wait if the writer has closed the file. The wait
+    /// is longest if a program is probably still writing, for example if a known file has changed and no close was reported.
     pub(super) fn quiet_period(self, stamp: &Stamp, is_known: bool) -> Duration {
         match self {
             Self::Closed(at) if at.is_none_or(|at| stamp.ctime <= at) => Duration::ZERO,

@@ -99,7 +99,7 @@ fn events(window: &Timeline, picture: &Picture<'_>, at: f64) -> Vec<String> {
     events
 }
 
-/// Returns the table row for `node` at position `at`: its name, role, log and commit index.
+/// Returns the table row that shows a node's name, role, log and commit index. `at` is the position on the time axis.
 fn state(window: &Timeline, picture: &Picture<'_>, node: usize, at: f64) -> Value {
     let band = window.bands.iter().rfind(|band| band.node == node && band.from <= at && at <= band.to);
     let role = band.map(|band| picture.describe(band));

@@ -18,8 +18,8 @@ const AUTO_LENGTH_BOUNDS: [f64; 2] = [120e3, 2e6];
 /// Extra time that is drawn before and after an automatically selected time range, as a fraction of the longest allowed range.
 const MARGIN: f64 = 0.06;
 
-/// Returns the part of the timeline between `from` and `to`, or `None` if that range is empty.
-/// Without `from` and `to`, returns the whole timeline, or the most eventful part of a long run.
+/// Cuts the timeline to the time range `from..to`. Returns `None` if the range is empty. If neither bound is given, keeps the whole
+/// timeline of a short run, or selects the most eventful part of a long run.
 pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) -> Option<Timeline> {
     let chosen = if from.is_none() && to.is_none() { choose(timeline) } else { None };
     let (from, to) = chosen.unwrap_or((from.unwrap_or(timeline.from), to.unwrap_or(timeline.to).min(timeline.to)));
@@ -72,8 +72,8 @@ pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) ->
     })
 }
 
-/// Returns the log changes between `from` and `to`, starting with each node's log at `from`. Returns an empty list if any log is too long
-/// to draw.
+/// Returns each node's log at the start of the time range `from..to`, followed by the log's later states within the range. Returns an empty
+/// list if any log is too long to draw.
 fn logs(all: &[LogAt], from: f64, to: f64) -> Vec<LogAt> {
     let mut logs: Vec<LogAt> = Vec::new();
     for log in all.iter().filter(|log| log.at <= to) {

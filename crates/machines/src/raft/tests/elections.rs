@@ -2,7 +2,7 @@
 
 use super::*;
 
-/// Raft, Figure 2, RequestVote RPC 2: "if votedFor is null or candidateId".
+/// Raft, Figure 2, RequestVote RPC, rule 2: a node grants its vote only "if votedFor is null or candidateId".
 #[test]
 fn node_votes_for_only_one_candidate_per_term() {
     let mut node = TestNode::with_log(1, &[1]);
@@ -16,7 +16,7 @@ fn node_votes_for_only_one_candidate_per_term() {
     );
 }
 
-/// Raft, Figure 2, "Updated on stable storage before responding to RPCs".
+/// Raft, Figure 2: the term and the vote are "updated on stable storage before responding to RPCs".
 #[test]
 fn vote_is_persisted_before_it_is_sent() {
     let mut node = TestNode::with_log(1, &[1]);
@@ -144,7 +144,7 @@ fn leader_steps_down_if_majority_stops_responding() {
     assert_eq!(node.machine.role(), RoleName::Leader, "one follower of two is enough");
 }
 
-/// Raft, Figure 2, all servers: "If RPC request or response contains term T > currentTerm".
+/// Raft, Figure 2: any server becomes a follower "if RPC request or response contains term T > currentTerm".
 #[test]
 fn leader_steps_down_if_response_has_newer_term() {
     let mut node = TestNode::leader(2, &[1]);

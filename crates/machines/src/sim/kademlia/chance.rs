@@ -10,8 +10,8 @@ use rand_chacha::rand_core::Rng;
 #[derive(Clone, Copy, Debug)]
 pub struct RoundTrips {
     pub median: Duration,
-    /// Standard deviation of the natural logarithm of the times. With 0, all times are equal. With 0.6, the 95th percentile is 2.7 times
-    /// the median.
+    /// Standard deviation of the natural logarithm of the round-trip time. A spread of 0 makes all times equal. A spread of 0.6 puts the
+    /// 95th percentile at 2.7 times the median.
     pub spread: f64,
 }
 

@@ -19,12 +19,12 @@ pub(super) struct Disk {
 pub(super) struct LogPositions {
     base: Position,
     after: Vec<Position>,
-    /// Each version of the in-sync set, with the offset of the entry that introduced it, oldest first. The first may come from a snapshot.
+    /// All in-sync sets, oldest first, each with the offset of the entry that introduced it. The oldest set may come from a snapshot.
     in_sync: Vec<(Offset, BTreeSet<NodeId>)>,
 }
 
 impl Disk {
-    /// Applies a record. Calls `each` for every appended entry, with the position of its predecessor.
+    /// Applies a record. For every appended entry, calls the closure `each` with the entry and the position of the previous entry.
     pub(super) fn push(
         &mut self,
         record: &Record,
@@ -90,7 +90,7 @@ impl LogPositions {
         self.in_sync.last().map(|(_, nodes)| nodes.clone()).unwrap_or_default()
     }
 
-    /// Appends `entries`, and overwrites any existing entries from their first offset on. Returns false if they would leave a gap.
+    /// Truncates the log where the new `entries` start, and appends them. Returns false if they would leave a gap in the log.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.offset.0.checked_sub(self.base.offset.0 + 1) else { return false };

@@ -19,8 +19,8 @@ const DELIVERY_INTERVAL: Duration = Duration::from_millis(100);
 type PeerOf<S> = <<S as Scripted>::Machine as Protocol>::Peer;
 type TimerOf<S> = <<S as Scripted>::Machine as Protocol>::Timer;
 
-/// The protocol-specific part of the script interpreter. Holds cluster-wide state, such as pending requests. Methods return a `String`
-/// error if the protocol has violated a checked property. Only the parser `command` uses its error for invalid arguments.
+/// The protocol-specific part of the script interpreter. Holds cluster-wide state, such as pending requests. A `String` error from a method
+/// means that the protocol has violated a checked property. The exception is `command`, whose error describes invalid arguments.
 pub trait Scripted: Default {
     /// The state machine that each node runs.
     type Machine: Observable;
@@ -75,7 +75,7 @@ pub trait Scripted: Default {
         false
     }
 
-    /// Returns the arguments of a script command that the output repeats next to the command's result.
+    /// Selects the arguments of a script command that are printed together with the command's result.
     fn repeats(_own: &Self::Own) -> Facts {
         Facts::new()
     }
@@ -94,7 +94,7 @@ pub trait Scripted: Default {
         None
     }
 
-    /// Returns the application's next requests to the node's state machine. Called after each step of the state machine.
+    /// Returns the requests that the application wants to submit to its node's state machine. Called after each step of the machine.
     fn asks(
         _application: &mut Self::Application,
         _machine: &Self::Machine,
@@ -135,7 +135,7 @@ pub trait Scripted: Default {
 
     fn on_wiped(&mut self, _node: usize) {}
 
-    /// Removes and returns the responses that have arrived since the last call.
+    /// Removes and returns the responses to earlier script commands. Only responses that arrived since the last call are returned.
     fn take_late(&mut self) -> Vec<Late> {
         Vec::new()
     }
@@ -153,7 +153,7 @@ pub trait Scripted: Default {
 #[derive(Clone, Copy, Debug)]
 pub struct Alarm<T> {
     pub timer: T,
-    /// Error message for firing this timer while it is not running. The message is printed after a prefix such as `node 1`.
+    /// The error message if a script fires this timer while it is not running. The text follows a prefix such as `node 1`.
     pub unset: &'static str,
 }
 
@@ -364,7 +364,7 @@ impl<S: Scripted> Nodes<S> {
         own.on_settled(node, machine, &mut up.application)
     }
 
-    /// Delivers up to `max` messages, oldest first, and returns their number. `link` and `kind` optionally filter the messages.
+    /// Delivers up to `max` messages, oldest first, and returns how many it delivered. `link` and `kind` are optional filters.
     pub fn deliver(&mut self, link: Option<Link>, kind: Option<&str>, max: usize) -> Result<usize, String> {
         for delivered in 0..max {
             let is_meant = |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));

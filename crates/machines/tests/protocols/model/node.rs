@@ -29,9 +29,9 @@ pub(crate) struct ModelNode {
     /// Unsynced records, each followed by the outputs that must wait until that record is synced.
     waiting: Vec<Waiting>,
     disk: Disk,
-    /// If true, `Effect::Meanwhile` messages are sent while the disk is busy. Otherwise they are dropped.
+    /// If true, the node sends the optional messages that bypass a pending disk write (`Effect::Meanwhile`). If false, it drops them.
     sends_meanwhile: bool,
-    /// Hash of the node's configuration. The hash of the `raft` field omits all configuration except the node's name.
+    /// Hash of the node's configuration. This is needed because hashing the `raft` field covers no setting except the node's name.
     config_hash: u64,
     pub(crate) fingerprint: u64,
 }
@@ -40,7 +40,7 @@ pub(crate) struct ModelNode {
 #[derive(Clone, Debug)]
 struct Disk {
     recovery: Recovery,
-    /// Records written since the start of a snapshot that is still incomplete.
+    /// The records of a snapshot that is still being written, and any other records written since that snapshot started.
     unfinished_snapshot: Vec<Record>,
     chunks: Vec<Bytes>,
     /// The Raft state that the node would have after a restart.
@@ -205,8 +205,8 @@ impl ModelNode {
         node.finish_step(outputs)
     }
 
-    /// Updates the node's hash, and returns the node with its `outputs`. The hash covers the state that the node would recover from its
-    /// disk, instead of the individual records.
+    /// Updates the node's hash, and returns the node together with `outputs`. For the disk, the hash does not cover the individual records.
+    /// It covers the state that the node would recover from them.
     fn finish_step(mut self, outputs: Vec<Output>) -> Step {
         let disk =
             (self.disk.raft.hard_state(), self.disk.raft.log(), &self.disk.applied, &self.disk.unfinished_snapshot);

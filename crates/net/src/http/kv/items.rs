@@ -120,7 +120,7 @@ struct ConditionFailed<'a> {
     /// True if the key has a value but the node lacks the memory to include it in the response.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     omitted: bool,
-    /// True if this write is a retry, and its condition failed in an earlier attempt. The response then has no value for the key.
+    /// True if the write is a retry, and its condition had already failed in an earlier attempt. The key's value is then left out.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     earlier: bool,
 }

@@ -19,7 +19,7 @@ use crate::net::driver::Handle;
 use netbelt_machines::defaults::MAX_BACKUPS;
 use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
-/// Returns the error for a local read on a node that has never joined a cluster. An empty result would wrongly suggest an empty store.
+/// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
     Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
@@ -82,8 +82,8 @@ impl RaftApi {
         let ask = match parameters.get("consistency") {
             None | Some("linearizable") => Ask::Read(query),
             Some("stale") => {
-                // A stale read is allowed to miss the latest writes. Answer it at once if the result depends only on data that is already
-                // on disk. Otherwise the read has to wait for fsync.
+                // A stale read may miss the latest writes, but must not return data that is not on disk yet. Respond at once if the result
+                // depends only on durable data. Otherwise the read has to wait for fsync.
                 let (announced, read) = (self.watchers.published_version(), query.clone());
                 let durable = self.machine.inspect(move |machine| {
                     // A node can have data but no cluster id, because the first write can be applied before the id is assigned.

@@ -88,9 +88,9 @@ impl AsyncHandler for Api {
         if let Err(refusal) = origin::check(&request, on_loopback, &info.addr, &info.names, Members::PROTOCOL) {
             return refusal.into_reply();
         }
-        // If memory for the response is short, only a read may be rejected. A write has already taken effect when its response is built.
+        // A read is rejected if the node lacks memory for the response. A write is not, because it has already taken effect by then.
         let is_read = matches!(*request.method(), Method::GET | Method::HEAD);
-        // hyper copies this future for each request. To keep the future small, all routes except key reads are boxed.
+        // hyper copies this future for each request, so it should be small. Only the route that reads a key is therefore not boxed.
         let reply = match request.uri().path().strip_prefix("/kv/") {
             Some(key) if is_read => keys::get(node, &request, key).await,
             Some(_) | None => Box::pin(route(node, request)).await,
@@ -156,7 +156,7 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
 async fn snapshot(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     node.request::<()>(Ask::Snapshot, parameters.timeout()?).await??;
-    // The snapshot is already saved. So report success, without the snapshot's index, even if the node stops before it returns that index.
+    // The snapshot is saved, so the request has succeeded. If the node stops before it returns the snapshot's index, the index is null.
     let index = node.machine.inspect(|machine| machine.raft().snapshot().index.0).await.ok();
     Ok(json(StatusCode::OK, &serde_json::json!({ "snapshotIndex": index })))
 }

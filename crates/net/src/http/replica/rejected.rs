@@ -65,7 +65,7 @@ struct Line<'a> {
     acknowledged: Option<bool>,
 }
 
-/// Part of one JSON line in a file of rolled-back writes: the write's log position, and whether the write was acknowledged.
+/// The fields that are read back from the JSON line of a rolled-back write: its log position, and whether it was acknowledged.
 #[derive(Deserialize)]
 struct LineSummary {
     term: u64,
@@ -81,7 +81,7 @@ impl LineSummary {
     }
 }
 
-/// A line at the start of a file, which warns that some of the rolled-back writes could not be included.
+/// The first line of an incomplete file of rolled-back writes. The line warns that some writes are missing from the file.
 #[derive(Serialize)]
 struct Incomplete<'a> {
     complete: bool,
@@ -166,8 +166,8 @@ impl RejectedFiles {
         Ok(self.final_names()?.into_iter().map(|name| self.dir.join(name)).collect())
     }
 
-    /// Returns the file name for a rollback, normally `TERM-OFFSET.jsonl`. Two leaders can use the same term and offset. If the name is
-    /// taken by another leader's writes, it is extended with the random id of the leader that made these writes.
+    /// Returns the file name for rolled-back writes, normally `TERM-OFFSET.jsonl`. Two leaders can use the same term and offset, so another
+    /// leader's writes may already have this name. In that case, the new name also contains the random id of the writes' own leader.
     fn name_for(&self, fork: Position, first: Option<Position>) -> io::Result<String> {
         let first = first.unwrap_or(Position { offset: fork.offset.next(), ..fork });
         let stem = format!("{}-{}", first.epoch.term.0, first.offset.0);
@@ -364,7 +364,7 @@ mod tests {
         assert_eq!(files.files().unwrap(), [dir.path().join("rejected/3-12.jsonl")]);
         assert_eq!(content(&saved.file), LINES);
 
-        // After a crash, the node saves the same writes again, but knows less about them. The file must keep the details of the first save.
+        // After a crash, the node saves the same writes again, with fewer details. The file must keep the details from the first save.
         let partial = vec![set(at(3, 10, 12), "{\"x\":\n1.0}", None)];
         let again = files.save(&Rejected { writes: partial, ..rejected.clone() }).unwrap();
         files.keep(&again).unwrap();

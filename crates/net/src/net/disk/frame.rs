@@ -79,7 +79,7 @@ pub(super) struct Scan {
     pub(super) bodies: Vec<Range<usize>>,
     /// Offset just after the last intact frame.
     pub(super) end: usize,
-    /// Checksum of the last intact frame, or the `chain` argument of `scan` if no frame is intact.
+    /// Checksum of the last intact frame. If the scan found no intact frame, this is the checksum that the scan started with.
     pub(super) chain: u32,
     pub(super) rest: Rest,
 }
@@ -119,8 +119,8 @@ pub(super) fn scan(segment: &[u8], start: usize, seal: Seal, chain: u32) -> Scan
     Scan { bodies, end, chain, rest }
 }
 
-/// Classifies an invalid frame: `Damaged` if a valid frame header follows at or after `from`, and otherwise `Torn` (an interrupted write).
-/// A frame is written only after the previous one is durable, so a later header proves that the write was complete.
+/// Classifies an invalid frame by searching for a valid header, starting at the offset `from`. A frame is written only after the previous
+/// one is durable. So if a header follows, the frame was complete and is `Damaged`. Otherwise it is `Torn` by an interrupted write.
 fn torn_unless_followed(segment: &[u8], from: usize, seal: Seal) -> Rest {
     match (from..segment.len()).step_by(ALIGN).any(|at| Header::read(segment, at, seal).is_some()) {
         true => Rest::Damaged("a frame that later ones follow fails its checksum"),

@@ -1,13 +1,13 @@
-//! Stores the cluster id in a data directory. Some nodes copy their leader's data without an election. If two clusters of such nodes are
-//! connected by mistake, the id prevents one cluster from overwriting the data of the other.
+//! Stores the cluster id in a data directory. In some configurations, a node copies its leader's data without an election. If two such
+//! clusters are connected by mistake, one could overwrite the data of the other. The id prevents this, and is stored in this file:
 //!
 //! ```text
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
-//! The leader that receives the first write generates the id. A node that has no id or no data adopts the id of the first peer that has
-//! data. It never adopts the id of a peer without data, although an earlier release could store an id in that state. Two nodes reject each
-//! other if both have data and their ids differ.
+//! The leader that receives the first write generates the id. A node that lacks either an id or data adopts the id of the first peer that
+//! has data. A peer without data can have an id too, because an earlier release stored one, but such an id is never adopted. Two nodes
+//! reject each other if both have data and their ids differ.
 
 use std::fmt;
 use std::path::{Path, PathBuf};
@@ -94,7 +94,7 @@ impl Cluster {
         }
     }
 
-    /// Adopts a peer's cluster id if the peer has data and this node has no id or no data.
+    /// Adopts the cluster id of a peer that has data. Does nothing if this node already has both an id and data.
     ///
     /// # Errors
     /// If the write fails. The state is then unchanged.

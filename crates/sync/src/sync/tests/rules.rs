@@ -199,7 +199,7 @@ fn deletion_on_full_disk_leaves_no_conflict_copy() {
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// Regression: the rename of a just-saved file was handled as a deletion and a new download, because its timestamp was unreliable.
+/// Regression: the timestamp of a just-saved file is unreliable, so renaming such a file caused a deletion and a new download.
 #[test]
 fn peer_detects_rename_of_recently_saved_file() {
     let mut net = Net::new(2);
@@ -680,7 +680,7 @@ fn rate_limited_change_is_published_at_once_on_request() {
     assert_eq!(net.agreed()["a"], "29");
 }
 
-/// Regression: after the user had confirmed a mass deletion, later deletions of the same paths needed no confirmation.
+/// Regression: the user confirmed a mass deletion and recreated the files. Deleting them again then needed no confirmation.
 #[test]
 fn each_mass_deletion_needs_a_new_confirmation() {
     let mut net = net_with_held_deletion();
