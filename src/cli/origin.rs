@@ -1,11 +1,11 @@
-//! Finds out whether a value came from an option or from an environment variable, so that error messages name the right source.
+//! Finds out whether a value came from an option or from an environment variable. Error messages can then name the right source.
 
 use std::ffi::OsStr;
 
 use clap::error::{ContextKind, ContextValue};
 use clap::{Arg, Command};
 
-/// Returns `variable` if the value came from this environment variable, and otherwise `option` (such as `--peer`).
+/// Returns the name of a setting's source: `variable` if that environment variable set it, and otherwise `option` (such as `--peer`).
 pub fn name<'a>(option: &'a str, variable: &'a str) -> &'a str {
     if std::env::var_os(variable).is_some() && !is_on_command_line(option) { variable } else { option }
 }

@@ -82,7 +82,7 @@ thread_local! {
     static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; ECHO_READ]);
 }
 
-/// Echoes complete frames. When the client closes the connection, a last line without a newline is echoed too.
+/// A connection that echoes complete frames. When the client closes the connection, an unterminated last line is echoed too.
 pub(super) struct Echo<'a> {
     input: &'a mut OwnedReadHalf,
     watched: &'a Watched,

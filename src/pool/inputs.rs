@@ -36,7 +36,7 @@ pub enum Source {
 #[derive(Clone, Debug)]
 pub struct Shape {
     pub separator: Separator,
-    /// Maximum number of lines per job. With 0, each line starts a job but is not passed to the command.
+    /// Maximum number of input lines per job. If this is 0, each line still starts a job, but the command does not receive the line.
     pub lines: usize,
     /// Pattern that splits a line into columns.
     pub columns: Option<Regex>,
@@ -58,8 +58,8 @@ pub enum Error {
     TooMuch { from: String },
 }
 
-/// Iterator over the inputs of all jobs. Several sources give one job per combination of rows, with the last source changing fastest. The
-/// first source is read lazily, and the others are loaded into memory.
+/// Iterator over the inputs of all jobs. With several sources, there is one job for each combination of their rows, and the row of the last
+/// source varies fastest. The first source is read lazily, and the others are loaded into memory.
 pub struct Inputs {
     first: Rows,
     /// Name of the first source, for error messages.

@@ -16,7 +16,7 @@ const LONGEST_LINE: u64 = 1 << 20;
 
 /// Opens `path` for appending. Fails if the file has data and `append` is false. `option` is the command-line option, for error messages.
 ///
-/// `complete_length` receives a non-empty file and its length, and returns the length of the file's complete records.
+/// The callback `complete_length` takes a non-empty file and its length. It returns the length without any incomplete last record.
 pub(super) fn open(
     option: &str,
     path: &Path,
@@ -37,7 +37,7 @@ pub(super) fn open(
             "{option} {name} already contains {bytes}: choose another file, or append to it with --append"
         )));
     }
-    // Each writer holds a shared lock. Remove an incomplete last record only if there is no other writer, which might still complete it.
+    // Each writing process holds a shared lock. If there is another writer, keep an incomplete last record, as that writer may complete it.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
         let complete_length = complete_length(&file, length)
@@ -67,7 +67,7 @@ pub(super) fn whole_lines(mut file: &File, length: u64, is_ours: impl FnOnce(&[u
     file.write_all(b"\n").map(|()| length)
 }
 
-/// Returns true if `line` starts with `start`, or is a prefix of `start`.
+/// Returns true if `line` and `start` are equal up to the length of the shorter one.
 pub(super) fn begins_like(line: &[u8], start: &str) -> bool {
     line.iter().zip(start.as_bytes()).all(|(one, other)| one == other)
 }

@@ -68,8 +68,8 @@ impl Listen<'_> {
     ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // The variable PORT together with --insecure is typical in a container, so listen on all addresses. On a system without IPv6,
-            // fall back to 0.0.0.0.
+            // Listen on all addresses, because the variable PORT together with --insecure is typical of a container. Try `[::]` first, and
+            // fall back to 0.0.0.0 on a system without IPv6.
             (None, Some(port)) if self.insecure => {
                 tracing::info!(
                     "PORT with --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
@@ -96,8 +96,8 @@ impl Listen<'_> {
     }
 }
 
-/// Returns the address that a node advertises before it has reached a peer. Replaces a wildcard `addr` with the source address of the
-/// default route, or else with any non-loopback IPv4 address.
+/// Returns the address that a node advertises before it has reached a peer. If `addr` is a wildcard, the node uses the source address of
+/// the default route. Without a default route, it uses any non-loopback IPv4 address.
 pub(super) fn guess_advertised_addr(addr: SocketAddr) -> SocketAddr {
     if !addr.ip().is_unspecified() {
         return addr;
@@ -134,7 +134,7 @@ pub(super) fn out_of_reach(place: &ServerAddress, others: &[SocketAddr]) -> Opti
     results.all(|result| result.is_err()).then_some(first)
 }
 
-/// Returns the host names that clients may use for a node: the hosts in `addrs` that are not IP addresses, and the node's ID.
+/// Returns the host names that clients may use for a node. These are the node's ID and the hosts in `addrs`, except for IP addresses.
 pub(super) fn names<'a>(addrs: impl Iterator<Item = &'a str>, id: NodeId) -> Vec<String> {
     let hosts = addrs.filter_map(|addr| addr.rsplit_once(':').map(|(host, _)| host.to_owned()));
     let names = hosts.filter(|host| !host.starts_with('[') && host.parse::<IpAddr>().is_err());
@@ -174,7 +174,7 @@ pub(super) struct ProgressLog {
 }
 
 impl ProgressLog {
-    /// Logs `message`, unless it was logged recently. Logs a changed message at info level if `is_good` is true. All else is a warning.
+    /// Logs `message`, unless it was logged recently. A new message with `is_good` is logged at info level, and any other as a warning.
     pub(super) fn report(&mut self, message: &str, is_good: bool) {
         let last = self.last_message.as_ref();
         match last.map(|(previous, at)| (previous == message, at.elapsed())) {
@@ -211,8 +211,8 @@ pub(super) fn replay<R: Wire>(
     Ok(())
 }
 
-/// Starts the thread that writes `log` to the disk. Returns the writer and its metrics. Also passes the metrics to the store of known peers
-/// (`known`), which avoids writing its file while the disk is stalled.
+/// Starts the thread that writes `log` to the disk. Returns the writer and its metrics. The list of known peers (`known`) also gets the
+/// metrics, so that it can avoid saving itself while the disk is stalled.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
     log: disk::Log,
     known: Option<&KnownPeers>,

@@ -91,10 +91,10 @@ fn requests_time_out_if_disk_stalls() {
 
 #[test]
 fn write_is_not_acknowledged_after_disk_error() {
-    // `at` selects which call fails: 1 is the first call after strace attaches.
+    // `at` selects which invocation of the system call fails. Counting starts at 1 when strace attaches.
     for (call, error, at) in [("fdatasync", "EIO", 3), ("fdatasync", "EIO", 1), ("pwrite64", "EIO", 5)] {
-        // Each client write normally makes one such system call. On a busy computer, the node may make an extra call to store the commit
-        // index. The injected error then hits an earlier client write than intended, so the attempt is repeated.
+        // Each client write normally causes one invocation of `call`. On a busy computer, the node may make an extra one to store the
+        // commit index. The injected error then hits an earlier client write than intended. In that case, repeat the test.
         eventually("a round without notes", || match acknowledged_with_failing_disk(call, error, at) {
             Some(acknowledged) if acknowledged < at - 1 => Err(format!("{acknowledged} of {} writes", at - 1)),
             Some(acknowledged) => {
@@ -106,7 +106,7 @@ fn write_is_not_acknowledged_after_disk_error() {
     }
 }
 
-/// Makes the system call `call` fail with `error` at invocation number `at`, and writes keys until a write fails. Checks the node's error
+/// Injects `error` into invocation number `at` of the system call `call`, and writes keys until a write fails. Checks the node's error
 /// message. Then restarts the node and checks its data. Returns the number of acknowledged writes, or `None` if strace is unavailable.
 fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<usize> {
     let dir = tempfile::tempdir().unwrap();
@@ -271,7 +271,7 @@ fn snapshots_in(log: &Path) -> String {
 #[test]
 fn no_write_is_lost_if_disk_fills_during_snapshot() {
     let dir = tempfile::tempdir().unwrap();
-    // The 25 MiB of data need two log segments of 16 MiB, and a snapshot needs two more. The disk holds only three.
+    // The disk has space for three log segments of 16 MiB. The 25 MiB of data need two segments, and a snapshot would need two more.
     let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "56m") else { return };
     let mut node = TestNode::alone(&mount.0);
     let value = "x".repeat(1 << 20);

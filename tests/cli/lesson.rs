@@ -17,7 +17,7 @@ fn tools() -> PathBuf {
     Path::new(env!("CARGO_BIN_EXE_netsim")).parent().unwrap().to_owned()
 }
 
-/// Returns a shell command that runs in `dir`, with the tools in `PATH`. Its ports differ from those of concurrent tests.
+/// Returns a shell command that runs in `dir`, with the tools in `PATH`. `RAFT_PORT` selects free ports, so tests can run concurrently.
 fn shell(dir: &Path) -> Command {
     let mut command = Command::new("sh");
     let path = std::env::var("PATH").unwrap_or_default();

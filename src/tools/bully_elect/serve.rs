@@ -44,7 +44,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
     let (listener, addr) = bind(&args).await?;
     let has_command = !args.command.is_empty();
-    // If a command is given, stdout is reserved for it, and events go to stderr. With `--json`, events always go to stdout.
+    // If the leader runs a command, stdout is reserved for that command and events go to stderr. JSON events always go to stdout.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
     let reporter = Reporter::start(output, args.id, args.rule)
         .map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
@@ -152,7 +152,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     }
 }
 
-/// Starts the election state machine once the peers accept this node. Returns only if they reject it, with the reason for the rejection.
+/// Starts the election state machine once the peers accept this node. Returns only if the peers reject this node, and gives the reason.
 async fn run_until_rejected(
     roster: &Arc<Roster<BullyProtocol>>,
     known: Option<&KnownPeers>,
@@ -236,12 +236,12 @@ impl Args {
             .and_then(|starts| KnownPeers::open(dir.path(), &id, dir.incarnation(), starts))
             .map_err(local)?
             .with_membership(Membership::Fixed);
-        // A stored vote normally proves that this node has taken part in the cluster. That is not so for a node of a new cluster, because
-        // `--first-term` also stores a vote.
+        // A stored vote normally proves that this node has taken part in the cluster. While a new cluster is being founded, the vote proves
+        // nothing, because the option `--first-term` also stores a vote.
         let has_begun = known.has_waited() || (!promises.is_empty() && !dir.is_founding());
         let newest = promises.first().map_or(Term(0), |promise| promise.term);
         self.check_members(&mut dir, &members, has_begun, newest)?;
-        // Store a vote as if this node had voted in term `--first-term`. It can then be the leader only in higher terms, even after a
+        // Store a vote as if this node had voted in term `--first-term`. The node can then be the leader only in higher terms, even after a
         // restart.
         if Term(self.first_term) > newest {
             let first = Promise { term: Term(self.first_term), to: self.id };
@@ -265,8 +265,9 @@ impl Args {
         Ok((machine, Some(Disk { known, writer, metrics, _dir: dir })))
     }
 
-    /// Fails if the configured members differ from those in the data directory, because an old and a new majority might not overlap. If
-    /// this node has not taken part in the cluster yet, stores the new members instead.
+    /// Checks that the configured members equal the members stored in the data directory. A difference is an error, because an old and a
+    /// new majority might not overlap. But if this node has not taken part in the cluster yet, the configured members replace the stored
+    /// ones.
     fn check_members(
         &self,
         dir: &mut DataDir,

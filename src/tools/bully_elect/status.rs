@@ -111,7 +111,7 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                         last = format!("it has no leader: {}", status["health"].as_str().unwrap_or("unknown reason"));
                     }
                 },
-                // Near the deadline, a request has very little time and may fail for that reason alone. Do not report such an error.
+                // Near the deadline, a request gets a very short timeout and may fail only because of that. Do not report such an error.
                 Err(why) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = why,
                 Err(_) => {}
             }

@@ -60,8 +60,8 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
 /// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
 /// attempts are repeated with exponential backoff.
 ///
-/// Addresses for which `is_own` returns true are skipped, so that all nodes can use the same bootstrap list. If the first two attempts
-/// fail, the cached nodes in `remembered` are queried too.
+/// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list. If the
+/// first two attempts fail, the cached nodes in `remembered` are queried too.
 pub(in crate::tools) async fn stay_joined(
     node: NodeHandle,
     names: Vec<String>,
@@ -119,7 +119,7 @@ pub(in crate::tools) async fn stay_joined(
             node.bootstrap_state()
                 .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
         }
-        // Do not warn after the first attempt, because the other nodes may still be starting.
+        // Warn only from the second failed attempt on. During the first attempt, the other nodes may still be starting.
         if backoff > *BOOTSTRAP_BACKOFF.start() && last_warning != problem && state.borrow().known.is_empty() {
             tracing::warn!("{problem}. Retrying until a node answers");
             last_warning = problem;

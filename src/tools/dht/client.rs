@@ -95,8 +95,8 @@ impl Client {
         Ok(Self { node, bootstrap_names, started, timeout: options.timeout })
     }
 
-    /// Caches the addresses of the nodes that responded, for later runs. Logs a warning if no bootstrap node responded, so that this run
-    /// depended on cached addresses.
+    /// Caches the addresses of the nodes that responded, for later runs. Logs a warning if no bootstrap node responded and this run had to
+    /// use cached addresses instead.
     pub(in crate::tools) async fn finish(&self) {
         let contacts =
             self.node.handle.inspect(|node| node.contacts().map(|contact| contact.at).collect::<Vec<_>>()).await;
@@ -128,7 +128,7 @@ impl Client {
         }
     }
 
-    /// Stores the value `what` on the nodes `places`, which come from an earlier search.
+    /// Stores a value on the nodes that an earlier search has found (`places`).
     pub(in crate::tools) async fn store(&self, what: Store, places: Vec<Place>) -> Result<Stored, Failure> {
         self.node.store(what, places, self.step_timeout()?).await
     }

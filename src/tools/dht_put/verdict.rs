@@ -45,8 +45,8 @@ pub(super) fn check_copies(stored: &Stored, enough: usize) -> Result<(), Failure
     }
 }
 
-/// Searches for the item again, and fails if the network has another version. Also fails if a node rejected the item as outdated
-/// (`is_refused`).
+/// Searches for the item again, and fails if the network has another version. Also fails if `is_refused` is true, which means that a node
+/// has rejected the item as outdated.
 async fn verify_stored(client: &Client, item: &Item, is_refused: bool) -> Result<(), Failure> {
     let Some(signed) = &item.signed else { return Ok(()) };
     let search = Search::Item { target: item.target(), salt: signed.salt.clone(), first: false };

@@ -44,7 +44,7 @@ pub(super) struct Options {
     force: bool,
 }
 
-/// With `--out`, downloads a backup. Without `--out`, requests that a node writes a snapshot and compacts its Raft log.
+/// With `--out`, downloads a backup. Without `--out`, makes a node write a snapshot and compact its Raft log.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
     match &options.out {
         None => signals::interruptible(compact(cluster, output)).await,
@@ -157,7 +157,7 @@ async fn open(cluster: &Cluster, stale: bool) -> Result<Stream, Failure> {
     Err(last.expect("there is a node to ask"))
 }
 
-/// Returns the nodes from the command line, sorted by their last log entry, newest first.
+/// Returns the nodes that are named on the command line. They are sorted by their last log entry, with the most up-to-date node first.
 async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     let mut nodes = Vec::new();
     for node in &cluster.nodes {

@@ -8,7 +8,7 @@ use crate::node_id::{InvalidNodeId, NodeId};
 pub(super) struct Peer {
     pub(super) id: NodeId,
     pub(super) addr: String,
-    /// True if the entry had no ID, so that its host name is used as the ID.
+    /// True if the peer was given as `HOST:PORT`, without `ID=`. Its host name then serves as its ID.
     pub(super) is_bare: bool,
 }
 

@@ -11,8 +11,8 @@ use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
-/// Maximum number of changes to log at info level, because a first synchronisation can have thousands. The count restarts whenever the
-/// directory is up to date.
+/// Maximum number of file changes that are logged at info level. The limit exists because a first synchronisation can have thousands of
+/// changes. Counting restarts whenever the directory is up to date.
 const MAX_LOGGED_CHANGES: usize = 100;
 
 pub(super) enum Event<'a> {
@@ -49,7 +49,7 @@ struct Totals {
 }
 
 impl EventPrinter {
-    /// With `--json`, all events go to stdout and include `dir` if it is set. Otherwise they are logged to stderr.
+    /// Creates a printer that logs events to stderr, or prints them to stdout with `--json`. If `dir` is set, each JSON event includes it.
     pub(super) fn new(output: &Output, dir: Option<String>) -> Self {
         Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
     }

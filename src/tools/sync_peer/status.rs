@@ -11,7 +11,7 @@ use crate::cli::{Failure, Kind};
 pub(super) struct SyncStatus {
     /// For each connected peer, whether it has the same files on its disk.
     pub(super) peers: BTreeMap<String, bool>,
-    /// Connected peers with which the synchronisation is stuck: no work remains, but some files cannot be synchronised.
+    /// Connected peers with which the synchronisation cannot finish, because some files cannot be synchronised and all other work is done.
     pub(super) blocked: BTreeSet<String>,
     /// Connected peers whose changes this device rejects, because it has given them only read-only access.
     pub(super) refused: BTreeSet<String>,
@@ -58,8 +58,8 @@ pub(super) fn fail_if_skipped(now: &Value) -> Result<(), Failure> {
     Err(Failure::new(Kind::No, format!("some files could not be synchronised:\n{}", lines.join("\n"))))
 }
 
-/// Returns true if the synchronisation cannot finish: no local work remains, some of `peers` are stuck, and the others are in sync. An
-/// empty list means all connected peers.
+/// Returns true if the synchronisation with `peers` cannot finish. This means that no local work remains, at least one of the peers has
+/// files that cannot be synchronised, and the other peers are in sync. If `peers` is empty, all connected peers are checked.
 pub(super) fn is_blocked(now: &Value, peers: &[String]) -> bool {
     let lacking: BTreeSet<_> = now["lacking"].as_array().into_iter().flatten().filter_map(Value::as_str).collect();
     let connected = now["peers"].as_object().into_iter().flat_map(serde_json::Map::keys);

@@ -17,8 +17,8 @@ use crate::tools::counted;
 const MTIME_TOLERANCE: u64 = 2_000_000_000;
 const DAMAGED: &str = "it has another content, though its size and time are as they were: it may be damaged";
 
-/// Counts the files in `tree` that are missing on the disk, or that differ in size or modification time. Returns their number and total
-/// size. Does not read the files.
+/// Compares the files in `tree` with the disk, without reading their contents. Returns the number and the total size of the files that are
+/// missing or have a different size or modification time.
 pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
     let (rules, _) = IgnoreRules::read(disk)?;
     let (mut files, mut bytes) = (0, 0_u64);

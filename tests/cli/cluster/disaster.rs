@@ -137,7 +137,7 @@ fn forcing_new_cluster_keeps_all_acknowledged_keys() {
         status(node.addr).unwrap()["members"].as_array().unwrap().iter().map(|m| m["netbelt"].clone()).collect();
     assert_eq!(versions, vec![json!(env!("CARGO_PKG_VERSION")); 3]);
 
-    // `--force-new-cluster` is rejected while the cluster has a leader, because that leader's writes would be lost.
+    // If the cluster has a leader, `--force-new-cluster` must be rejected, because it would discard that leader's writes.
     cluster.kill(survivor);
     eventually("another leader", || match status(joined[0].addr)? {
         status if status["leaderId"].is_string() && status["leaderId"] != json!(id) => Ok(()),

@@ -123,7 +123,7 @@ fn paused_leader_acknowledges_no_write_after_resuming() {
     replicas.wait_for(first, "a", Some("2"));
 }
 
-/// In `async` mode a leader acknowledges a write without waiting for followers, so it must detect by itself that it was replaced.
+/// In `async` mode, a leader acknowledges writes without waiting for followers. It must still notice that another leader has replaced it.
 #[test]
 fn replaced_leader_reports_lost_writes_in_async_mode() {
     let replicas = Replicas::of_three(&["--rule", "vote"]);
@@ -355,7 +355,7 @@ fn wiped_voter_is_replaced_without_downtime() {
     replicas.put(leader, "b", "2");
     replicas.start(lost);
     replicas.wait_for(lost, "b", Some("2"));
-    // Kill the leader. The two remaining nodes can elect a new leader only if the wiped and replaced node votes.
+    // Kill the leader. Electing a new leader then needs both remaining nodes, which proves that the wiped node can vote again.
     replicas.kill(leader);
     replicas.put_at_leader("c", "3");
     replicas.wait_for(lost, "c", Some("3"));

@@ -159,7 +159,7 @@ fn error_shows_which_setting_differs_between_nodes() {
         command.args(flags);
         let result =
             run_and_expect_peer_rejection(command).expect_stderr(&["refuses this node", "the settings of node-3"]);
-        // `expected` describes the mismatch from the side of node-3. The error comes from the rejecting peer, so swap the two values.
+        // In `expected`, "here" means node-3. The error text comes from the peer that rejects node-3, so swap the two values.
         let (theirs, ours) = expected.split_once(" there and ").unwrap();
         let (name, theirs) = theirs.split_once(" is ").unwrap();
         let swapped = format!("{name} is {} there and {theirs} here", ours.trim_end_matches(" here"));
@@ -196,7 +196,7 @@ fn duplicate_node_name_is_rejected() {
         twin.args(["--peer", &format!("{}={}", Replicas::id(number), replicas.addr(number))]);
     }
     run_and_expect_peer_rejection(twin).expect_stderr(&["there are two nodes node-1"]);
-    // Start a second node-1 again, this time with its peers given as URLs. One of the URLs leads to the original node-1.
+    // Repeat the test, but give the duplicate node its peers as URLs. One of the URLs leads to the original node-1.
     let mut twin = replica_node();
     twin.args(["--id", "node-1", "--listen", "127.0.0.1:0", "--json"]).args(TIMES).arg("--data-dir").arg(dir.path());
     for number in 0..3 {

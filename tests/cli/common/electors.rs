@@ -12,7 +12,7 @@ use tempfile::TempDir;
 use super::cluster::{reserve_port, status};
 use super::{Server, bully_elect, eventually, http};
 
-/// A group of `bully-elect` processes (electors) with IDs 1, 2, ... and their data in one temporary directory. They are killed on drop.
+/// A group of `bully-elect` processes (electors) with IDs 1, 2, ... They share one temporary directory, and are killed on drop.
 #[derive(Debug)]
 pub(crate) struct Electors {
     addrs: BTreeMap<u64, SocketAddr>,

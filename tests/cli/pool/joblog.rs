@@ -221,7 +221,7 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
     assert_eq!(run(parallel(&with(&["1"]))).expect(0).stdout, "did 1 a b\ndid 1 c\n");
     let ours = [&["-j1", "--joblog", "log", "--resume"], &with(&["1", "2"])[..]].concat();
     assert_eq!(run_pool_in(dir.path(), "", &ours).expect(0).stdout, "did 2 a b\ndid 2 c\n");
-    // Let GNU parallel resume a log from `worker-pool`. It skips jobs by sequence number, even if their arguments differ.
+    // Let GNU parallel resume a log from `worker-pool`. GNU parallel skips jobs by sequence number, even if their arguments have changed.
     fs::remove_file(dir.path().join("log")).unwrap();
     let ours = [&["-j1", "--joblog", "log"], &with(&["1"])[..]].concat();
     run_pool_in(dir.path(), "", &ours).expect(0);

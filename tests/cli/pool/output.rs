@@ -68,7 +68,7 @@ fn long_output_is_saved_to_file_in_json_mode() {
 fn temporary_file_is_removed_if_stdout_write_fails() {
     let dir = tempfile::tempdir().unwrap();
     let mut command = Command::new("sh");
-    // Use /dev/full to make writes to stdout fail. With a closed pipe, the pool would stop the job too early.
+    // Use /dev/full to make writes to stdout fail. A closed pipe is unsuitable, because the pool would then stop the job too early.
     command.args(["-c", "exec \"$0\" --json -- sh -c \"$1\" > /dev/full", env!("CARGO_BIN_EXE_worker-pool"), PRINT]);
     command.env("TMPDIR", dir.path());
     run_with(command, "1\n").expect(6).expect_stderr(&["cannot write to stdout"]);
@@ -155,7 +155,7 @@ fn line_buffering_keeps_every_line_intact() {
 
 #[test]
 fn line_buffering_loses_no_output_if_reader_is_slow() {
-    // The output of job 1 fills all queues of the pool. The output of job 2 fits into a pipe, so job 2 exits before the pool reads it.
+    // Job 1 fills all output queues of the pool. The output of job 2 fits into a pipe, so job 2 exits before the pool reads that output.
     let dir = tempfile::tempdir().unwrap();
     let script = r#""$0" -j2 --line-buffer --grace 50ms --shell ::: 'yes | head -c 4000000' 'sleep .5; seq 9000; : > over' |
         { until [ -e over ]; do sleep .1; done; sleep .5; grep -vc y; }"#;

@@ -9,7 +9,7 @@ use super::{Folder, save, sync, tree};
 use crate::common::{Server, eventually};
 use crate::disk::Mount;
 
-/// Changes files in a directory without peers, and asserts that `sync-peer checkout` restores their old versions.
+/// Changes files in a directory that has no peers, and asserts that `sync-peer checkout` restores the old versions of these files.
 fn check_old_versions(folder: &Folder, options: &[&str]) {
     let (dir, large) = (folder.dir(0), "many words ".repeat(20_000));
     save(&dir, &[("changed", "old"), ("deleted", "x"), ("large", &large)]);
@@ -70,7 +70,7 @@ fn backup_copies_are_removed_if_incoming_file_needs_space() {
     folder.agree("both to have both", |tree| tree.len() == 2);
 }
 
-/// `sync-peer restore` must work without a restart of the peer. `sync-peer forget` must erase the backup copy of a file.
+/// `sync-peer restore` must work while the peer keeps running. `sync-peer forget` must also erase a file's copy in `.sync/copies`.
 #[test]
 fn file_can_be_restored_after_mass_deletion() {
     let folder = Folder::of(1);

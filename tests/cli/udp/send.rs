@@ -97,8 +97,8 @@ fn datagrams_are_paced_at_given_rate() {
     let packets = events(&server.process, "packet");
     let start = time(&packets[0]);
     for (number, packet) in packets.iter().enumerate() {
-        // Times are relative to the first datagram, which may be late on a busy machine. The others may therefore seem up to 150 ms early.
-        // Without pacing, the last datagram would be 400 ms early.
+        // Times are measured from the first datagram. On a busy machine that datagram may be late, so allow the others to seem up to 150 ms
+        // early. Without rate limiting, the last datagram would be 400 ms early.
         let due = Duration::from_millis(10 * number as u64);
         let since = time(packet).duration_since(start).unwrap();
         assert!(since + Duration::from_millis(150) > due, "number {number} came {since:?} after the first");
@@ -173,7 +173,7 @@ fn sender_times_out_if_some_replies_are_missing() {
 
 #[test]
 fn closed_port_is_reported() {
-    // Simulate a closed port. This socket occupies the port, but accepts datagrams only from another address than that of `udp-send`.
+    // Simulate a closed port. This socket reserves the port, but it is connected to another address and so rejects datagrams of `udp-send`.
     let port_holder = client("127.0.0.1:0");
     port_holder.connect("127.0.0.1:1").unwrap();
     let addr = port_holder.local_addr().unwrap().to_string();

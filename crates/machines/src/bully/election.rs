@@ -9,15 +9,15 @@ use super::types::{Id, Term};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
-/// Upper limit on the backoff between two times that a leader steps down for a higher-ranked node. The backoff grows if that node keeps
-/// failing to win the election.
+/// A leader steps down for a higher-ranked node. If that node keeps failing to win the election, the leader waits longer before each
+/// further step-down. This is the longest such wait.
 const MAX_YIELD_BACKOFF: Duration = Duration::from_mins(5);
 
 impl Bully {
     /// Starts the node and schedules its first election (procedure Recovery in Garcia-Molina 1982).
     ///
-    /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout instead if `sticky` is
-    /// set. It also does so if it voted before the restart, because a leader's lease may still depend on that vote.
+    /// The node first waits one heartbeat interval to learn the terms of its peers. It waits a full election timeout in two cases: if
+    /// `sticky` is set, and if it voted before the restart. In the second case, a leader's lease may still depend on that vote.
     pub(super) fn start(&mut self, now: Time, out: &mut Effects<Self>) {
         let may_back_lease = self.config.quorum && self.vote.is_some();
         if may_back_lease && !mutant!("bully_promises_right_after_a_restart") {
@@ -75,8 +75,8 @@ impl Bully {
         out.set_timer(Timer::Silence, rest..=rest + self.config.margin());
     }
 
-    /// Sends `Election` to all higher-ranked peers (first part of procedure Election in Garcia-Molina 1982). The node does not wait for
-    /// peers that have already timed out. In quorum mode, the message also goes to all other peers as a pre-vote.
+    /// Sends `Election` to all higher-ranked peers, and waits for those that have not timed out yet (first part of procedure Election in
+    /// Garcia-Molina 1982). In quorum mode, the lower-ranked peers get the message too, because it also serves as a pre-vote request.
     pub(super) fn start_election(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if !matches!(self.role, Role::Candidate { .. } | Role::AwaitingVotes { .. }) {
             self.counters.elections += 1;
@@ -134,11 +134,11 @@ impl Bully {
         }
     }
 
-    /// Returns true if this leader should step down so that a higher-ranked node can take over. In quorum mode, that node may then lose the
-    /// election, and the leader has stopped its child process for nothing. Repeated step-downs therefore use exponential backoff.
+    /// Returns true if this leader should step down so that a higher-ranked node can take over. In quorum mode, repeated step-downs use
+    /// exponential backoff. The other node may lose the election, and then this node would have stopped its child process needlessly.
     fn decide_to_yield(&mut self, now: Time) -> bool {
         let backoff = match self.yield_backoff {
-            _ if !self.config.quorum => return true, // the higher-ranked node needs no votes in this mode, so it cannot lose
+            _ if !self.config.quorum => return true, // without quorum mode, the higher-ranked node needs no votes and always wins
             Some((at, backoff)) if now.since(at) < backoff => return false,
             Some((_, backoff)) => Duration::min(2 * backoff, MAX_YIELD_BACKOFF),
             None => 2 * self.config.timeout,
@@ -184,7 +184,7 @@ impl Bully {
         self.count_votes(now, out);
     }
 
-    /// Handles a vote request. Grants at most one vote per term, and none while the current leader's lease may still be valid.
+    /// Handles a vote request. This node votes at most once per term. It does not vote while the current leader's lease may still be valid.
     pub(super) fn on_vote_request(&mut self, now: Time, from: Id, term: Term, sent: Time, out: &mut Effects<Self>) {
         let vote = Promise { term, to: from };
         let is_new = term > self.term() || (mutant!("bully_two_promises_a_term") && term == self.term());

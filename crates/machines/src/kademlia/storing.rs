@@ -23,8 +23,8 @@ pub(super) struct StoreState {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Step {
     Write,
-    /// Reads the item back to check that the node has stored it. This is done even after a version conflict, because a retried write can
-    /// conflict with its own first attempt. In that case, `conflict` holds the error code.
+    /// Reads the item back to check that the node has stored it. `conflict` holds the error code if the write failed with a version
+    /// conflict. The item is read back even then, because a retried write can conflict with its own first attempt.
     Read {
         conflict: Option<i64>,
     },
@@ -32,7 +32,7 @@ pub(super) enum Step {
 }
 
 impl StoreState {
-    /// Creates the state of a request. `own` holds the results of storing the item on this node, one for each address family.
+    /// Creates the state of a store request. `own` holds the results of storing the item locally, with one result per address family.
     pub(super) fn new(data: Store, places: Vec<Place>, deadline: Time, own: Vec<Result<Contact, Refusal>>) -> Self {
         let steps = vec![Step::Write; places.len()];
         let mut storing = Self { data, places, deadline, steps, holders: Vec::new(), stored: Stored::default() };
@@ -55,8 +55,8 @@ impl StoreState {
         match (&self.data, self.steps[place]) {
             (Store::Item { item, .. }, Step::Read { .. }) => Method::Get { target: item.target(), seq: None },
             (Store::Item { item, cas }, Step::Write | Step::Done) => {
-                // Send the expected version (`cas`) only to a node that has this version or a newer one. BEP 44 omits `cas` if the node has
-                // no item, and on a node with an older version the compare-and-swap would always fail.
+                // `cas` is the expected version for a compare-and-swap. Omit it if the node has no item, as BEP 44 specifies. Also omit it
+                // if the node has an older version, because the compare-and-swap would always fail there.
                 let cas = cas.filter(|cas| has.as_ref().is_some_and(|(seq, _)| seq >= cas));
                 Method::Put { token: token.clone(), item: item.clone(), cas }
             }

@@ -3,8 +3,8 @@
 //!
 //! A client can use a name of the form `NAME;since=VERSION`, where `VERSION` is the store version at which it chose the name. For such
 //! names, the store keeps only one number: the highest `VERSION` of any evicted client. A client without a session is rejected unless its
-//! `VERSION` is above that number. A client that is rejected by mistake chooses a new name with the store's current version. That does not
-//! help if its `VERSION` is already the current version or higher, so such a name is treated like a name without `;since=`.
+//! `VERSION` is above that number. This can also hit a new client, which then chooses a new name with the store's current version. That new
+//! name must not be rejected again. So if `VERSION` is the current version or higher, the name is looked up like a name without `;since=`.
 //!
 //! For each other name, the store keeps 64 bits of its SHA-256 hash. A collision (one pair in 2^64) only causes a wrong rejection. The
 //! hashes are kept in batches: the latest `FORGOTTEN_GENERATIONS` full batches, and one that is being filled. A name takes 8 bytes in a
@@ -25,9 +25,9 @@ const SINCE: &str = ";since=";
 /// The names of evicted clients, in compact form.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Forgotten {
-    /// A client name can end in `;since=VERSION`. This is the highest such `VERSION` of any evicted client.
+    /// The highest `VERSION` among the evicted clients whose names have the form `NAME;since=VERSION`.
     since: Option<u64>,
-    /// Full batches of name hashes, oldest first. Each batch is sorted and big-endian, so snapshots can use it without a copy.
+    /// Full batches of name hashes, oldest first. A batch holds its hashes sorted and in big-endian form, so snapshots need not copy it.
     sealed: VecDeque<Bytes>,
     young: BTreeSet<u64>,
 }

@@ -1,4 +1,4 @@
-//! Handles requests that followers forward to the leader, and the leader's responses.
+//! Forwarding of requests from followers to the leader. This module handles both the forwarded requests and the responses to them.
 
 use bytes::Bytes;
 
@@ -33,7 +33,7 @@ impl RaftKv {
         let result = if !leads {
             Forwarding::NotLeader
         } else {
-            // Record the id before the overload check. Otherwise the leader could reject the request now, and apply a duplicate later.
+            // Record the request id even if the leader is overloaded. Otherwise it could reject the request, but apply a duplicate later.
             self.forwards.insert(term, node, id);
             if self.accepts_writes(now) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);
@@ -43,7 +43,7 @@ impl RaftKv {
         out.send(node, Message::Forwarded { id, term, result });
     }
 
-    /// Handles a membership change or a leadership transfer that a follower forwarded. A possible duplicate is ignored.
+    /// Handles a forwarded request to change the membership or to transfer the leadership. Ignores the request if it may be a duplicate.
     pub(super) fn on_administer(
         &mut self,
         now: Time,

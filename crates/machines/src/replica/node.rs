@@ -157,15 +157,15 @@ impl Replica {
             log: stored.log,
             config,
         };
-        // In `async` mode, every entry on this disk may already have been acknowledged, so all entries count as committed.
+        // In `async` mode, a client may already have an acknowledgement for any entry on this disk, so all entries count as committed.
         let own_disk_is_enough = replica.config.replication == Replication::Async;
         replica.commit = if own_disk_is_enough { last.offset } else { stored.committed };
         replica.apply_after_restart();
         Ok(replica)
     }
 
-    /// Declares that this node starts with an empty data directory, and may have lost earlier votes and acknowledged writes. The node then
-    /// votes only after it has received a message from every peer and has caught up with their logs.
+    /// Marks this node as starting with an empty data directory. Such a node may have lost earlier votes and acknowledged writes. It
+    /// therefore votes only after every peer has sent it a message and it has caught up with the logs of all peers.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         self.is_rejoining = self.config.rule == Rule::Vote && self.vote.to.is_none() && self.config.nodes() > 1;
@@ -199,7 +199,7 @@ impl Replica {
     }
 
     /// Returns true if this node is the leader. With `Rule::Vote`, a majority must also have acknowledged a message that was sent within
-    /// the last election timeout. A leader that was paused for long therefore returns false, even before it learns of a new leader.
+    /// the last election timeout. After a long pause of the process, the result is therefore false even before a new leader is known.
     pub fn leads(&self, now: Time) -> bool {
         matches!(self.role, Role::Leader(_)) && self.is_followed_by_a_majority(now)
     }
@@ -245,7 +245,7 @@ impl Replica {
         matches!(&self.role, Role::Follower(follower) if follower.incoming.is_some())
     }
 
-    /// Returns true if this follower must roll back writes that its leader lacks, and waits for the application to save them in a file.
+    /// Returns true if this follower has writes that its leader lacks. Before it rolls them back, the application must save them in a file.
     pub const fn is_diverged(&self) -> bool {
         matches!(&self.role, Role::Follower(follower) if follower.diverged.is_some())
     }
@@ -323,8 +323,8 @@ impl Replica {
         self.counters
     }
 
-    /// Returns how long the follower has been behind or unresponsive, whichever is longer. A gap between responses is ignored if it is
-    /// shorter than the election timeout. Returns `None` if the follower has never responded.
+    /// Returns a follower's lag: the time for which it has been behind or unresponsive, whichever is longer. A follower counts as
+    /// unresponsive only after a full election timeout. Returns `None` if the follower has never responded.
     pub(super) fn follower_lag(&self, leader: &Leader, id: NodeId, now: Time) -> Option<Duration> {
         let progress = leader.followers.get(&id)?;
         let since_ack = now.since(progress.acked_send_time?);

@@ -7,9 +7,9 @@ use super::types::{Rule, Term};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 
-/// During a leadership transfer, the leader pauses writes once its successor lacks at most this many entries. This keeps the pause short.
+/// In a leadership transfer, the leader pauses writes only when its successor lacks at most this many entries. The pause is then short.
 const MAX_SUCCESSOR_LAG: u64 = 1000;
-/// Number of times that `TakeOver` is resent to one successor before the leader tries another follower.
+/// Number of times that the leader resends the request to take over (`TakeOver`) to one follower, before it tries another follower.
 const MAX_TAKE_OVER_REPEATS: u8 = 1;
 
 impl Replica {
@@ -64,7 +64,7 @@ impl Replica {
         })
     }
 
-    /// Resends `TakeOver`, because the message may have been lost. Tries another follower if the successor does not react.
+    /// Resends the request to take over the leadership, in case it was lost. Chooses another successor if the current one does not react.
     pub(super) fn resend_take_over(&mut self, out: &mut Effects<Self>) {
         if let Role::Leader(leader) = &mut self.role {
             leader.followers.values_mut().for_each(|progress| progress.is_take_over_sent = false);
@@ -94,8 +94,8 @@ impl Replica {
         out.set_timer(Timer::Flush, std::time::Duration::ZERO..=std::time::Duration::ZERO);
     }
 
-    /// Handles the leader's request that this node become the leader. Starts an election without a pre-vote, or becomes the leader at once
-    /// if no votes are needed.
+    /// Handles a leadership transfer to this node. The node starts an election without a pre-vote. If the cluster does not vote, the node
+    /// becomes the leader at once.
     pub(super) fn on_take_over(&mut self, now: Time, from: NodeId, term: Term, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let is_leader = follower.leader.is_some_and(|leadership| leadership.leader == from);

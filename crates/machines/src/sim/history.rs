@@ -98,11 +98,11 @@ where
 /// A search state: the operations that the search has placed in a sequential order so far, and the resulting state of the object.
 #[derive(Clone, PartialEq, Eq, Hash)]
 struct Configuration<S> {
-    /// Number of completed operations, counted in order of their start times, that the search has placed without leaving a gap.
+    /// The completed operations are sorted by start time. The first `low` of them are all in the sequential order already.
     low: usize,
-    /// Indices of the other completed operations that the search has placed, in ascending order. All are greater than `low`.
+    /// Indices above `low` of completed operations that are in the sequential order already, in ascending order.
     above: Vec<usize>,
-    /// Indices of the unanswered operations that the search has placed, in ascending order.
+    /// Indices of the operations that never got a response and are in the sequential order already, in ascending order.
     open_used: Vec<usize>,
     state: S,
 }

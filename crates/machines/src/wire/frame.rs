@@ -1,4 +1,4 @@
-//! Splits a byte stream into frames.
+//! Splits a byte stream into frames. There are three kinds of framing:
 //!
 //! | framing | on the wire |
 //! |---|---|
@@ -80,10 +80,10 @@ impl Scanner {
 
     /// Returns the size of the first frame in `arrived`, including its prefix or newline, or `None` if the frame is incomplete.
     ///
-    /// After `None`, the next call must pass the same bytes plus any new bytes. After `Some`, the caller must remove the frame.
+    /// If the result is `None`, the next call must pass the same bytes plus any new bytes. Otherwise the caller must remove the frame.
     ///
     /// # Errors
-    /// If the frame is or will be too large. The rest of the stream is then unusable.
+    /// Fails if the frame is too large, even if it has not arrived completely. The rest of the stream is then unusable.
     pub fn first(&mut self, arrived: &[u8]) -> Result<Option<usize>, FrameError> {
         let too_large = |len| Err(FrameError::TooLarge { len, max: self.max });
         match self.framing {
@@ -110,10 +110,10 @@ impl Scanner {
         }
     }
 
-    /// Returns the total size and the number of the complete frames in `arrived`. The caller must remove these frames before the next call.
+    /// Returns the total size of the complete frames in `arrived`, and their number. The caller must remove them before the next call.
     ///
     /// # Errors
-    /// If the first frame is too large. If a later frame is too large, the next call reports it.
+    /// Fails if the first frame is too large. If a later frame is too large, the next call fails.
     pub fn whole(&mut self, arrived: &[u8]) -> Result<(usize, u64), FrameError> {
         let (mut end, mut frames) = (0, 0);
         loop {
@@ -184,7 +184,7 @@ mod tests {
             bytes in proptest::collection::vec(prop_oneof![Just(0u8), Just(b'\n'), Just(1), any::<u8>()], 0..200),
             cuts in proptest::collection::vec(any::<usize>(), 0..10),
         ) {
-            // Scan frame by frame, all at once, and in parts. All three must agree on the frames and on any error.
+            // Scan the stream in three ways: frame by frame, all at once, and in parts. Each way must find the same frames and errors.
             let mut one = Scanner::new(framing, 20);
             let (mut end, mut count) = (0, 0);
             let first_error = loop {

@@ -1,8 +1,8 @@
 //! Computes loss, reordering, duplicates, jitter and latency for each run. A run is one sender's series of numbered datagrams.
 //!
 //! Each run has a unique id. Counting starts at sequence number 1, so that losses at the start are detected. If the sender started before
-//! the listener, counting starts at the first datagram received. Losses at the end are known only after the sender's end marker has
-//! arrived, which contains the number of datagrams sent.
+//! the listener, counting starts at the first datagram received. The sender ends a run with a marker that contains the number of datagrams
+//! sent. Losses at the end of the run are known only after this marker has arrived.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -41,7 +41,7 @@ impl Runs {
             let tracked_for = at.unwrap_or(self.tracked_since).saturating_sub(self.tracked_since);
             let is_whole = stamp.since <= tracked_for || (stamp.number == 1 && !stamp.is_end);
             if stamp.is_end && !is_whole {
-                return; // the sender started before tracking began and only its final datagram has arrived, so there is nothing to count
+                return; // nothing to count: the sender started before the tracking did, and only its end marker has arrived
             }
             self.evict_if_full();
             let is_here = stamp.machine.is_some() && self.machine.mark(stamp.run) == stamp.machine;
@@ -75,7 +75,7 @@ impl Runs {
         }
         let oldest = self.runs.iter().enumerate().min_by_key(|(_, run)| run.last_arrival).map(|(index, _)| index);
         if let Some(index) = oldest {
-            // Move the start of tracking forward, so that the evicted sender's earlier datagrams do not count as lost if it sends again.
+            // The evicted sender may send again. Advance `tracked_since`, so that its earlier datagrams do not count as lost in that case.
             self.tracked_since = self.tracked_since.max(self.runs.remove(index).last_arrival);
         }
     }
@@ -206,10 +206,10 @@ impl SequenceWindow {
     }
 }
 
-/// The interarrival jitter of RFC 3550, 6.4.1, computed as in A.8, in nanoseconds.
+/// The interarrival jitter in nanoseconds. RFC 3550 defines it in section 6.4.1, and gives the algorithm in appendix A.8.
 #[derive(Debug, Default)]
 struct Jitter {
-    /// Arrival time minus send time of the previous datagram. The two clocks may differ, so only changes of this value are meaningful.
+    /// Arrival time minus send time of the previous datagram. The times come from different clocks, so only changes are meaningful.
     transit: Option<u64>,
     estimate: Option<f64>,
 }

@@ -1,6 +1,7 @@
 //! A header with a sequence number and the send time, from which a listener can detect lost datagrams.
 //!
-//! A run is one sender's series of numbered datagrams. The header has 48 bytes and precedes any padding. Numbers are in network byte order:
+//! A run is one sender's series of numbered datagrams. The header has 48 bytes and precedes any padding. It has these fields, with all
+//! numbers in network byte order:
 //!
 //! | bytes | content |
 //! |---|---|
@@ -22,7 +23,7 @@ pub struct Stamp {
     /// True if this datagram marks the end of the sender's series of datagrams. The sender sends this marker several times.
     pub is_end: bool,
     pub run: u64,
-    /// Sequence number, starting at 1. If `is_end` is set, the total number of datagrams sent.
+    /// Sequence number, starting at 1. If `is_end` is true, this field holds the total number of datagrams sent instead.
     pub number: u64,
     /// Unix time at which the datagram was sent.
     pub at: Duration,
@@ -85,8 +86,8 @@ impl Machine {
         Self { boot_id: std::fs::read("/proc/sys/kernel/random/boot_id").ok() }
     }
 
-    /// Returns a hash of the Linux boot id and `run`, by which a receiver can recognise a sender on the same computer. `run` is random for
-    /// each sender, so the hash cannot be used to track the computer.
+    /// Returns a hash of the Linux boot id and `run`. A receiver uses the hash to recognise a sender on the same computer. `run` is random
+    /// for each sender, so the hash cannot be used to track the computer.
     pub fn mark(&self, run: u64) -> Option<u64> {
         let hash = blake3::Hasher::new().update(self.boot_id.as_ref()?).update(&run.to_be_bytes()).finalize();
         let mark = u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"));

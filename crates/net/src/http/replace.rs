@@ -1,4 +1,4 @@
-//! `POST /replace {"id":3}` makes this node accept a peer that has lost its data and returns with an empty data directory.
+//! `POST /replace {"id":3}` makes this node accept peer 3 again, after that peer has lost its data and has an empty data directory.
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
@@ -16,8 +16,8 @@ struct Replace {
     id: Value,
 }
 
-/// Handles `POST /replace`. `known` holds the peers' identities, and is `None` if the cluster chooses its leader without voting. `is_alive`
-/// returns true if the named peer is running.
+/// Handles `POST /replace`. `known` holds the peers' identities. It is `None` in a cluster that chooses its leader without voting. The
+/// callback `is_alive` takes the name of a peer, and returns true if that peer is running.
 pub(super) async fn replace(
     memory: &Memory,
     request: Request<Incoming>,

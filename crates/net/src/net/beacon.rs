@@ -30,7 +30,7 @@ impl Beacon {
         Self { own: key.verifying_key().to_bytes(), peers: peers.into_iter().take(MOST_PEERS).map(shared).collect() }
     }
 
-    /// Returns a packet that announces that this device listens on `port`. Use a new `nonce` for each call.
+    /// Returns a packet that announces this device and its listening `port`. Use a new `nonce` for each call.
     pub fn announce(&self, port: u16, nonce: u64) -> Vec<u8> {
         let mut packet = [&MAGIC[..], &nonce.to_be_bytes(), &port.to_be_bytes()].concat();
         for (_, secret) in &self.peers {

@@ -3,8 +3,8 @@
 //! A link is one-way: each node dials each of its peers and sends only on the connection that it dialled. While a link is down, its
 //! messages are dropped. The protocol retransmits the messages that matter.
 //!
-//! The sending task writes as much as the socket accepts without blocking. A background task writes the rest. Waking the background task
-//! for every write would be slower.
+//! The task that sends a message writes directly to the socket, as much as fits without blocking. A background task writes the rest. Waking
+//! the background task for every write would be slower.
 
 use std::io;
 use std::pin::pin;
@@ -164,8 +164,8 @@ enum Disconnect {
     Late(io::Error),
 }
 
-/// Sends queued messages until the stream fails. Logs "connected" immediately, unless the previous connection attempt logged a warning. In
-/// that case, logs it only after the connection has lasted for `LINK_STABLE_AFTER`.
+/// Sends queued messages until the stream fails. Normally logs "connected" immediately. If the previous connection attempt logged a
+/// warning, "connected" is logged only after this connection has lasted for `LINK_STABLE_AFTER`.
 async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_healthy = last_warning.is_empty();
@@ -208,10 +208,10 @@ pub enum ReceiveError {
     Stopped(#[from] Stopped),
 }
 
-/// Passes the messages of peer `from` to the driver until the stream ends.
+/// Reads a peer's messages from the stream, and passes them to the driver until the stream ends. `from` identifies the peer.
 ///
 /// # Errors
-/// If the stream fails or contains invalid data, or the driver has stopped. The connection is then closed.
+/// Fails if the stream breaks or contains invalid data, or if the driver has stopped. The connection is then closed.
 pub async fn receive<P>(
     from: P::Peer,
     (mut stream, mut session): (impl AsyncRead + Unpin, Session),

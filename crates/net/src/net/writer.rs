@@ -50,7 +50,7 @@ impl Journal<NoRecord> for NoJournal {
     }
 }
 
-/// Supports state machines that can be configured to run without a disk.
+/// An optional journal, for state machines that can run without a disk. With `None`, the state machine must not write any records.
 impl<R, J: Journal<R>> Journal<R> for Option<J> {
     fn write(&mut self, records: Vec<R>) {
         let journal = self.as_mut();

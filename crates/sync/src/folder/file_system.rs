@@ -9,7 +9,7 @@ use netbelt_machines::mutant;
 /// Buffer size for copying a file with ordinary reads and writes.
 const COPY_BUFFER_BYTES: usize = 256 * 1024;
 
-/// Operations on a directory tree. All paths are relative to its root, including sync-peer's own files ([`RelPath::private`]).
+/// Operations on a directory tree. All paths are relative to its root, even the paths of sync-peer's own files ([`RelPath::private`]).
 ///
 /// No operation follows a symbolic link, in any component of a path. A link in place of a parent directory causes `NotADirectory`.
 ///
@@ -41,7 +41,7 @@ pub trait FileSystem {
     /// Returns true if each component of `path` matches the name on the disk exactly, even on a case-insensitive file system.
     fn has_spelling(&self, path: &RelPath) -> io::Result<bool>;
 
-    /// Clears the cached directory listings, because users may have changed the directories in the meantime.
+    /// Clears the cached directory listings, because users may have changed the directories since they were listed.
     fn forget_names(&self) {}
 
     fn read_link(&self, path: &RelPath) -> io::Result<Box<[u8]>>;
@@ -83,7 +83,7 @@ pub trait FileSystem {
         copy_with_buffer(self, from, range, to, offset)
     }
 
-    /// Makes the empty file `to` a reflink copy of `from`, which uses no additional space. Many file systems do not support this.
+    /// Turns an empty file (`_to`) into a reflink copy of another file. The copy uses no extra space. Many file systems lack reflinks.
     fn share(&self, _from: &Self::File, _to: &Self::File) -> io::Result<()> {
         Err(io::ErrorKind::Unsupported.into())
     }
@@ -120,11 +120,11 @@ pub trait FileSystem {
 
     fn make_symlink(&self, path: &RelPath, target: &[u8]) -> io::Result<()>;
 
-    /// Swaps two paths atomically. If the file system returns `Unsupported`, the caller must use [`Self::rename_new`] twice instead.
+    /// Swaps two paths atomically. If this fails with `Unsupported`, the caller must swap the paths with two calls of [`Self::rename_new`].
     fn exchange(&self, a: &RelPath, b: &RelPath) -> io::Result<()>;
 
-    /// Renames an entry, or returns `AlreadyExists` if `to` exists. On a case-insensitive file system, a name that differs from `to` only
-    /// in case also causes this error.
+    /// Renames an entry without overwriting. Returns `AlreadyExists` if the target path exists. On a case-insensitive file system, the
+    /// target also counts as existing if an entry has the same name in a different case.
     fn rename_new(&self, from: &RelPath, to: &RelPath) -> io::Result<()>;
 
     /// Renames an entry, and overwrites any file at `to`.

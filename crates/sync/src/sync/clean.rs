@@ -98,7 +98,7 @@ impl<F: FileSystem> Engine<F> {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
         let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(*content) } else { None };
-        // Do not remove a stored content that the engine still has to write to the synchronised directory.
+        // Keep every stored file version that the engine still has to write to the synchronised directory.
         let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
         let tree = self
             .shared

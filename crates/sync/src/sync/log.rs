@@ -1,8 +1,8 @@
 //! The event log, which stores signed batches of file change events in `events.jsonl`, in their order of arrival.
 //!
-//! When that file is large and the engine is idle, its contents are compressed to about a quarter, into `events-000001.jsonl.zst` and so
-//! on. `events.jsonl` is then emptied. Events are never dropped, so a peer can catch up even after a year offline. To print the whole log,
-//! run `zstdcat events-*.jsonl.zst | cat - events.jsonl`.
+//! When that file is large and the engine is idle, its contents move into a compressed file of about a quarter of the size. These files are
+//! numbered, starting with `events-000001.jsonl.zst`. Events are never dropped, so a peer can catch up even after a year offline. To print
+//! the whole log, run `zstdcat events-*.jsonl.zst | cat - events.jsonl`.
 //!
 //! The log is the source of truth for which files exist. The index and the manifests can be rebuilt from the log and the files.
 //!
@@ -116,7 +116,7 @@ impl<F: FileSystem> Log<F> {
         Ok(())
     }
 
-    /// Removes `batch` and all later batches, which must not have been flushed.
+    /// Removes the batch with this number and all later batches. Panics if one of these batches has already been flushed.
     pub(super) fn truncate(&mut self, disk: &F, batch: usize) -> io::Result<()> {
         let Some((start, _)) = self.batches.get(batch) else { return Ok(()) };
         assert!(self.durable <= *start, "what is durable is not taken back");
@@ -164,7 +164,7 @@ impl<F: FileSystem> Log<F> {
         Ok(text.slice(range))
     }
 
-    /// Moves the contents of `events.jsonl` into a new compressed file once its size reaches `pack_threshold`.
+    /// If `events.jsonl` has reached the size `pack_threshold`, moves its contents into a new compressed file.
     pub(super) fn pack(&mut self, disk: &F) -> io::Result<()> {
         if self.len < self.pack_threshold {
             return Ok(());

@@ -13,7 +13,7 @@ use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, RelPath};
 use netbelt_machines::mutant;
 
-/// The access rights of devices. They also cover disconnected devices, because other peers relay their events.
+/// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.
 #[derive(Default)]
 pub(super) struct Rights {
     access: BTreeMap<DeviceId, Access>,
@@ -35,7 +35,7 @@ impl Rights {
         if may_only_read(author.device) {
             return Some(author.device);
         }
-        // If the sender is read-only, accept only events by known authors. Otherwise, the sender could sign its own changes with a new key.
+        // A read-only peer may relay only events by known authors. Otherwise it could pass off its own changes by signing with a new key.
         let is_known = author.device == shared.author.device || self.access.contains_key(&author.device);
         (may_only_read(from) && !is_known).then_some(from)
     }
@@ -51,7 +51,7 @@ impl Rights {
             let access = of(&self.access, id);
             if access != of(&before, id) {
                 peer.send(Message::Settled(access_mark(access)));
-                // A peer that runs netbelt's first release mistakes this message for a hash of the events. So send the real hash again.
+                // A peer that runs netbelt's first release mistakes this message for a hash of this device's events. Resend the real hash.
                 peer.last_sent_digest = None;
             }
         }
@@ -93,7 +93,7 @@ impl Rights {
             shared.notices.push_back(Notice::Refused { device: of });
             return Ok(Ok(()));
         }
-        // If a change by a device with write access depends on rejected events, accept those events and their predecessors.
+        // If this batch depends on rejected events of a read-only device, allow those events and their predecessors. Request them again.
         let replaced = batch.events.iter().flat_map(|event| &event.change.replaces);
         let adopted: Vec<_> =
             batch.events[0].prev.iter().chain(replaced).filter_map(|id| self.rejected.get(id)).collect();
@@ -109,8 +109,8 @@ impl Rights {
         if shared.history.get(&last).is_some() {
             return Ok(Ok(()));
         }
-        // During recovery, the disk may hold file versions that the event log lacks: the directory may be a copy, or may have lost its log.
-        // Record the paths of the received events, because their versions may already be on the disk.
+        // A recovering directory may be a copy, or may have lost its event log. Its disk may then already hold the file versions that these
+        // events describe, although the log lacks the events. So record the paths of the events.
         if shared.is_recovering && (shared.lost_power || shared.index.indexed_events.is_none()) {
             let paths = batch.events.iter().map(|event| event.change.path.clone());
             shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
@@ -153,8 +153,8 @@ impl Rights {
         Ok(Ok(()))
     }
 
-    /// Switches to a new id for writing this directory's events. This is needed if a peer sends events that carry the current id but are
-    /// missing from the local log. That happens, for example, after the directory was restored from a backup.
+    /// Switches to a new author id for this directory's events. This is needed if a peer has events with the current author id that the
+    /// local log lacks. That happens, for example, after the directory was restored from a backup.
     fn switch_incarnation<F: FileSystem>(&mut self, shared: &mut Shared<F>) {
         shared.author.incarnation = shared.next_incarnation;
         shared.notices.push_back(Notice::Reborn { incarnation: shared.next_incarnation });
@@ -181,22 +181,23 @@ impl<F: FileSystem> Engine<F> {
         self.fetches.request_missing_small(&mut self.shared);
     }
 
-    /// Removes a disconnected peer, and moves its open requests to other peers.
+    /// Removes a disconnected peer. Requests that were sent to this peer and are still unanswered are sent to other peers instead.
     pub fn leave(&mut self, peer: DeviceId) {
         self.shared.peers.remove(&peer);
         self.fetches.reassign_requests(&mut self.shared, peer, None);
         self.fetches.request_missing_small(&mut self.shared);
     }
 
-    /// Returns true if this directory and `peer` are both idle and have the same files. Changes that `peer` sent and that were rejected,
-    /// because they come from a read-only device, do not count as a difference.
+    /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only
+    /// devices. If `peer` has sent such changes, they do not count as a difference.
     pub fn is_in_step(&self, peer: DeviceId) -> bool {
         self.is_idle
             && is_fully_installed(&self.shared)
             && self.shared.peers.get(&peer).is_some_and(|peer| is_settled_on_same_events(&self.shared, peer))
     }
 
-    /// Returns true if the peer is idle and has the same events, but either side still has unapplied changes or unconfirmed deletions.
+    /// Returns true if the peer is idle and has the same events as this directory, but the two disks are not in sync. The cause is a change
+    /// that one side has not applied, or a deletion that its user has not confirmed.
     pub fn is_lacking(&self, peer: DeviceId) -> bool {
         let cannot = |peer: &Peer| {
             peer.settled == Some(incomplete_digest(self.shared.history.digest_with(&peer.rejected_chains)))
@@ -213,7 +214,7 @@ impl<F: FileSystem> Engine<F> {
         self.shared.peers.get(&peer).is_some_and(|peer| !peer.rejected_chains.is_empty())
     }
 
-    /// Returns true if the peer treats this directory as read-only and ignores its changes.
+    /// Returns true if the peer has given this device only read-only access, and so ignores this device's changes.
     pub fn is_read_only_for(&self, peer: DeviceId) -> bool {
         self.shared.peers.get(&peer).is_some_and(|peer| peer.ignores_changes)
     }
@@ -231,7 +232,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
-                // The peer waits for file contents until it receives `Followed`. So if the queue holds that message, keep it when clearing.
+                // Clear the send queue, but keep a queued `Followed` marker. The peer waits for file contents until that marker arrives.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
                 peer.push_queue.extend(has_followed_marker.then_some(Push::Followed));
@@ -294,7 +295,7 @@ impl<F: FileSystem> Engine<F> {
             }
             Message::Settled(digest) => {
                 peer.settled = Some(digest);
-                // The peer's state has changed, so it may have file contents that it could not supply before. Request those again.
+                // The peer's state has changed, so it may have file contents that it could not supply before. Retry the failed requests.
                 peer.clear_failures();
                 self.fetches.request_missing_small(&mut self.shared);
             }
@@ -303,9 +304,9 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Encodes a peer's access rights as a special value for `Message::Settled`, which normally carries a hash of the sender's events. A new
-/// message type would be rejected by peers that run netbelt's first release. Those peers take the value for a hash that differs from their
-/// own, until the next real hash arrives.
+/// Encodes a peer's access rights as a special value for `Message::Settled`, which normally carries a hash of the sender's events. The
+/// rights have no message type of their own, because peers that run netbelt's first release would reject a new type. Such a peer reads the
+/// special value as a hash, and assumes that the two peers have different events until the next real hash arrives.
 fn access_mark(access: Access) -> EventId {
     let text = match access {
         Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
@@ -314,7 +315,8 @@ fn access_mark(access: Access) -> EventId {
     EventId(blake3::hash(text.as_bytes()).into())
 }
 
-/// Returns the value that a peer sends instead of `digest` if it could not apply all events to its disk.
+/// Derives a second hash from `digest`, the hash of a peer's events. A peer sends this second hash instead of `digest` if it could not
+/// apply all events to its disk.
 fn incomplete_digest(digest: EventId) -> EventId {
     EventId(blake3::hash(&digest.0).into())
 }
@@ -374,7 +376,7 @@ fn respond<F: FileSystem>(shared: &mut Shared<F>, request: Request) -> io::Resul
     }
 }
 
-/// Returns the content ids of the small files in a batch of events, if they still exist locally. They are sent with the batch.
+/// Returns the content ids of the small files to send along with a batch of events. Omits contents that no local file has any more.
 fn small_contents<F: FileSystem>(shared: &Shared<F>, text: &[u8]) -> Vec<ContentId> {
     let batch = Batch::read(text).expect("it was read before it was written");
     let content = |event: Event| match event.change.entry? {
@@ -459,8 +461,8 @@ pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
     shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
 }
 
-/// Sends `Settled` to each peer, to report that this engine is idle. Sends it again only after the local state has changed. The reason:
-/// each `Settled` makes the receiver retry its failed requests, so two peers that both lack a file would loop for ever.
+/// Sends `Settled` to each peer, to report that this engine is idle. A peer retries its failed requests on each `Settled`. The message is
+/// therefore repeated only after the local state has changed. Otherwise two peers that both lack a file would loop for ever.
 pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
     let (has_all, version) = (is_fully_installed(shared), shared.index.version());
     for peer in shared.peers.values_mut() {

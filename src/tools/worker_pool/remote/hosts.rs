@@ -30,13 +30,13 @@ use crate::tools::worker_pool::workers::{Concurrency, processors};
 const RECONNECT_DELAYS: [u64; 6] = [1, 1, 2, 5, 10, 30];
 /// Number of failed reconnection attempts after which a host counts as down, so that jobs stop waiting for it.
 const ATTEMPTS_UNTIL_DOWN: usize = 3;
-/// An ssh login that fails within this time may have failed for lack of a password, so the pool retries it with prompts enabled. A login
-/// that takes longer to fail is treated as a timeout.
+/// If an ssh login fails within this time, ssh may need a password, so the pool retries the login with prompts enabled. A later failure is
+/// treated as a timeout.
 const MAX_REJECTION_TIME: Duration = Duration::from_secs(9);
 /// If a host is still connecting after this time, the pool prints that it is waiting for the host.
 const SLOW_LOGIN: Duration = Duration::from_secs(3);
-/// Both ends of a connection time out after missed heartbeats. The pool allows this many more misses than the remote host does, so that the
-/// host ends its jobs first.
+/// The pool and the remote host both close their connection after a number of missed heartbeats. The pool's limit is higher by this number,
+/// so that the host times out first and stops its jobs.
 const EXTRA_HEARTBEATS: u64 = 5;
 
 /// Held while ssh may prompt on the terminal.
@@ -202,8 +202,8 @@ impl Hosts {
     ///
     /// `last` is the host of the job's previous attempt. It is avoided if another host is connected.
     pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
-        // First attempts wait for a slot in order, but retries skip this queue. A retry avoids its previous host. If only that host had
-        // free slots, a retry at the front of the queue would block all other jobs.
+        // Jobs queue for a slot on their first attempt, but a retried job skips the queue. A retried job avoids its previous host. At the
+        // front of the queue, it would therefore block all other jobs whenever only that host has free slots.
         let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {

@@ -1,4 +1,4 @@
-//! Encodes and decodes KRPC messages. Decoding is strict for data that will be stored, and otherwise tolerates older DHT implementations.
+//! Encodes and decodes KRPC messages. Data that will be stored is checked strictly. In other data, quirks of older DHT nodes are tolerated.
 
 use bytes::{Bytes, BytesMut};
 
@@ -12,7 +12,8 @@ use crate::wire::{Wire, WireError};
 /// Maximum bencoded size of a value that this node stores (BEP 44).
 const MAX_STORED: usize = 1000;
 
-/// Maximum bencoded size of a value in a received reply. Some implementations apply the 1,000-byte limit without the prefix `1000:`.
+/// Maximum bencoded size of a value in a received reply. The limit is 1,000 bytes, but some implementations do not count the five bytes of
+/// the length prefix `1000:`.
 const MAX_READ: usize = 1005;
 
 /// Encoded size of a node in `nodes` (IPv4) and in `nodes6` (IPv6).
@@ -72,8 +73,8 @@ impl Message {
 
     /// Shrinks a reply to at most `limit` bytes if possible, and returns the new size of the message.
     ///
-    /// Removes nodes first, starting with the farthest ones of the address family that the receiver does not use. Then removes peers. A
-    /// stored item is never removed. The fields `v` and `ip` are removed only if the datagram would otherwise be fragmented.
+    /// Removes nodes first, and then peers. The first nodes to go are the farthest ones in the address family that the receiver does not
+    /// use. A stored item is never removed. The fields `v` and `ip` are removed only if the datagram would otherwise be fragmented.
     pub(super) fn shrink(&mut self, to: Family, limit: usize) -> usize {
         let bytes = self.encoded_len();
         let Body::Reply(reply) = &mut self.body else { return bytes };
@@ -81,7 +82,7 @@ impl Message {
         if over == 0 {
             return bytes;
         }
-        // If the reply lists peers, keep eight nodes and drop peers instead. That does less harm, because the peers are only a sample.
+        // If the reply lists peers, keep at least eight nodes. Dropping peers does less harm, because the peers are only a sample.
         let keeps_nodes = if reply.peers.is_empty() { 0 } else { 8 };
         for (family, least) in [(to.other(), 0), (to, keeps_nodes)] {
             let there = reply.nodes.iter().filter(|node| node.at.family() == family).count();
@@ -108,7 +109,7 @@ impl Message {
         self.encoded_len()
     }
 
-    /// Removes the optional parts of an error if it has more than `limit` bytes. Returns the new size of the message.
+    /// Removes optional parts of an error message if the message is longer than `limit` bytes. Returns the new size of the message.
     pub(super) fn shrink_error(&mut self, limit: usize) -> usize {
         if self.encoded_len() > limit {
             (self.client, self.you_are) = (None, None);

@@ -182,7 +182,7 @@ fn at() -> impl Strategy<Value = Endpoint> {
     prop_oneof![3 => v4, 1 => (any::<[u8; 16]>(), any::<u16>()).prop_map(|(ip, port)| Endpoint::new(IpAddr::from(ip), port))]
 }
 
-/// Generates nodes with IPv4 before IPv6, which is the order that the decoder returns.
+/// Generates a list of nodes. The IPv4 nodes come before the IPv6 nodes, because the decoder returns them in this order.
 fn nodes() -> impl Strategy<Value = Vec<Contact>> {
     let node = (id(), at()).prop_map(|(id, at)| Contact { id, at });
     vec(node, 0..40).prop_map(|mut nodes| {

@@ -11,7 +11,8 @@ fn append_from_older_term_is_rejected() {
     assert_eq!(node.machine.leader(), None);
 }
 
-/// The rejection tells the leader where to retry, so that it can skip a whole term (Raft §5.3; Figure 2, AppendEntries RPC, rule 2).
+/// A follower's rejection includes the index at which to retry, so that the leader can skip a whole term (Raft §5.3; Figure 2,
+/// AppendEntries RPC, rule 2).
 #[test]
 fn follower_rejects_append_if_previous_entry_does_not_match() {
     let mut node = TestNode::with_log(5, &[1, 1, 4, 4]);
@@ -32,7 +33,7 @@ fn follower_overwrites_conflicting_entries() {
     assert_eq!(effects.order[..2], ["persist", "send"]);
 }
 
-/// Raft, Figure 2, AppendEntries RPC 3: truncate only "if an existing entry conflicts".
+/// A follower truncates its log only "if an existing entry conflicts" with a new one (Raft, Figure 2, AppendEntries RPC, rule 3).
 #[test]
 fn delayed_append_does_not_truncate_log() {
     let mut node = TestNode::with_log(3, &[1]);

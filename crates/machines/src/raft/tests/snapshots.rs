@@ -167,7 +167,7 @@ fn follower_ignores_outdated_snapshot() {
     assert_eq!(node.machine.log().last(), at(1, 5));
 }
 
-/// Figure 13, InstallSnapshot RPC 6: entries that follow the snapshot are kept.
+/// A follower keeps the entries that follow a matching snapshot (Raft, Figure 13, InstallSnapshot RPC, rule 6).
 #[test]
 fn follower_keeps_newer_entries_if_snapshot_matches_its_log() {
     let mut node = TestNode::with_log(1, &[1, 1, 1]);

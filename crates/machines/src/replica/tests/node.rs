@@ -82,7 +82,7 @@ impl TestNode {
         self.fire(Timer::Flush)
     }
 
-    /// Delivers an append from the leader `from`. The leader's epoch is taken from the last entry.
+    /// Delivers an `Append` message to this node. `from` is the sending leader. The message has the epoch of its last entry.
     pub(super) fn append(
         &mut self,
         from: usize,
@@ -108,18 +108,18 @@ impl TestNode {
         self.receive(from, epoch.term.0, Body::Append(append))
     }
 
-    /// Delivers an up-to-date acknowledgement of all entries up to `matched` from the follower `from`.
+    /// Delivers a message in which a follower acknowledges all entries up to `matched`, without delay. `from` is that follower.
     pub(super) fn appended(&mut self, from: usize, matched: u64) -> StepEffects<Replica> {
         self.appended_late(from, matched, self.bench.now)
     }
 
-    /// Like `appended`, but acknowledges a message that the leader sent at the time `sent`.
+    /// Like `appended`, but the acknowledgement may be delayed. `sent` is the time at which the leader sent the acknowledged message.
     pub(super) fn appended_late(&mut self, from: usize, matched: u64, sent: Time) -> StepEffects<Replica> {
         let Some((epoch, _)) = self.machine().log().histories().last().copied() else { panic!("it leads") };
         self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
-    /// Delivers one snapshot chunk to this node. The chunk comes from node 1, which is the leader of term 1 and whose log ends at `last`.
+    /// Delivers one snapshot chunk to this node. The sender is node 1, the leader of term 1. `last` is the last offset in the sender's log.
     pub(super) fn chunk(
         &mut self,
         base: Position,
@@ -142,7 +142,7 @@ impl TestNode {
         self.receive(1, 1, Body::Chunk(chunk))
     }
 
-    /// Delivers all chunks of the leader's snapshot except the first. In this snapshot, `key` has `value`.
+    /// Delivers a snapshot to this node, but skips the first chunk. The snapshot maps `key` to `value`.
     pub(super) fn rest_of_copy(
         &mut self,
         base: Position,

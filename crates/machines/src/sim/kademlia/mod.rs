@@ -1,11 +1,12 @@
-//! Simulation of Kademlia. Large networks of ten thousand nodes measure performance, and small networks with faults check correctness.
+//! Simulation of Kademlia. Networks of ten thousand nodes are used to measure performance, and small networks with faults are used to check
+//! correctness. The submodules are:
 //!
 //! - `large` measures a large network, and `figures` holds the statistics;
 //! - `swarm` is the lightweight simulator for large networks. `address` assigns IP addresses, `chance` has the random distributions, and
 //!   `crowd` simulates colluding attackers;
 //! - `nodes` is the scenario for small networks. `witness` checks each node, `aftermath` adds and restarts nodes after the faults end,
 //!   and `observe` describes nodes and messages for traces;
-//! - `script`: the DHT-specific part of scripts.
+//! - `script` has the script commands that are specific to the DHT.
 
 pub mod address;
 mod aftermath;

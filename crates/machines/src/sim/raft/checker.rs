@@ -34,7 +34,7 @@ struct LogPositions {
 }
 
 impl Checker {
-    /// Checks that `node` is the only leader of `term` and has all committed entries. Skips the second check if `raft` has left that term.
+    /// Checks that `node` is the only leader of `term`. If the node is still in that term, also checks that it has all committed entries.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, raft: Option<&Raft>) -> Result<(), String> {
         let first = *self.leaders.entry(term).or_insert(node);
         if first != node {
@@ -51,7 +51,7 @@ impl Checker {
         }
     }
 
-    /// Applies durable records to the model of the node's disk, and checks log matching and snapshots.
+    /// Applies durable records to the model of the node's disk. Checks Raft's log matching property, and the last entry of each snapshot.
     pub(super) fn on_durable(&mut self, node: NodeId, records: &[Record]) -> Result<(), String> {
         for record in records {
             let disk = self.disks.entry(node).or_default();
@@ -176,7 +176,7 @@ impl LogPositions {
         position.index < self.base.index || self.at(position.index) == Some(position)
     }
 
-    /// Appends `entries`, and overwrites any existing entries from their first index on. Returns false if they would leave a gap.
+    /// Truncates the log at the index of the first new entry, and appends `entries`. Returns false if this would leave a gap in the log.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first() else { return true };
         let Some(place) = first.position.index.0.checked_sub(self.base.index.0 + 1) else { return false };

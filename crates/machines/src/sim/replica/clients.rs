@@ -117,7 +117,7 @@ impl Clients {
             let id = RequestId(*next_request);
             *next_request += 1;
             let command = Command::Ask { id, ask: kind.ask(), timeout };
-            // Registering the request after sending it is safe, because `on_answer` runs only after this function returns.
+            // It is safe to add the request to `pending` after sending it, because responses are handled only after this function returns.
             if world.request(node, command) {
                 self.pending.insert(id, PendingRequest { client: number, node, at: now, kind });
                 self.clients[number].is_busy = true;

@@ -41,7 +41,7 @@ pub(crate) fn last(applied: &[Applied]) -> Option<Position> {
     applied.last().map(|last| Position { term: Term(last.term), index })
 }
 
-/// Returns one of the two chunks of a snapshot of `applied`, and a flag that is true for the last chunk.
+/// Splits a snapshot of `applied` into two chunks, and returns the chunk with this `number`. The flag is true for the last chunk.
 pub(crate) fn snapshot_chunk(applied: &[Applied], number: u64) -> (Bytes, bool) {
     let (first, second) = applied.split_at(applied.len() / 2);
     let part = if number == 0 { first } else { second };

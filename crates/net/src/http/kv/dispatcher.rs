@@ -30,16 +30,16 @@ use netbelt_machines::kv::changes::{Changes, Gone};
 use netbelt_machines::protocol::Protocol;
 use netbelt_machines::wire::sse;
 
-/// Maximum number of watchers that are served before the state machine can run again. Serving them takes about half a millisecond.
+/// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.
 const WATCH_TURNS: usize = 32;
-/// Time limit for one round of sending events to watchers. A round can be slow if many changes must be searched.
+/// Time limit for one round of sending events to watchers. A round can be slow if it must search many changes for matching keys.
 const WATCH_SLICE: Duration = Duration::from_micros(500);
 /// Serving watchers may use at most 1/`WATCH_SHARE` of a node's time, because writes have priority.
 const WATCH_SHARE: u32 = 8;
 /// Maximum time that a node may spend on sending events in one burst after an idle period. This is enough for a few hundred batches.
 const WATCH_BURST: Duration = Duration::from_millis(5);
-/// Maximum amount by which the time budget for sending events can be overdrawn. Only a suspension of the process causes a larger deficit.
-/// Without this limit, sending would then pause for too long.
+/// Maximum deficit of the time budget for sending events. The deficit can only get this large if the process is suspended while it sends.
+/// Without this limit, the node would pause its sending for too long after such a suspension.
 const WATCH_DEBT: Duration = Duration::from_millis(50);
 /// Interval at which a node checks whether watchers with a full channel can accept more events.
 const WATCH_PAUSE: Duration = Duration::from_millis(20);
@@ -97,7 +97,7 @@ pub(super) async fn run<P: Protocol + 'static>(
             dispatcher = returned;
             spent.add(took);
         }
-        // `spent` already includes the time that the watchers' connection tasks took to send, because they were woken before this task.
+        // The watchers' connection tasks were woken before this task, so `spent` already includes the time that they took to send.
         if let Some(pause) = budget.charge(spent.take(), clock.read()) {
             sleep(pause).await;
         }
@@ -172,7 +172,7 @@ impl Dispatcher {
         }
     }
 
-    /// Moves each watcher to `ready` if it can accept more events, has stalled for too long, has disconnected or needs a keep-alive.
+    /// Moves watchers to the `ready` queue: those that have space again, have stalled for too long, have disconnected or need a keep-alive.
     fn requeue(&mut self, now: Instant) {
         let passed = |since: Option<Instant>, time| since.is_none_or(|since| now - since >= time);
         let Self { watchers, ready, .. } = self;
@@ -202,7 +202,7 @@ impl Dispatcher {
     /// Scans new changes up to version `through`, then serves the watchers in the `ready` queue for a short time.
     fn dispatch(&mut self, changes: &Changes, through: u64, now: Instant) {
         self.scan(changes, through);
-        // Serve each watcher at most once, because its connection cannot empty the channel until this function returns.
+        // Serve each watcher at most once. A watcher's channel holds one batch, and cannot be emptied before this function returns.
         for _ in 0..self.ready.len().min(WATCH_TURNS) {
             let Some(id) = self.ready.pop_front() else { break };
             match self.turn(id, changes, now) {
@@ -231,7 +231,7 @@ impl Dispatcher {
             keys
         });
         if new.is_err() {
-            self.scanned_version = through; // the unscanned changes were discarded, so any watcher may have missed one: queue them all
+            self.scanned_version = through; // the store has dropped changes that were not scanned yet, so queue every watcher
         }
         for (prefix, group) in &self.groups {
             let is_theirs = new.as_ref().map_or(true, |keys| {
@@ -303,7 +303,7 @@ impl Dispatcher {
 }
 
 impl Entry {
-    /// Marks the watcher as queued. If the watcher's position in the change stream is before `version`, moves it there.
+    /// Marks the watcher as queued, and advances its cursor to `version`. A cursor that is already further ahead stays unchanged.
     fn queue(&mut self, version: u64) {
         self.is_queued = true;
         self.watcher.cursor = self.watcher.cursor.max(Cursor::after(version));
@@ -326,8 +326,8 @@ fn keep_alive(at: Cursor) -> Bytes {
     out.freeze()
 }
 
-/// Encodes the `gone` event, which ends a stream whose next changes are no longer stored. The event's id is also `gone`. A browser
-/// reconnects automatically and sends this id, so the server can recognise the browser and stop it from reconnecting again.
+/// Encodes the `gone` event. This event ends a stream if the store has dropped the changes that the watcher needs next. The event id is
+/// `gone` too. A browser sends this id when it reconnects automatically, so the server can make the browser stop reconnecting.
 fn gone_event(gone: Gone) -> Bytes {
     #[derive(Serialize)]
     struct Data {
@@ -363,7 +363,7 @@ impl Clock {
 /// The time budget for sending changes, implemented as a token bucket.
 #[derive(Debug, Default)]
 struct TimeBudget {
-    /// Remaining budget in nanoseconds. A negative value means that the dispatcher must pause.
+    /// Time that may still be spent on sending changes, in nanoseconds. If it is negative, sending must pause.
     balance: i64,
     last_update: Duration,
 }

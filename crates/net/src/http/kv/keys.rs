@@ -90,7 +90,7 @@ pub(in crate::http) fn key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
     checked_key(&percent_decode("the key", encoded)?)
 }
 
-/// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). Versions are strong entity tags.
+/// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). A key's version serves as its strong entity tag (ETag).
 pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
     let refuse = |message| Err(Refusal::new(StatusCode::BAD_REQUEST, message));
     let all = |name| headers.get_all(name).iter().map(move |value| (name, value));

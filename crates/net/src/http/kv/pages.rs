@@ -15,8 +15,8 @@ pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
 const WATCH_PAGE_BYTES: usize = 16 << 10;
 /// Batches of events end at versions that are multiples of this number, so that different watchers can share cached batches.
 const WATCH_BLOCK: u64 = 256;
-/// Size of the cache of encoded events, in bytes. A watcher can reuse the events that were encoded for another watcher with the same
-/// prefix, if it lags that watcher by at most a second or two.
+/// Size of the cache of encoded events, in bytes. Watchers with the same prefix can share encoded events through this cache. The size is
+/// enough for watchers that are a second or two apart.
 const WATCH_PAGES_BYTES: usize = 8 << 20;
 
 /// A watcher's position in the stream of changes.
@@ -24,7 +24,7 @@ const WATCH_PAGES_BYTES: usize = 8 << 20;
 pub(super) struct Cursor {
     /// All changes up to this version were sent, or do not match the watcher's prefix.
     pub(super) after: u64,
-    /// Number of bytes already sent of the next change's value. Non-zero only while a large value is being sent in pieces.
+    /// A large value is sent in pieces. This is the number of its bytes that have been sent, or 0 if no value is partly sent.
     pub(super) value_offset: usize,
 }
 
@@ -38,14 +38,15 @@ impl Cursor {
 /// One or more encoded events, or a piece of one large event.
 #[derive(Clone, Debug)]
 pub(super) struct Page {
-    /// At most [`WATCH_PAGE_BYTES`] of encoded events. Empty if no change up to `end` matches the prefix.
+    /// The encoded events, at most [`WATCH_PAGE_BYTES`] long. Empty if none of the scanned changes matches the watcher's prefix.
     pub(super) bytes: Bytes,
     /// The position at which the next page starts.
     pub(super) end: Cursor,
 }
 
 impl Page {
-    /// Encodes a page of events that starts at `from`. It includes only changes up to version `through` to keys that start with `prefix`.
+    /// Encodes the changes to keys that start with `prefix` as one page. The page starts at the position `from`, and includes no version
+    /// newer than `through`.
     fn encode(changes: &Changes, through: u64, prefix: &[u8], from: Cursor) -> Result<Self, Gone> {
         let (mut out, mut end) = (BytesMut::new(), from);
         for change in changes.after(from.after)?.take(WATCH_SCAN_LIMIT).take_while(|change| change.version <= through) {
@@ -73,7 +74,7 @@ impl Page {
     }
 }
 
-/// A cache of recent pages by start position and prefix, limited to [`WATCH_PAGES_BYTES`].
+/// A cache of recently encoded pages, which holds at most [`WATCH_PAGES_BYTES`]. The key is a page's start position and key prefix.
 #[derive(Debug, Default)]
 pub(super) struct Pages {
     pages: BTreeMap<(Cursor, Bytes), Page>,
@@ -82,7 +83,7 @@ pub(super) struct Pages {
 }
 
 impl Pages {
-    /// Returns the page of events that starts at `from`. Pages are cached only if `shared` is true, meaning several watchers use `prefix`.
+    /// Returns the page of events that starts at the position `from`. Uses the cache only if several watchers have this prefix (`shared`).
     pub(super) fn next(
         &mut self,
         changes: &Changes,

@@ -122,7 +122,7 @@ fn number(parameters: &Parameters<'_>, name: &str, what: &str) -> Result<Option<
     number.map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, &format!("{name} must be {what}, not {text:?}")))
 }
 
-/// Builds the 412 response to a write whose condition failed. The key's current value is left out, because memory may be short.
+/// Builds the 412 response to a write whose condition failed. It omits the key's current value, because the node may be low on memory.
 fn condition_failed(key: &Bytes, outcome: &Outcome) -> Reply {
     let version = match outcome {
         Outcome::ConditionFailed { current: Some(Versioned { version, .. }) } => Some(version),

@@ -6,13 +6,13 @@ use std::fmt;
 /// Key of the setting that lists the names of all nodes. A node omits this setting until it knows every name.
 pub(super) const NAMES: &str = "names";
 
-/// Key of a flag in the settings. If either of two nodes has the flag, they accept each other although their settings differ. The operator
-/// can then change a setting one node at a time.
+/// Two nodes normally reject each other if their settings differ. If either node has a setting with this key, they tolerate differences.
+/// The operator can then change a setting on one node at a time.
 pub const CHANGES: &str = "changes";
 /// Settings that must match on all nodes even during a rolling change ([`CHANGES`]), because they decide which node can be the leader.
 const NEVER_CHANGES: [&str; 3] = ["nodes", NAMES, "rule"];
 
-/// Names and values of options that must be the same on every node, such as `timeout` and `1500ms`.
+/// Options that must be the same on every node, as pairs of a name and a value, such as `("timeout", "1500ms")`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Settings(pub Vec<(&'static str, String)>);
 

@@ -48,7 +48,8 @@ fn list(dir: &Path) -> Result<Vec<(LogOffset, PathBuf)>, Error> {
     Ok(found)
 }
 
-/// Parses the name of a marker file. Earlier netbelt versions left out the offset; the log then starts at the segment's first frame.
+/// Parses the log's start position from the name of a marker file. Earlier netbelt versions wrote only the segment number. Such a name
+/// means the first frame of that segment.
 fn parse_marker(dir: &Path, file: &Path) -> Option<LogOffset> {
     let name = file.file_stem()?.to_str()?;
     let (at, named) = match name.split_once('-') {

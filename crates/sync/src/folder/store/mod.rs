@@ -6,12 +6,12 @@
 //! - `files`: whole files of more than 64 KiB.
 //! - `manifests`: the chunk lists of all file versions of more than 64 KiB, both old and current.
 //!
-//! An old file usually enters the store by a rename. If the newer version shares most of its chunks, only the other chunks are copied. The
-//! shared chunks are then read from the newer version, which later enters the store too. A file that a program has open for writing is
-//! always kept whole, because the program may continue to write.
+//! A replaced file is usually moved into the store whole, by a rename. But if it shares most of its chunks with the newer version, the
+//! store copies only the chunks that differ. It reads the shared chunks from the newer version, which later enters the store too. A file
+//! that a program has open for writing is always kept whole, because the program may continue to write.
 //!
-//! Several versions can use the same stored item, such as a chunk. The item always counts as at least as recent as the newest of these
-//! versions. Removing the oldest items first therefore never breaks a newer version.
+//! Several versions can use the same stored item, such as a chunk. Such an item never counts as older than the newest version that uses it.
+//! Removing the oldest items first therefore never breaks a newer version.
 //!
 //! Two replaced or deleted files can have the same content, and programs may still write to both. Neither may overwrite the other in the
 //! store. The earlier file is therefore renamed with a numeric suffix. This *duplicate* stays until no program has it open.
@@ -42,7 +42,7 @@ const DUPLICATES_PER_CALL: usize = 100;
 
 #[derive(Debug, Default)]
 pub struct Store {
-    /// Files in the store that have the same content as another file in the store.
+    /// Stored files that were renamed with a numeric suffix, because another file with the same content entered the store.
     duplicates: BTreeSet<RelPath>,
     /// The highest numeric suffix given to a duplicate file so far.
     last_duplicate_number: u64,
@@ -123,7 +123,7 @@ impl Store {
 
     /// Returns the chunk list of a file version of more than 64 KiB, or `None` if the list is missing or damaged.
     pub fn manifest<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Manifest>> {
-        // A separate checksum detects damaged chunk lengths, because the content id covers only the chunk ids.
+        // The content id covers only the chunk ids, not the chunk lengths. The list therefore ends with a checksum of its own.
         let whole = |mut bytes: Vec<u8>| {
             let sum = bytes.split_off(bytes.len().checked_sub(4)?);
             (crc32c::crc32c(&bytes).to_be_bytes() == *sum).then_some(bytes)
@@ -161,7 +161,7 @@ impl Store {
         Ok(None)
     }
 
-    /// Returns the verified bytes of a file version that has a single chunk, as every file of up to 64 KiB does.
+    /// Returns the verified bytes of a file version that consists of a single chunk. Every file of up to 64 KiB is a single chunk.
     pub fn read_content<F: FileSystem>(&self, disk: &F, content: ContentId) -> io::Result<Option<Vec<u8>>> {
         let bytes = read(disk, &item_path(CHUNKS, content))?;
         Ok(bytes.filter(|bytes| match bytes.as_slice() {
@@ -192,7 +192,7 @@ impl Store {
     /// Moves the replaced or deleted file at `path` into the store. `content`, `size` and `mtime` are the file's last known values. `newer`
     /// is the content id of the version that replaced it.
     ///
-    /// Returns true if the file's size or modification time differs from the given values, because a program has written to the file. The
+    /// Returns true if a program has written to the file, that is, if its size or modification time differs from the given values. The
     /// caller must then call [`Self::rename_written`].
     ///
     /// The call takes as long as copying the changed chunks. The file stays at `path` until the store has its data.
@@ -227,7 +227,7 @@ impl Store {
             manifest.ranges().filter(|(chunk, _)| !newer_chunks.contains(chunk)).collect();
         let file = disk.open(path)?;
         let is_mostly_changed = 2 * dropped_chunks.values().map(|range| range.end - range.start).sum::<u64>() > size;
-        // Check for open writers before checking for changes. The opposite order would miss a program that writes and closes in between.
+        // Call `has_writer` before `is_written`. In the opposite order, a program could write and close the file between the two checks.
         if is_mostly_changed || disk.has_writer(&file) || is_written(path)? {
             let kept = self.free_item_path(disk, FILES, content)?;
             move_in(disk, path, &kept, &stat)?;
@@ -270,8 +270,8 @@ impl Store {
         Ok(first)
     }
 
-    /// Returns the content ids of stored files that a program may have modified. `times` lists the modification times that each content is
-    /// known to have had. A file with any other modification time is returned, and should be checked with [`Self::rename_written`].
+    /// Returns the content ids of stored files that a program may have modified. `times` lists the known modification times for each
+    /// content id. A file is returned if its time is none of these. The caller should check such a file with [`Self::rename_written`].
     pub fn perhaps_written<F: FileSystem>(
         &self,
         disk: &F,
@@ -284,7 +284,7 @@ impl Store {
                 let has_time_in =
                     |from, to| times.range((content, WallTime(from))..=(content, WallTime(to))).next().is_some();
                 let time = stat.mtime.0;
-                // Check only whole files. A single chunk of a large file has no entry in `times`, and no program can have it open.
+                // Skip items that are only a chunk of a large file, because no program can have them open. They have no entry in `times`.
                 let is_whole = has_time_in(i64::MIN, i64::MAX);
                 if is_whole && !has_time_in(time.saturating_sub(MTIME_TOLERANCE), time.saturating_add(MTIME_TOLERANCE))
                 {
@@ -347,8 +347,8 @@ impl Store {
         Ok((written, self.duplicate_cursor.is_some()))
     }
 
-    /// Checks whether a program has modified any stored file whose name is the content id `content`, with or without a numeric suffix.
-    /// Renames each modified file to its new content id, and makes the file durable.
+    /// A stored file is named after its content id, so it needs a new name if a program modifies it. This function checks all files named
+    /// `content`, including duplicates with a numeric suffix. It renames each modified file, and makes the file durable.
     ///
     /// Adds each renamed file to `written`, even if a later step fails. Skips files that are still open for writing, because the file
     /// system watcher reports them when they are closed.
@@ -459,13 +459,13 @@ pub(super) fn content_in(name: &[u8]) -> Option<ContentId> {
     str::from_utf8(name).ok()?.split('.').next()?.parse().ok()
 }
 
-/// Returns the content id and metadata of each file in a directory of the store. Skips second copies, whose names have a numeric suffix.
+/// Returns the content id and metadata of each file in a directory of the store. Skips duplicate files, whose names have a numeric suffix.
 pub(super) fn contents_in<F: FileSystem>(disk: &F, directory: &RelPath) -> io::Result<Vec<(ContentId, Stat)>> {
     let all = disk.list(directory)?.into_iter();
     Ok(all.filter_map(|(name, stat)| Some((std::str::from_utf8(&name).ok()?.parse().ok()?, stat))).collect())
 }
 
-/// Moves a file into the store. A file with other hard links is copied instead, because a write through them would alter the stored data.
+/// Moves a file into the store. If the file has other hard links, copies it instead, so that writes to those links cannot alter the store.
 fn move_in<F: FileSystem>(disk: &F, from: &RelPath, to: &RelPath, stat: &Stat) -> io::Result<()> {
     if stat.links == 1 {
         return disk.rename_over(from, to);

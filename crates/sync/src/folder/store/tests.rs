@@ -51,7 +51,7 @@ impl Fixture {
         Self { disk, store, live: None, time: 0 }
     }
 
-    /// Installs a new version, and moves the old version to `tmp`. Returns the content id of the old version.
+    /// Renames the user's file to a temporary path, and writes `bytes` as the new version. Returns the content id of the old version.
     fn install(&mut self, bytes: &[u8]) -> Option<ContentId> {
         self.time += 1;
         self.disk.set_now(WallTime(self.time));
@@ -162,7 +162,7 @@ proptest! {
             place.store.remove(&place.disk, item).unwrap();
         }
         prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
-        // The test clock advances by 1 per version. The first version was replaced at time 2, so `became_old` starts at 2.
+        // `became_old` is the time at which a version was replaced. The clock advances by 1 per version, so the first such time is 2.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0), "{became_old}");

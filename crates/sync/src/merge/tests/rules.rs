@@ -1,4 +1,5 @@
-//! Tests of the conflict rules. If device 1 loses a conflict with content 2, the copy's name ends in `sync-conflict-02020202-0101010`.
+//! Tests of the conflict rules. The name of a conflict copy shows the content and the device of the losing version. For content 2 from
+//! device 1, the name ends in `sync-conflict-02020202-0101010`.
 
 use super::super::*;
 use super::peer::{Peer, converge};
@@ -20,7 +21,7 @@ fn delete(peer: &mut Peer, name: &str, time: i64) {
     peer.publish(time, vec![(path(name), None)]);
 }
 
-/// Synchronises the peers, and asserts that each peer has exactly these files. Content 0 means a directory.
+/// Synchronises the peers, and asserts that each peer has exactly `files`. Each item is a path and a content; content 0 means a directory.
 #[track_caller]
 fn all_have(peers: &mut [Peer], files: &[(&str, u8)]) {
     converge(peers);
@@ -139,7 +140,7 @@ fn identical_edits_share_one_conflict_copy() {
     delete(&mut peers[3], "a.sync-conflict-02020202-0101010", 20);
     all_have(&mut peers, &[("a", 3)]);
 
-    // A peer that was offline sends the same edit that lost the conflict. The deleted conflict copy must not reappear.
+    // A peer that was offline sends an edit that is identical to the losing edit. The deleted conflict copy must not reappear.
     let mut away = self::peers(1, "a").remove(0);
     away.author = author(5);
     away.publish(12, vec![(path("a"), Some(file(2, 12)))]);
@@ -260,7 +261,7 @@ fn no_edit_is_lost_after_peer_is_restored_from_backup() {
     assert!(restored.history.lacks(&b.history.known(), restored.author));
     assert!(!b.history.lacks(&restored.history.known(), restored.author));
 
-    // The peer restored from a backup lacks some of its own events, but still writes new events under the same author id.
+    // `restored` is a peer that was restored from a backup. It lacks some of its own events, but keeps writing under the same author id.
     let fork = restored.publish(31, vec![(path("a"), Some(file(31, 31)))]);
     let more = restored.publish(32, vec![(path("b"), Some(file(32, 32)))]);
     assert_eq!(b.receive(fork), Ok(Added { new: 1, forked: true }));

@@ -20,7 +20,7 @@ pub(super) enum Record {
     IndexedEvents(u64),
     /// Inode of the event log file. The inode changes when the synchronised directory is copied or restored from a backup.
     LogInode(u64),
-    /// A file that the engine replaced or deleted: its inode, and the event that created it.
+    /// The inode of a file that the engine replaced or deleted, and the event that created that version of the file.
     Origin(u64, EventId),
 }
 const REMOVED: u8 = 0;
@@ -62,7 +62,8 @@ pub(in crate::sync) struct IndexEntry {
     pub(in crate::sync) on_disk: OnDisk,
     /// Metadata at the last scan, or `None` if the file must be read again.
     pub(in crate::sync) stamp: Option<Stamp>,
-    /// True if the file was read so soon after a write that a second write could have the same timestamp ("racily clean" in git).
+    /// True if the file was read directly after a write. A second write could then go unnoticed, because it may get the same timestamp (git
+    /// calls this "racily clean").
     pub(in crate::sync) is_racy: bool,
     /// True if the entry is not flushed yet, so a power failure could undo it.
     pub(in crate::sync) is_unflushed: bool,
@@ -83,15 +84,15 @@ impl IndexEntry {
 /// A temporary file, symlink or directory that is about to be renamed to its final path.
 #[derive(Clone, Debug)]
 pub(in crate::sync) struct Placement {
-    /// Path before the rename. Afterwards, this path is either unused or holds the file that was replaced.
+    /// The temporary path. After the rename, this path is unused, or it holds the old file that the new file replaced.
     pub(in crate::sync) temp: RelPath,
     /// Index entry of the target path after the rename.
     pub(in crate::sync) entry: IndexEntry,
 }
 
 impl Placement {
-    /// Returns true if the temporary file has been renamed, so that it is no longer at `temp`. The file is recognised by its size and
-    /// mtime. Its inode is not used, because inodes change when a directory is restored from a backup.
+    /// Returns true if the rename has happened, that is, if the new file is not at the path `temp`. The new file is recognised by its size
+    /// and mtime. Its inode is not used, because inodes change when a directory is restored from a backup.
     pub(super) fn is_done<F: FileSystem>(&self, disk: &F) -> io::Result<bool> {
         let key = |stamp: Stamp| (stamp.is_directory, stamp.size, stamp.mtime);
         let at_temp = disk.find(&self.temp)?.map(|stat| key(Stamp::of(&stat)));
@@ -102,8 +103,8 @@ impl Placement {
 /// Records which version a replaced or deleted file held. A program that still has the file open may write to it, and the engine must then
 /// know which version was edited.
 ///
-/// The content id would not be enough, because several files can have the same content. The event alone would not be enough either, because
-/// a conflict copy is not at the path that its event names.
+/// A version is identified by an event and a path. A content id would be ambiguous, because several files can have the same content. The
+/// path is needed because a conflict copy has a different path than the one in its event.
 pub(in crate::sync) struct Origin {
     pub(in crate::sync) inode: u64,
     pub(in crate::sync) event: EventId,

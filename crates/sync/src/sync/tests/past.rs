@@ -190,8 +190,8 @@ fn forget_command_erases_file_on_all_peers() {
     assert_eq!(files_with(&net, 0, "no such thing").len(), 1);
 }
 
-/// Regression: a peer's change replaced a file that a program still had open, so the file was kept as an old version. The program's next
-/// write corrupted that old version, and was never synchronised.
+/// Regression: a program had a file open while a peer's change replaced it. The program's next write went to the stored old version of the
+/// file. The write corrupted that version, and was never synchronised.
 #[test]
 fn write_is_not_lost_if_open_file_was_replaced() {
     let long = |text: &str| text.repeat(20_000);
@@ -214,7 +214,7 @@ fn write_is_not_lost_if_open_file_was_replaced() {
         }
         net.run(SHORT);
         disk.write_at(&open, late.as_bytes(), 0).unwrap();
-        // The program's write must not be lost even if the disk is full for a while.
+        // A write to the replaced file must not be lost, even if the disk is full for a while.
         net.peers[0].disk.set_space(0);
         net.peers[0].engine.as_mut().unwrap().touch_old(content);
         net.run(SHORT);
@@ -227,7 +227,7 @@ fn write_is_not_lost_if_open_file_was_replaced() {
     }
 }
 
-/// Regression: two open files with the same content were replaced. Both were kept as old versions under the same name, so one overwrote the
+/// Regression: two open files with the same content were replaced. The store of old versions gave both the same name, so one overwrote the
 /// other. A later write to the overwritten file was lost.
 #[test]
 fn no_write_is_lost_if_identical_open_files_are_replaced() {

@@ -12,7 +12,7 @@ use crate::sync::{Access, Message};
 use super::rules::net_with_held_deletion;
 use super::{LONG, SHORT, files};
 
-/// If unknown authors were accepted, a read-only peer could bypass its restriction by signing with a new key.
+/// If a read-only peer could relay events by unknown authors, it could bypass its restriction by signing its own changes with a new key.
 #[test]
 fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     let mut net = Net::new(3);
@@ -34,7 +34,7 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     assert_eq!(net.agreed().len(), 2);
 }
 
-/// Regression: if a read-only peer had local edits, the other peers waited for ever for its files to match theirs.
+/// Regression: if a read-only peer had local edits, the other peers never finished, because they waited until all files were identical.
 #[test]
 fn sync_completes_even_if_read_only_peer_has_edits() {
     let mut net = Net::new(3);
@@ -76,7 +76,8 @@ fn too_many_rejected_events_cause_protocol_error() {
     assert_eq!(accepted.count(), 1000);
 }
 
-/// Regression: after a read-write peer edited a file from a read-only peer, all later changes of the read-write peer were rejected.
+/// Regression: a read-write peer edited a file that a read-only peer had changed. After that, all changes by the read-write peer were
+/// rejected.
 #[test]
 fn read_write_peer_can_edit_file_from_read_only_peer() {
     let mut net = Net::new(3);
@@ -93,7 +94,7 @@ fn read_write_peer_can_edit_file_from_read_only_peer() {
     net.save(2, "c", "3");
     net.run(LONG);
     assert_eq!(net.agreed(), files(&[("a", "3"), ("b", "2"), ("c", "3")]));
-    // Later changes of the read-only peer are rejected again, until it gets write access.
+    // Peer 0 still rejects new changes by the read-only peer, until that peer gets write access.
     net.save(1, "d", "4");
     net.run(LONG);
     assert_eq!((net.tree(0).len(), net.tree(2).len()), (3, 4));
@@ -200,7 +201,7 @@ fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     let is_in_step = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_in_step(id(1));
     let is_lacking = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_lacking(id(1));
     assert!(!is_in_step(&net) && is_lacking(&net));
-    // While peer 1 has not processed the latest events, it counts neither as in sync nor as unable to write files.
+    // Pause peer 1. Until it has processed the new events, peer 0 must report it neither as in sync nor as unable to write a file.
     net.peers[1].sleeps_until = net.now + SHORT;
     net.save(0, "b", "text");
     net.run(SHORT / 2);

@@ -18,11 +18,11 @@ pub(super) const MAX_KNOWN_PEERS: usize = 1000;
 pub(super) struct Bootstrap {
     /// Peers that must confirm the id of this node's data directory before this node may take part in the cluster.
     peers: BTreeSet<String>,
-    /// Addresses of further peers that this node waits for, but whose names are not known yet.
+    /// Addresses of peers whose names are not known yet. This node must wait for these peers too.
     unnamed: BTreeSet<String>,
     /// True if the operator confirms that none of the peers has data.
     peers_have_no_data: bool,
-    /// The result of the latest contact with each peer. Also includes any other node that reported having data.
+    /// The result of the latest contact with each peer. A node outside the peer list has an entry only if it reported that it has data.
     statuses: BTreeMap<String, PeerStatus>,
     /// The disk write error that prevented this node from starting in the new cluster.
     error: Option<String>,
@@ -34,7 +34,7 @@ pub(super) enum PeerStatus {
     Unreachable,
     /// The peer runs an older version, which does not report whether it has data.
     OldVersion,
-    /// The peer is new too, and has not yet confirmed the id of this node's data directory. It will do so at the next contact.
+    /// The peer has no data either, but has not yet confirmed the id of this node's data directory. The next contact will confirm the id.
     NotYet,
     /// The peer has confirmed the id of this node's data directory. Holds the id of the peer's own data directory.
     Vouched(RandomId),
@@ -69,7 +69,7 @@ impl Bootstrap {
         self.peers = peers;
     }
 
-    /// Records the result of the latest contact with `peer`. For a node that is not in the peer list, records only the status `HasData`.
+    /// Records the result of the latest contact with `peer`. Ignores a node outside the peer list, unless that node has data.
     pub(super) fn record_status(&mut self, peer: &str, status: PeerStatus) {
         let is_peer = self.peers.contains(peer);
         if is_peer || (matches!(status, PeerStatus::HasData(_)) && self.statuses.len() < MAX_KNOWN_PEERS) {
@@ -77,13 +77,14 @@ impl Bootstrap {
         }
     }
 
-    /// Returns true if `peer` has confirmed this node's identity, or has reported that it has data. Such a status remains valid if the peer
-    /// becomes unreachable later.
+    /// Returns true if `peer` has confirmed the id of this node's data directory, or has reported that it has data itself. Both results
+    /// remain valid if the peer becomes unreachable later.
     pub(super) fn has_definite_status(&self, peer: &str) -> bool {
         matches!(self.statuses.get(peer), Some(PeerStatus::Vouched(_) | PeerStatus::HasData(_)))
     }
 
-    /// Returns the peers that this node need not wait for, because the operator confirms that they have no data.
+    /// Returns the peers that are unreachable or run an old version, provided that the operator has confirmed that no peer has data. This
+    /// node need not wait for these peers.
     pub(super) fn exempt_peers(&self) -> BTreeSet<String> {
         self.peers.iter().filter(|peer| self.is_exempt(peer)).cloned().collect()
     }
@@ -99,7 +100,8 @@ impl Bootstrap {
             && matches!(self.statuses.get(peer), Some(PeerStatus::Unreachable | PeerStatus::OldVersion))
     }
 
-    /// Returns true if all required peers have confirmed this node's identity, and no node has reported that it has data.
+    /// Returns true if this node may start. No node may have reported that it has data, and each peer must have confirmed the id of this
+    /// node's data directory. The peers in `exempt_peers` need not confirm it.
     pub(super) fn may_begin(&self, file: &PeersFile) -> bool {
         let vouched = |peer: &String| match self.statuses.get(peer) {
             Some(PeerStatus::Vouched(incarnation)) => Some(incarnation.0),
@@ -146,7 +148,7 @@ impl Bootstrap {
         let unnamed = self.unnamed.iter().map(|addr| format!("the node at {addr} (has not reported its name)"));
         let missing: Vec<_> = missing.chain(unnamed).collect();
         let message = format!("{me} has a new, empty data directory and waits for {}", missing.join(", "));
-        // If a peer has rejected this node, the configuration is wrong. In that case, omit the advice on starting without the peer.
+        // The advice on starting without a peer would be wrong if a peer has rejected this node. A rejection means a wrong configuration.
         if is_rejected {
             message
         } else {
