@@ -25,7 +25,8 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
         write_pages(subcommand, dir)?;
     }
-    // Work around two faults of clap_mangen: it joins the lines of `after_help`, and it omits descriptions with `hide_short_help`.
+    // Work around two faults of clap_mangen. It joins the lines of `after_help`, and it omits the description of any option that has
+    // `hide_short_help` set.
     let described = command.clone().mut_args(|arg| arg.hide_short_help(false)).after_help(None).after_long_help(None);
     let page = Man::new(described).source(concat!("netbelt ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
@@ -41,7 +42,7 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     fs::write(dir.join(page.get_filename()), text)
 }
 
-/// Returns the man page section in which a paragraph of `--help` belongs, and the paragraph without a prefix such as "Examples:".
+/// Chooses the man page section for a paragraph of `--help`. Also returns the paragraph, with a prefix such as "Examples:" removed.
 fn section(paragraph: &str) -> (&'static str, &str) {
     if let Some(examples) = paragraph.strip_prefix("Examples:\n") {
         ("EXAMPLES", examples)
@@ -89,8 +90,8 @@ fn add_environment(page: &mut Roff, command: &Command) {
     }
 }
 
-/// Returns the man page text for an option's environment variable. Normally the text just refers to the option. A hidden option is not in
-/// the man page, so its help text is used instead.
+/// Describes the environment variable of option `arg` for the man page. Normally the description just refers to the option. The man page
+/// omits hidden options, so for those the description is the option's help text.
 fn meaning(arg: &Arg) -> String {
     match arg.get_help() {
         Some(help) if arg.is_hide_set() => format!("{help}."),

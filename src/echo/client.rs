@@ -126,7 +126,7 @@ enum ReadError {
 }
 
 impl Client {
-    /// Creates a client that accepts replies of up to `max_frame` bytes. While a reply is pending, data must arrive within `timeout`.
+    /// Creates a client that accepts replies of up to `max_frame` bytes. `timeout` limits each wait for more data of a reply.
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let (input, output) = stream.into_split();
         let scanner = Scanner::new(framing, max_frame);
@@ -142,8 +142,8 @@ impl Client {
         self.input.received
     }
 
-    /// Sends one message and returns its echo. If `last` is true, the write half is then closed, so that the server does not wait for the
-    /// rest of a line.
+    /// Sends one message and returns its echo. If `last` is true, closes the write half after sending, so that the server does not wait for
+    /// the end of an unfinished line.
     ///
     /// # Errors
     /// Fails if the server does not echo the whole message.
@@ -182,7 +182,7 @@ impl Client {
     /// With length framing, each item of `messages` must be a whole frame. Lines and raw data can be split anywhere.
     ///
     /// # Errors
-    /// Fails if the server does not echo all data, or with the error of `reply`.
+    /// Fails if the server does not echo all data. Also passes on any error that `reply` returns.
     pub async fn stream<E: From<EchoError>>(
         &mut self,
         mut messages: mpsc::Receiver<Bytes>,
@@ -219,7 +219,7 @@ impl Client {
                     Err(_) if is_all_echoed => continue, // no reply is pending, so wait for more input
                     Ok(Ok(None) | Err(ReadError::Io(_))) if is_all_echoed => {
                         // The server has echoed everything and closed the connection. Wait briefly to see whether `messages` has more
-                        // input. That would be an error, because the input can no longer be echoed.
+                        // input. More input would be an error, because the server can no longer echo it.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
                             return Ok(());
                         }

@@ -17,10 +17,10 @@ pub(super) struct StatusTable {
     pub(super) tool: &'static str,
     /// Names of the fields of `/status`. The JSON output sets these fields to null for a node that does not respond.
     pub(super) fields: &'static [&'static str],
-    /// A `/status` field that only this tool has. If a response lacks the field, the node runs a different tool.
+    /// Name of a `/status` field that is unique to this tool. A response without this field comes from a different netbelt tool.
     pub(super) own_field: &'static str,
     pub(super) id_width: usize,
-    /// Headings of the columns between LEADER and HEALTH. Must be as wide as the result of `cells`.
+    /// Headings of the columns between LEADER and HEALTH. This string must be as wide as the strings that `cells` returns.
     pub(super) headings: &'static str,
     pub(super) cells: fn(&Value) -> String,
 }

@@ -335,7 +335,7 @@ fn start_disconnecting_server() -> (std::net::SocketAddr, std::thread::JoinHandl
 #[test]
 fn write_is_retried_on_next_node_with_idempotency_key() {
     let fixture = Fixture::new();
-    fixture.prints(&["set", "before", "0"]); // the first write registers a client name, which later idempotency keys contain
+    fixture.prints(&["set", "before", "0"]); // the first write registers the client name for later idempotency keys
     let (addr, thread) = start_disconnecting_server();
     let nodes = format!("{addr},{}", fixture.node.addr);
     assert_eq!(fixture.prints(&["--nodes", &nodes, "set", "a", "1"]), "ok, version 2\n");
@@ -481,10 +481,10 @@ fn retried_write_is_rejected_after_its_session_was_evicted() {
         "{refused}"
     );
     assert_eq!(fixture.prints(&["get", "k"]), "new\n");
-    // The node has also evicted the session of `raft-ctl`, which therefore starts a new session.
+    // The node has also evicted the session of `raft-ctl`, so `raft-ctl` starts a new session.
     fixture.prints(&["set", "k", "newer"]);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
-    // The node rejects an unknown client whose session began long ago (`since=1`), because it may have evicted that session.
+    // The node rejects an unknown client whose session began long ago (`since=1`), because that session may have been evicted.
     named("never heard of;since=1:1", &old).expect(409);
     assert_eq!(fixture.prints(&["get", "k"]), "newer\n");
     let version = fixture.node.get("/status").json()["version"].clone();

@@ -189,7 +189,7 @@ impl SlowReaders {
         thread::spawn(move || {
             let mut readers = Vec::new();
             while !stopped.load(Ordering::Relaxed) {
-                // Keep the node's response memory full. The node frees it by disconnecting clients that read nothing for 20 s, so add more.
+                // Add readers whenever the node has free response memory. The node disconnects clients that read nothing for 20 s.
                 if lacks_memory(addr).is_ok_and(|lacks| !lacks) {
                     readers.extend((0..32).filter_map(|_| {
                         let mut reader = Http::connect(addr).ok()?;
@@ -220,7 +220,7 @@ fn write_is_acknowledged_even_if_response_memory_is_full() {
     let (node, _dir) = alone();
     raise_priority(node.process.pid());
     let _readers = SlowReaders::of(&node);
-    // Retry, because the read succeeds if the node has just disconnected a slow reader and the next one has not connected yet.
+    // The read must fail. Retry, because memory is briefly free after the node disconnects a slow reader, until the next one connects.
     eventually("a read that is rejected", || match node.get("/kv/large") {
         response if response.status == 503 && response.error() == "overloaded" => Ok(()),
         response => Err(response.status.to_string()),
@@ -282,7 +282,7 @@ fn stalled_uploads_do_not_block_smaller_requests() {
     assert!(finished >= 85 && refused >= 1, "{finished} finished, {refused} refused");
 }
 
-/// Idle clients that use up all connection slots must not prevent a peer from reconnecting.
+/// A peer must be able to reconnect even if idle clients occupy all connection slots.
 #[test]
 fn node_reserves_connections_for_peers_and_monitoring() {
     for files in [64, 128] {

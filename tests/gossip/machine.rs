@@ -40,7 +40,7 @@ pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     record: PhantomData<R>,
 }
 
-/// The record in which a node stores its number on disk. `of` creates the record, or returns `None` for a node without a disk.
+/// A disk record that holds a node's number. The function `of` creates the record, or returns `None` if the node has no disk.
 pub(crate) trait GossipRecord: Clone + Debug {
     fn of(largest: u64) -> Option<Self>;
 }
@@ -61,7 +61,7 @@ impl GossipRecord for Largest {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) struct Largest(pub(crate) u64);
 
-/// Command that sets the gossiped number to at least this value on all nodes.
+/// A command that raises a node's number to the given value, unless it is already larger. Gossip then spreads the value to all nodes.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Raise(pub(crate) u64);
 

@@ -68,8 +68,8 @@ fn all_implementations_find_each_others_items() {
     let mut first = Program::Netbelt.start(&[]).unwrap();
     let mut writers = start_all(&Program::ALL, &[first.addr()]);
     let mut readers = start_all(&Program::ALL, &[first.addr()]);
-    // Store in parallel, because a writer may have to wait for queries to time out. For example, the `mainline` crate never responds to
-    // libtorrent and bittorrent-dht, whose transaction ids have only two bytes.
+    // Store in parallel, because a writer may have to wait for queries to time out. For example, libtorrent and bittorrent-dht use two-byte
+    // transaction ids, and the `mainline` crate never responds to such queries.
     let stored: Vec<_> = thread::scope(|scope| {
         let store =
             |(program, node): &mut (Program, Box<dyn Node>)| store(&format!("{program:?}"), &["salted"], &mut **node);

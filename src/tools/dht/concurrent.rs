@@ -9,15 +9,15 @@ use tokio::time::Instant;
 use crate::cli::Failure;
 
 /// Maximum number of chunks of a large value that are stored or fetched concurrently. Each chunk needs a search with up to eight responses
-/// in flight, and all of them must fit into the socket buffer.
+/// in flight. The responses of all these searches must fit into the socket buffer.
 const DHT_CHUNKS_AT_ONCE: usize = 64;
 /// Initial and minimum number of concurrent requests.
 const MIN_CONCURRENCY: usize = 2;
-/// If a request takes this long, fewer requests are run at once. Such a delay indicates a rate limit, so more requests would time out.
+/// A request that takes at least this long lowers the concurrency. The delay indicates a rate limit, so more requests would time out.
 const SLOW: Duration = Duration::from_secs(4);
 
-/// Runs `work` concurrently for all items, and returns the results in order. Stops at the first failure. The error then includes the number
-/// of finished items.
+/// Runs `work` concurrently for all items, and returns the results in order. If an item fails, stops and returns the number of finished
+/// items together with the error.
 pub(in crate::tools) async fn run_all<T, R, F>(
     all: Vec<T>,
     show_progress: bool,

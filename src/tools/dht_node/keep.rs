@@ -14,7 +14,7 @@ use crate::tools::dht::concurrent::run_all;
 use crate::tools::dht::node::NodeHandle;
 use crate::tools::dht::{files, large_value};
 
-/// How often `dht-node --keep` stores a value again. Nodes delete a value after two hours (BEP 44), so it survives one failed renewal.
+/// How often `dht-node --keep` stores a value again. Values expire after two hours (BEP 44), so one renewal may fail without harm.
 const DHT_RENEWAL: Duration = Duration::from_secs(45 * 60);
 /// Delay before `dht-node --keep` retries a value that it failed to store.
 const DHT_RENEWAL_RETRY: Duration = Duration::from_secs(60);
@@ -38,7 +38,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
         let mut state = node.bootstrap_state().subscribe();
         let _ = tokio::time::timeout(DHT_RENEWAL_RETRY, state.wait_for(|state| !state.known.is_empty())).await; // after a timeout, continue without other nodes
     }
-    // If the network has a newer version of a value, that version is appended to the file. This list holds those for which that failed.
+    // Newer versions from the network are appended to the file. `unsaved` holds the items that could not be appended.
     let mut unsaved = Vec::new();
     loop {
         let next_round = Instant::now() + DHT_RENEWAL;
@@ -74,7 +74,7 @@ pub(super) async fn renew(path: &Path, mut items: Vec<Item>, is_first: bool, nod
     }
 }
 
-/// Replaces `value` if the network has a newer version, and fetches its missing chunks. Returns the new items.
+/// Replaces `value` if the network has a newer version. Then fetches any chunks that `value` lacks. Returns all newly fetched items.
 async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     let mut new = Vec::new();
     if let Some(signed) = &value.head.signed {
@@ -104,7 +104,7 @@ async fn update(value: &mut Value, node: &NodeHandle) -> Vec<Item> {
     new
 }
 
-/// Stores the chunks of a value, and then the item that refers to them. Returns false if any of these items is stored on no node.
+/// Stores the chunks of a value, and then the item that refers to them. Returns true if each of these items is stored on at least one node.
 async fn store(value: &Value, node: &NodeHandle, reporter: &Reporter) -> bool {
     let put = |item: Item| {
         let (node, reporter) = (node.clone(), reporter.clone());

@@ -5,7 +5,8 @@ use serde_json::{Map, Value, json};
 use crate::kademlia::{Refusal, Stored};
 use crate::tools::counted;
 
-/// Returns, as JSON, how many nodes had each outcome. An outcome is `stored`, an error code, `missing` or `silent`.
+/// Returns a JSON object that counts the nodes by their outcome of a put. The keys are `stored`, the error code of a rejection, `missing`
+/// (the node confirmed the write but did not return the item) and `silent` (the node did not respond).
 pub(super) fn outcomes(stored: &Stored) -> Value {
     let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
     let all = [("stored".to_owned(), stored.copies)]

@@ -22,7 +22,7 @@ use crate::sim::kademlia::script::DhtScript;
 use crate::threads;
 
 const MAX_NODES_WITH_FAULTS: usize = 99;
-/// Upper limit of `--lookups`. A simulated attacker needs a separate UDP port for each lookup. More lookups would not change the results.
+/// Upper limit of `--lookups`, because a simulated attacker needs one UDP port per lookup. More lookups would give the same results.
 const MAX_LOOKUPS: usize = 50_000;
 /// Default number of nodes in a performance measurement.
 const DEFAULT_NODES: usize = 1000;

@@ -37,7 +37,7 @@ impl<'a> Results<'a> {
         if self.trace == Some(STDOUT) { Ok(()) } else { self.output.line(line) }
     }
 
-    /// Reports a problem that a script has revealed. With `--json`, it is printed to stdout, and otherwise as text to stderr.
+    /// Reports a problem that a script has revealed. With `--json`, prints `json` to stdout. Otherwise prints `text` to stderr.
     pub(super) fn finding(&self, json: &Value, text: impl FnOnce() -> String) -> Result<(), Failure> {
         if self.is_json() { self.line(&json.to_string()) } else { self.output.beside(self.quiet).line(&text()) }
     }

@@ -109,8 +109,8 @@ impl RecoveredNode {
     }
 }
 
-/// Updates the stored member list to `members`. With `--rule vote`, a changed list is an error once the node has taken part in the cluster,
-/// because the old and the new majority might not overlap.
+/// Replaces the stored member list with `members`. With `--rule vote`, fails if the list has changed and the node has already taken part in
+/// the cluster. A majority of the old members might not overlap with a majority of the new members.
 pub(super) fn check_members(
     dir: &mut DataDir,
     members: &BTreeMap<String, String>,
@@ -140,7 +140,7 @@ pub(super) fn check_members(
     )))
 }
 
-/// Returns true if the record contains writes. Fails if a write is from a newer netbelt version, so that this is detected at start-up.
+/// Returns true if `record` contains writes. Decodes each write, so that a write from a newer netbelt version fails at start-up.
 fn check_writes(record: &Record, dir: &Path) -> Result<bool, Failure> {
     let (Record::Append(entries) | Record::SnapshotTail(entries)) = record else { return Ok(false) };
     let mut has_writes = false;

@@ -133,7 +133,7 @@ fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Fai
             serde_json::from_str(&line).map_err(|error| bad(&error.to_string()))?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
-            // Keep the key's newest write, by term and offset. File order is unreliable: the shell sorts 10-5.jsonl before 9-3.jsonl.
+            // Keep each key's newest write, by term and offset. The files may be out of order: a shell sorts 10-5.jsonl before 9-3.jsonl.
             Some(key) if value.is_some() != deleted => {
                 if writes.get(&key).is_none_or(|known| known.position <= position) {
                     writes.insert(key, Write { position, value });

@@ -1,5 +1,5 @@
-//! Saves writes to a file before they are rolled back. The file I/O runs on a separate thread. The node truncates its replication log only
-//! after the file is durable.
+//! Before a node rolls back writes, this module saves them in a file. The node truncates its replication log only when that file is
+//! durable. The file I/O runs on a separate thread.
 
 use std::io;
 use std::sync::Arc;
@@ -28,8 +28,8 @@ pub(super) struct Saver {
 #[derive(Debug)]
 enum Task {
     Save(Arc<Rejected>),
-    /// The rollback has happened, so the file with the rolled-back writes must be kept permanently. Contains the position at which the log
-    /// was truncated, or `None` if a full copy of the leader's data replaced the log.
+    /// Keep the file of saved writes permanently, because the rollback has happened. The value is the position at which the log was
+    /// truncated. It is `None` if a full copy of the leader's data replaced the log.
     Keep(Option<Position>),
 }
 
@@ -57,7 +57,7 @@ impl Saver {
         let mut saved: Option<Arc<Saved>> = None;
         while let Some(event) = events.recv().await {
             let Some(mut task) = Task::of(event) else { continue };
-            // Retry until the task succeeds. If another task arrives meanwhile, the leader has changed, so switch to the new task.
+            // Retry until the task succeeds. A new task that arrives meanwhile replaces this one, because it means that the leader changed.
             while let Err(error) = self.attempt(&task, &mut saved).await {
                 self.report_error(&error);
                 tokio::select! {

@@ -169,8 +169,8 @@ fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
 }
 
-/// Waits until the devices in `peers` have the current files on their disks. If `peers` is empty, waits for all trusted peers. If
-/// `reachable` is true, ignores `peers` and waits for the peers that are connected.
+/// Waits until other devices have the current files on their disks. If `reachable` is true, waits for the connected peers. Otherwise waits
+/// for the devices in `peers`, or for all trusted peers if that list is empty.
 async fn wait(
     home: &Home,
     peers: &[DeviceId],
@@ -227,7 +227,7 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
         let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
-        // Files that cannot be synchronised make the command fail only when the wait ends. The wait continues while other files keep
+        // If some files cannot be synchronised, the command fails, but only at the end of the wait. That can take long if other files keep
         // changing, so print a warning early.
         if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()

@@ -214,7 +214,7 @@ async fn find(
     }
 }
 
-/// Saves a hint about why no peer has been found, for the timeout error. Also logs the hint if it has changed.
+/// Saves a possible reason why no peer has been found, so that the timeout error can show it. Logs the reason if it has changed.
 fn record_hint(hint: &Mutex<String>, what: &str) {
     let text = format!("; {what}");
     let mut hint = hint.lock().unwrap_or_else(PoisonError::into_inner);

@@ -30,7 +30,7 @@ impl RateLimiter {
         }
     }
 
-    /// Reserves a time slot for `bytes` after all earlier reservations, and returns its start.
+    /// Reserves a time slot for transferring `bytes`, and returns the start of the slot. The slot follows all earlier reservations.
     fn reserve(&self, now: Instant, bytes: usize, limit: usize) -> Instant {
         let mut next = self.next.lock().unwrap_or_else(PoisonError::into_inner);
         let mine = next.map_or(now, |next| next.max(now));

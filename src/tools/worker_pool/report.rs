@@ -32,7 +32,7 @@ const BAR_AFTER: Duration = Duration::from_millis(500);
 /// Interval between redraws of the progress bar.
 const BAR_TICK: Duration = Duration::from_millis(100);
 
-/// The summary lists at most this many jobs that were lost through a connection failure.
+/// Maximum number of lost jobs that the summary lists. A job is lost if its connection fails before its result arrives.
 const MAX_LISTED_LOST: usize = 1000;
 
 /// Prints the results of jobs as they arrive.
@@ -262,7 +262,7 @@ impl Printer {
         }
     }
 
-    /// Returns the part of the summary line that lists the jobs and remote hosts that were lost through connection failures.
+    /// Lists the jobs and the remote hosts that were lost through connection failures. The text is appended to the summary line.
     fn losses(&self) -> String {
         let mut text = String::new();
         if !self.lost.is_empty() {

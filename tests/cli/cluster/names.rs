@@ -88,7 +88,7 @@ fn node_advertises_reachable_address_when_bound_to_wildcard() {
         Server::start(net.on(number, &command))
     };
     let _first = start(1, &["--listen", "0.0.0.0:7001"]);
-    // A client on another host gets a usable leader address, although the leader has had no contact with a peer yet.
+    // The leader has had no contact with a peer yet. It must still report an address that a client on another host can use.
     retry_ctl(&net, 2, "10.99.0.1:7001", &["leader", "--json"], |leader| leader.contains(r#""addr":"10.99.0.1:7001""#));
     let second = start(2, &["--listen", "[::]:7001", "--join", "10.99.0.1:7001"]);
     second.process.out.event("joined");
@@ -128,9 +128,9 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
     let warning = third.process.err.line_with("n1:7001 cannot reach this node");
     assert!(warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"), "{warning}");
 
-    // `replica-node` and `bully-elect` must also warn that their peer cannot reach them, because isolated replicas all become leaders.
-    // Their peer address is a port on which nothing listens. If it were the port of the `raft-node`, that node would reject them, and they
-    // might exit before they log the warning.
+    // `replica-node` and `bully-elect` must also warn that their peer cannot reach them, because isolated replicas all become leaders. The
+    // test gives both tools a peer address on which nothing listens. With the address of the `raft-node`, they would be rejected, and might
+    // exit before they log the warning.
     let other_tools =
         [("replica", replica_node(), ("PEERS", "http://n1:7003")), ("2", bully_elect(), ("PEER_IDS", "1=n1:7003"))];
     for (name, mut command, (variable, peers)) in other_tools {

@@ -85,7 +85,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     replicas.partition(&[&[1, 2], &[0], &[0]]);
     replicas.put(0, "lost", "2");
     let second = replicas.leader_among(&[1, 2]);
-    replicas.put(second, "kept", "3"); // gives the new leader a write that node 0 lacks, or node 0 would become the leader again
+    replicas.put(second, "kept", "3"); // without this write, node 0 would become the leader again
     // A file in place of the `rejected` directory makes saving fail, as a full disk would.
     let rejected = replicas.data_dir(0).join("rejected");
     fs::write(&rejected, "in the way").unwrap();
@@ -98,7 +98,7 @@ fn rollback_waits_until_writes_are_saved_to_file() {
     assert!(health.text().contains("rolls back nothing"), "{health:?}");
     assert_eq!(replicas.get(0, "/key/lost").expect(200).json()["value"], 2);
     replicas.node(0).process.out.event("not_saved");
-    // Remove the obstacle and crash the node. After the restart, it must still save the write `lost` to a file and roll it back.
+    // Make saving possible again, and crash the node. After the restart, it must save the write of key `lost` and then roll it back.
     fs::remove_file(&rejected).unwrap();
     replicas.kill(0);
     replicas.start(0);
@@ -115,14 +115,14 @@ fn rollback_waits_until_writes_are_saved_to_file() {
 #[test]
 fn partitioned_leader_rejects_writes_after_lag_timeout() {
     let lag = Duration::from_millis(400);
-    // On a busy machine, the leader may stop too late in any one attempt, so repeat the measurement until it passes.
+    // A busy machine can delay the moment at which the leader stops acknowledging writes, so repeat the measurement until it passes.
     eventually("a leader that stops in time", || {
         let last = time_until_last_acknowledged_write();
         if last <= 2 * lag { Ok(()) } else { Err(format!("acknowledged {last:?} after the cut")) }
     });
 }
 
-/// Partitions a leader whose `--lag-timeout` is 400 ms. Returns how long after the partition the last acknowledged write was sent.
+/// Partitions a leader with `--lag-timeout 400ms`. Returns the time from the partition until the last successful write was sent.
 fn time_until_last_acknowledged_write() -> Duration {
     let flags = ["--rule", "vote", "--cut", "--min-replicas", "1", "--lag-timeout", "400ms"];
     let replicas = Replicas::of_three(&flags);

@@ -36,7 +36,7 @@ impl Replicas {
             replicas.leader();
             return replicas;
         }
-        // On a busy machine, another node may time out and become the leader before node-1 contacts it.
+        // On a busy machine, another node may time out before node-1 contacts it, and become the leader. In that case, promote node-1.
         eventually("node-1 as the leader", || {
             if replicas.leader() == 0 {
                 return Ok(());

@@ -125,7 +125,7 @@ fn placeholders_select_parts_of_path() {
 
 #[test]
 fn number_in_braces_stays_literal_if_job_has_one_input() {
-    // `{3}` looks like a placeholder, but users' existing commands may contain it in a regular expression. They must keep working.
+    // `{3}` looks like a placeholder, but it is also valid in a regular expression. Existing commands that use it must keep working.
     let dir = tempfile::tempdir().unwrap();
     fs::write(dir.path().join("a"), "no 12 but 345\n").unwrap();
     let grep = ["grep", "-oE", "[0-9]{3}"];

@@ -37,7 +37,7 @@ pub enum ConfigError {
     /// The heartbeat interval is zero, so the peers would consider this node dead.
     #[error("the heartbeat must be longer than zero, such as 500ms")]
     NoHeartbeat,
-    /// The timeout is too short for a partitioned leader to stop its child process before another node becomes the leader.
+    /// The timeout is too short. A partitioned leader could still be stopping its child process when another node becomes the leader.
     #[error(
         "the heartbeat ({heartbeat:?}) and the grace ({grace:?}) together must be shorter than the timeout ({timeout:?}): raise \
          --timeout, or lower --heartbeat or --grace"

@@ -1,5 +1,5 @@
-//! Checks of the invariants. `check_local` runs after every step, also in release builds. The simulator and the model checker use the
-//! checks of a whole cluster.
+//! Invariants of the bully election. `check_local` checks one node after every step, even in release builds. The other functions check a
+//! whole cluster, and are used by the simulator and the model checker.
 
 use super::message::{Promise, RoleName};
 use super::state::{Bully, Role};

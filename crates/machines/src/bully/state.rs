@@ -24,12 +24,12 @@ pub struct Bully {
     /// Peers that have not reported their term yet. In quorum mode, a node that starts with an empty disk may have lost its votes, so it
     /// must learn the term of every peer before it votes. In all other cases, this set is empty.
     pub(super) awaited_peers: BTreeSet<Id>,
-    /// The node starts no election before this time, because it has just started or resigned.
+    /// Earliest time at which this node may start an election. The node waits for a while after it has started or resigned.
     pub(super) no_election_until: Time,
     /// Time when this node last started or retried an election.
     pub(super) last_election: Option<Time>,
-    /// Time when this node last gave up the leadership to a higher-ranked node, and the backoff before it may do so again (quorum mode
-    /// only). Cleared when this node follows another leader.
+    /// The time at which this node last stepped down for a higher-ranked node, and how long it must wait before it does so again. Used only
+    /// in quorum mode. Cleared when this node follows another leader.
     pub(super) yield_backoff: Option<(Time, Duration)>,
     pub(super) counters: Counters,
 }
@@ -45,9 +45,9 @@ pub(super) struct Peer {
 pub(super) enum Role {
     /// Follows `leader`, or waits for a leader. If the timeout expires, the node starts an election and reports `reason`.
     Follower { leader: Option<(Id, Term)>, reason: Reason },
-    /// Has sent `Election`. `pending` holds the higher-ranked peers that have not responded. `grants` holds the pre-votes received.
+    /// The node has sent `Election`. `pending` lists the higher-ranked peers yet to respond. `grants` lists the pre-votes received.
     Candidate { reason: Reason, pending: BTreeSet<Id>, grants: BTreeSet<Id> },
-    /// Has sent vote requests. `votes` maps each voter to the send time of the request.
+    /// The node has sent vote requests. `votes` holds the votes received, each with the time at which that vote was requested.
     AwaitingVotes { reason: Reason, votes: BTreeMap<Id, Time> },
     /// Is the leader. In quorum mode, `acks` holds the send time of the newest message that each follower has acknowledged.
     Leader { term: Term, reason: Reason, acks: BTreeMap<Id, Time> },
@@ -91,8 +91,8 @@ impl Bully {
         })
     }
 
-    /// Tells the node that its data directory is empty, which means that earlier votes may be lost. The node does not vote until it has
-    /// learnt the term of every peer. Afterwards it votes only in higher terms.
+    /// Marks the node as having an empty data directory, so it may have lost earlier votes. The node does not vote until it has learnt the
+    /// term of every peer. Afterwards it votes only in terms higher than those.
     #[must_use]
     pub fn without_memory(mut self) -> Self {
         if self.config.quorum && self.vote.is_none() {
@@ -142,7 +142,7 @@ impl Bully {
         }
     }
 
-    /// Returns each peer, with true if a message from that peer arrived within the timeout.
+    /// Returns the id of each peer, and whether the peer is alive. A peer is alive if a message from it arrived within the timeout.
     pub fn peers(&self) -> impl Iterator<Item = (Id, bool)> {
         self.peers.iter().map(|(id, peer)| (*id, peer.is_alive))
     }
@@ -169,7 +169,7 @@ impl Bully {
         Some(sent + self.config.lease())
     }
 
-    /// Returns true if this node and `peers` other nodes form a majority.
+    /// Returns true if the given number of peers, together with this node, form a majority.
     pub(super) fn is_majority(&self, peers: usize) -> bool {
         peers + 1 >= majority(self.peers.len() + 1)
     }

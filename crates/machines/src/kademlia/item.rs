@@ -68,7 +68,7 @@ pub fn mutable_target(key: &[u8; 32], salt: &[u8]) -> Id {
     Id(Sha1::new().chain_update(key).chain_update(salt).finalize().into())
 }
 
-/// Returns the bytes to sign: salt, sequence number and value as encoded in a query, without the enclosing dictionary.
+/// Returns the bytes to sign. These are the bencoded dictionary entries `salt`, `seq` and `v`, without the dictionary's delimiters.
 fn signed_bytes(salt: &[u8], seq: i64, value: &[u8]) -> BytesMut {
     let mut out = BytesMut::with_capacity(salt.len() + value.len() + 40);
     if !salt.is_empty() {

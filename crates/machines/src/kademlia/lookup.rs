@@ -28,7 +28,7 @@ pub(super) struct Lookup {
     target: Id,
     /// The candidates, closest first. One id may appear at several addresses, so that a wrong address cannot hide the real node.
     by_distance: BTreeMap<CandidateKey, Candidate>,
-    /// Maps each bootstrap address to the state of its query and to its node id. The id is unknown until a response lists the address.
+    /// The query state and the node id of each bootstrap address. The id is `None` until the address appears in a response's node list.
     bootstrap_addrs: BTreeMap<Endpoint, (State, Option<Id>)>,
     /// Number of pending queries that have not timed out.
     in_flight: usize,
@@ -37,8 +37,8 @@ pub(super) struct Lookup {
     max_in_flight: usize,
     /// Number of closest nodes that must respond.
     width: usize,
-    /// Nodes closer to the target than this distance ([`Distance::high`]) may be attackers, so the lookup also queries more distant nodes.
-    /// It is 0 unless an attack is suspected.
+    /// Radius around the target ([`Distance::high`]) within which nodes may be attackers. The lookup therefore also queries nodes outside
+    /// this radius. The radius is 0 unless an attack is suspected.
     crowd_radius: u64,
     is_radius_taken: bool,
     probes: Probes,
@@ -87,7 +87,7 @@ pub(super) enum NodeListState {
 enum Probes {
     Off,
     NotStarted,
-    /// The lookup is querying id ranges. Each range has the width `size` ([`Distance::high`]). Range number `next` is queried next.
+    /// The lookup is querying one id range after another. `size` is their width ([`Distance::high`]), and `next` numbers the next range.
     Started {
         size: u64,
         next: u64,
@@ -112,7 +112,7 @@ pub(super) enum QueryKind {
     Fallback,
     /// A second copy of the main query, sent to a slow node near the target. The lookup does not count this copy as in flight.
     Repeat,
-    /// Requests the nodes near this id from a node that has already responded.
+    /// A follow-up query to a node that has already responded. It requests the nodes near the given id.
     Nodes(Id),
 }
 
@@ -120,7 +120,7 @@ pub(super) enum QueryKind {
 pub(super) struct LookupResponse<'a> {
     pub(super) from: Contact,
     pub(super) nodes: &'a [Contact],
-    /// True if the responding node returned a write token and so accepts data. Always true if the search does not need such nodes.
+    /// True if the responding node accepts data, which it shows by returning a write token. Always true if the search needs no token.
     pub(super) stores: bool,
     pub(super) list: NodeListState,
 }
@@ -213,7 +213,7 @@ impl Lookup {
         candidates.map_while(choose).flatten()
     }
 
-    /// Returns true if fewer than `width` candidates are left that may store data.
+    /// Returns true if the lookup has fewer than `width` usable candidates. A candidate is unusable if it timed out or stores no data.
     fn is_short_of(&self, width: usize) -> bool {
         self.window(width).filter(|candidate| candidate.may_store()).count() < width
     }
@@ -252,15 +252,15 @@ impl Lookup {
         })
     }
 
-    /// Returns a node to retry, if no query is in flight and too few nodes have responded. Each node is retried only once.
+    /// Returns a timed-out node to query again, if no query is in flight and too few nodes have responded. Each node gets one retry.
     fn retry_candidate(&self) -> Option<&Candidate> {
         let timed_out =
             self.by_distance.values().find(|candidate| candidate.state == State::TimedOut { is_retry: false });
         timed_out.filter(|_| self.in_flight == 0 && self.is_short_of(K))
     }
 
-    /// Once all closest nodes have responded, the lookup may need more nodes: a node list was truncated, or too few nodes store data.
-    /// Returns the next query for such nodes, and the value that the caller must assign to `self.probes`.
+    /// Returns a follow-up query for more nodes, and the value that the caller must assign to `self.probes`. Such a query is needed if all
+    /// closest nodes have responded, but a node list was truncated or too few of the nodes store data.
     fn query_for_nodes(&self) -> Option<(LookupQuery, Probes)> {
         if self.waits_for_nodes || matches!(self.probes, Probes::Off) || self.has_pending_candidates() {
             return None;
@@ -382,7 +382,7 @@ impl Lookup {
             .map(|(node, _)| node.at)
     }
 
-    /// Returns the distance of the eighth-closest node that responded. Only the first call after the lookup has finished returns a value.
+    /// Returns the distance from the target to the eighth-closest responder. Returns it only once, after the lookup has finished.
     pub(super) fn take_radius(&mut self) -> Option<Distance> {
         if self.is_radius_taken || !self.is_done() {
             return None;
@@ -391,12 +391,12 @@ impl Lookup {
         self.responders(K).nth(K - 1).map(|(contact, _)| contact.id.distance(self.target))
     }
 
-    /// Treats nodes closer to the target than `crowd` as possible attackers, so that the lookup also queries more distant nodes.
+    /// Sets the radius around the target within which nodes may be attackers. The lookup then also queries nodes outside this radius.
     pub(super) fn set_crowd_radius(&mut self, crowd: u64) {
         self.crowd_radius = crowd;
     }
 
-    /// Returns the closest `width` nodes that responded, each with its hop count. Possible attackers come in addition (see `window`).
+    /// Returns the `width` closest responders with their hop counts. Possible attackers are included but not counted (see `window`).
     pub(super) fn responders(&self, width: usize) -> impl Iterator<Item = (Contact, u32)> {
         self.window(width).filter(|node| node.list().is_some()).map(|node| (node.contact, node.depth))
     }
@@ -415,7 +415,7 @@ impl Candidate {
         !matches!(self.state, State::Responded { stores: false, .. })
     }
 
-    /// Returns whether the node sent a complete node list, or `None` if it has not responded.
+    /// Returns the state of the node list in this node's response, or `None` if the node has not responded.
     const fn list(&self) -> Option<NodeListState> {
         if let State::Responded { list, .. } = self.state { Some(list) } else { None }
     }

@@ -12,11 +12,11 @@ use super::token::Tokens;
 use super::votes::Votes;
 use crate::protocol::Time;
 
-/// Threshold for suspecting a Sybil attack. A lookup measures the distance from its target to the eighth-closest node, and suspects an
-/// attack if that distance is below the usual distance divided by this value. False alarms occur once in 1,000 lookups.
+/// A lookup suspects a Sybil attack if the eighth-closest node is this many times closer to the target than usual. False alarms occur once
+/// in 1,000 lookups.
 const CROWDING_THRESHOLD: u64 = 4;
-/// During a suspected Sybil attack, a lookup distrusts all nodes within a radius around the target. The radius is the usual distance to the
-/// eighth-closest node, divided by this value. Only half of all targets have an honest node within that radius.
+/// During a suspected Sybil attack, a lookup distrusts all nodes within a radius around the target. To get the radius, divide the usual
+/// distance of the eighth-closest node by this value. Only half of all targets have an honest node within that radius.
 const CROWD_RADIUS_DIVISOR: u64 = 16;
 
 #[derive(Debug)]

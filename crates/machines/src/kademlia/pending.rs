@@ -30,7 +30,7 @@ pub(super) enum Purpose {
     Search { search: SearchId, next: LookupQuery, wants_both: bool },
     /// A query of a store request. `place` is the index of the queried node in the request. `is_retry` is true for the second attempt.
     Store { store: RequestId, place: usize, step: Step, is_retry: bool },
-    /// The `get` or the `put` with which this node copies a stored item to another node.
+    /// A query that copies a stored item to another node. A `get` checks whether that node lacks the item, and a `put` sends it.
     Offer { target: Id, is_put: bool, is_retry: bool },
     /// Checks whether a node is alive.
     Ping,
@@ -71,7 +71,7 @@ pub(super) fn free_if_empty<K, V>(map: &mut BTreeMap<K, V>) {
 pub(super) struct Unresponsive(BTreeMap<Endpoint, (Time, u8)>);
 
 impl Unresponsive {
-    /// How long searches skip an unresponsive address, even if other nodes list it.
+    /// How long searches skip an unresponsive address. The address is skipped even if it appears in the responses of other nodes.
     const SKIP_DURATION: Duration = Duration::from_secs(60);
     /// Searches skip an address after this many consecutive timeouts. A single timeout may just be a lost datagram.
     const MIN_TIMEOUTS: u8 = 2;

@@ -3,8 +3,8 @@
 //! A node is added only after it has responded to a query. Any other address, from a node list or from an incoming query, may be forged.
 //!
 //! The table is Kademlia's tree of k-buckets. As in libtorrent, the root has one bucket for each 5-bit id prefix (§4.2 of the paper).
-//! Further buckets hold the ids that share longer prefixes with this node's id. With eight nodes in each of 32 buckets, the first query of
-//! a lookup reaches the 1/256 of the id space that contains the target. The queried node knows all its neighbours (as §2.4 of the paper
+//! Further buckets hold the ids that share longer prefixes with this node's id. The 32 root buckets hold 256 nodes, so the first query of a
+//! lookup reaches a node in the same 1/256 of the id space as the target. That node knows all its neighbours (as §2.4 of the paper
 //! requires), so the second query can reach the closest node.
 
 use std::ops::Range;
@@ -21,19 +21,19 @@ use crate::protocol::Time;
 
 /// Kademlia's k: the size of a bucket and the number of copies of an item. Mainline uses 8 (BEP 5).
 pub(super) const K: usize = 8;
-/// Length of the id prefix that selects a bucket at the root of the tree.
+/// The top level of the routing table has one bucket for each id prefix of this many bits.
 const PREFIX_BITS: u32 = 5;
-/// Number of closest nodes that the table keeps even if their buckets exceed `K`.
+/// The table always keeps this many of the nodes closest to this node's id, even if their buckets then hold more than `K` nodes.
 const NEAR_NODES: usize = 64;
 /// Typical table size in a large network: one bucket per id prefix, about three buckets for longer prefixes, and the nearest nodes.
 const TYPICAL_SIZE: usize = ((1 << PREFIX_BITS) - 1 + 3) * K + NEAR_NODES;
-/// A node is pinged after this time without contact. A bucket with free space is refreshed at the same interval (BEP 5).
+/// Time without contact after which a node is pinged. Also the interval for refreshing a bucket that has free space (BEP 5).
 const REFRESH_INTERVAL: Duration = Duration::from_secs(15 * 60);
 /// A node is removed after this many consecutive timeouts.
 const MAX_TIMEOUTS: u8 = 2;
 
 /// Maximum number of nodes per public IP address while the table has fewer than `NEAR_NODES` nodes. The limit is high because a small
-/// network may run on only a few computers. A larger table allows one node per address, so that a single attacker cannot fill it.
+/// network may run on only a few computers. Once the table is larger, the limit drops to one, so that one attacker cannot fill the table.
 const MAX_PER_ADDRESS: usize = 2 * K;
 
 /// Unit of the stored round-trip times. With this unit, times up to 2 s fit into one byte, which keeps a table entry at 44 bytes.
@@ -158,19 +158,19 @@ impl Table {
         self.buckets[index..].iter_mut().for_each(|bucket| bucket.end -= 1);
     }
 
-    /// Returns true if this unknown node could enter the table or the replacement cache after responding to a ping.
+    /// Returns true if the table or its replacement cache could accept `contact` as a new node, should `contact` respond to a ping.
     pub(super) fn has_room_for(&self, contact: Contact) -> bool {
         let index = self.bucket_index(contact.id);
         let has_room = || self.bucket(index).len() < self.capacity(index) || self.find_replacement(index).is_none();
         contact.id != self.own && has_room() && !self.clashes(contact)
     }
 
-    /// Returns the position in `replacements` of the replacement node for this bucket.
+    /// Returns the position in `replacements` of the node that waits for a free place in bucket `index`.
     fn find_replacement(&self, index: usize) -> Option<usize> {
         self.replacements.iter().position(|spare| self.bucket_index(spare.id) == index)
     }
 
-    /// Returns true if the table already has this id, or too many other nodes at this public address.
+    /// Returns true if the table already has the id of `contact`, or has too many other nodes at the public address of `contact`.
     fn clashes(&self, contact: Contact) -> bool {
         let limit = if self.len() < NEAR_NODES { MAX_PER_ADDRESS } else { 1 };
         self.bucket(self.bucket_index(contact.id)).iter().any(|node| node.contact.id == contact.id)
@@ -227,7 +227,7 @@ impl Table {
         self.replacements.push(contact);
     }
 
-    /// Records a query from a node. Returns true if the node needs no ping, because it is in the table and has not timed out.
+    /// Records a query from `contact`. Returns true if `contact` is in the table and has not timed out, in which case it needs no ping.
     pub(super) fn on_query(&mut self, now: Time, contact: Contact) -> bool {
         let node = self.find(contact).map(|at| &mut self.nodes[at]).filter(|node| node.timeouts == 0);
         node.map(|node| node.last_contact = seconds(now)).is_some()
@@ -294,8 +294,8 @@ impl Table {
         let (own, index, end) = (prefix(self.own), self.bucket_index(target), self.buckets.len());
         (0..1 << PREFIX_BITS).flat_map(move |step| {
             let root = prefix(target) ^ step;
-            // `nearer` is the range of buckets whose nodes are nearer to this node than the target is. All these nodes are about equally
-            // far from the target, so their buckets are returned as one group.
+            // `nearer` is the range of buckets whose nodes share a longer id prefix with this node than `target` does. All nodes in those
+            // buckets are about equally far from `target`, so the buckets are returned as one group.
             let (first, nearer, farther) = match root == own {
                 false => (root, 0..0, 0..0),
                 true if step == 0 => (index, index + 1..end.max(index + 1), 1 << PREFIX_BITS..index),
@@ -305,8 +305,8 @@ impl Table {
         })
     }
 
-    /// Estimates the usual distance between an id and its eighth-closest node, or returns `None` in a small network. The estimate uses the
-    /// neighbours of this node, because the table holds all of them.
+    /// Estimates the usual distance between an id and its eighth-closest node. Returns `None` in a small network. The estimate is based on
+    /// this node's own id, because the table holds all nodes near that id.
     pub(super) fn usual_radius(&self) -> Option<u64> {
         let around = self.closest(self.own, 2 * K);
         let farthest = around.last().filter(|_| around.len() == 2 * K && self.len() > NEAR_NODES)?;
@@ -353,7 +353,7 @@ impl Table {
         Some(id)
     }
 
-    /// Marks the bucket that covers `around` as due for a refresh. Called if a refresh found new nodes, because there may be more.
+    /// Marks the bucket of the id `around` as due for a refresh. Called when a refresh has found new nodes, because more may exist.
     pub(super) fn schedule_refresh(&mut self, around: Id) {
         let index = self.bucket_index(around);
         if let Some(bucket) = self.buckets.get_mut(index) {
@@ -394,7 +394,7 @@ mod tests {
         Contact { id, at: Endpoint::new(std::net::Ipv4Addr::from_bits(10 << 24 | host).into(), 1) }
     }
 
-    /// Returns a table to which `count` random nodes have responded, and the list of these nodes.
+    /// Fills a table by recording responses from `count` random nodes. Returns the table, those nodes and the random number generator.
     fn filled_table(count: u32) -> (Table, Vec<Contact>, ChaCha8Rng) {
         let mut rng = ChaCha8Rng::seed_from_u64(7);
         let mut table = Table::new(random_contact(&mut rng, 0).id);

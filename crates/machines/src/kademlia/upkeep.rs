@@ -48,8 +48,8 @@ impl Kademlia {
             if self.bootstrap_addrs.iter().all(|at| at.family() != family) {
                 continue;
             }
-            // Running searches can use the new addresses too. Normally only the search that joins the network gets them. If the routing
-            // table is empty, all searches get them.
+            // Add the new addresses to the running search that joins the network. If the routing table is empty, add them to all running
+            // searches.
             let is_alone = self.networks[&family].table.len() == 0;
             let running = self.searches.keys().copied().filter(|id| is_alone || matches!(id, SearchId::Join(..)));
             for id in running.collect::<Vec<_>>() {
@@ -150,7 +150,7 @@ impl Kademlia {
         }
     }
 
-    /// Handles a response while an item is being copied to another node. Sends the item if that node lacks it.
+    /// Handles the response of a node to which this node is copying an item. Sends the item if the response shows that it is missing.
     pub(super) fn on_offer_response(
         &mut self,
         now: Time,

@@ -55,7 +55,7 @@ pub const FORMAT: u8 = 2;
 /// The older snapshot format, which does not record the names of evicted clients.
 const WITHOUT_FORGOTTEN: u8 = 1;
 
-/// Maximum number of evicted client names in a snapshot: all full batches, plus one batch that is still being filled.
+/// Maximum number of evicted client names in a snapshot. The names are kept in batches, and the newest batch is never quite full.
 const MAX_FORGOTTEN: usize = FORGOTTEN_GENERATION * (FORGOTTEN_GENERATIONS + 1) - 1;
 
 /// Size of the snapshot header in format 1. Format 2 adds more fields.
@@ -98,7 +98,7 @@ impl From<TryGetError> for SnapshotError {
     }
 }
 
-/// Decodes a snapshot chunk by chunk. Keeps the client sessions, and passes each key-value pair to a callback.
+/// A decoder that reads a snapshot chunk by chunk. It collects the client sessions, but passes each key-value pair to a callback.
 #[derive(Debug, Default)]
 pub struct Reader {
     header: Option<Header>,
@@ -315,7 +315,7 @@ fn take_option(from: &mut Bytes) -> Result<Option<u64>, SnapshotError> {
     }
 }
 
-/// Copies the next `len` bytes, so that one key does not keep the buffer of a whole chunk alive.
+/// Returns a copy of the next `len` bytes. Without the copy, one stored key would keep the buffer of a whole chunk alive.
 fn take_copy(from: &mut Bytes, len: usize) -> Result<Bytes, TryGetError> {
     Ok(Bytes::copy_from_slice(&take(from, len)?))
 }

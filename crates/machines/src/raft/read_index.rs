@@ -34,8 +34,8 @@ impl Raft {
         }
     }
 
-    /// Starts a round of heartbeats that confirms the leadership for all pending reads. Returns false if no reads are pending, or if this
-    /// leader has not committed an entry in its term yet. Until it has, its commit index may be out of date (Raft §8).
+    /// Starts one round of heartbeats for all pending reads, to confirm the leadership. Returns false if no reads are pending. Also returns
+    /// false until this leader has committed an entry in its term, because its commit index may be stale before then (Raft §8).
     pub(super) fn open_read_round(&mut self) -> bool {
         let Role::Leader(leader) = &mut self.role else { return false };
         let reads = &mut leader.reads;

@@ -17,7 +17,8 @@ use crate::raft::{RoleName, Term};
 const READY_REPORT_INTERVAL: u64 = 256;
 
 impl RaftKv {
-    /// Returns true if a follower should report that it supports the cluster upgrade. It does so for each new leader, and periodically.
+    /// Returns true if applying the entry at `index` should make a follower report its support for the cluster upgrade. This is the case
+    /// for the no-op entry of each new leader, and at regular intervals in the log.
     pub(super) const fn should_report_ready(index: u64, is_noop: bool) -> bool {
         is_noop || index.is_multiple_of(READY_REPORT_INTERVAL)
     }

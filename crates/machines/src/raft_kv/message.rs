@@ -82,7 +82,7 @@ pub enum Answer {
     Version(u64),
     /// The request succeeded and has no result value.
     Done,
-    /// A view (a frozen image of the store) was opened. The node closes it if no chunk is requested for `BACKUP_IDLE_TIMEOUT` (30 s).
+    /// A view (a frozen image of the store) was opened. The view closes after `BACKUP_IDLE_TIMEOUT` (30 s) without a chunk request.
     View(OpenedView),
     /// The next chunk of a view. `None` means that all chunks have been read and the view is closed.
     Chunk(Option<Bytes>),
@@ -146,8 +146,8 @@ pub enum RequestError {
 }
 
 impl RequestError {
-    /// A response normally waits until the pending disk writes have finished. Returns true if this error is reported immediately instead,
-    /// because a slow disk may have caused it.
+    /// Returns true if this error is reported without waiting for pending disk writes, because a slow disk may have caused the error. All
+    /// other responses wait until those writes have finished.
     pub(super) const fn is_independent_of_disk(self) -> bool {
         match self {
             Self::NoLeader | Self::TooLate | Self::OutcomeUnknown | Self::Overloaded => true,
@@ -165,8 +165,8 @@ pub enum Event {
     /// this term.
     SnapshotRefused { from: NodeId, why: SnapshotError },
     Changed {
-        /// Version of the latest change to the store. The application may send clients all changes up to this version, which it reads with
-        /// [`RaftKv::changes`](super::RaftKv::changes).
+        /// Version of the latest change to the store. The application may read all changes up to this version with
+        /// [`RaftKv::changes`](super::RaftKv::changes), and send them to clients.
         through: u64,
     },
     /// The role, the term or the known leader changed.
@@ -209,7 +209,7 @@ pub enum Message {
         /// An encoded [`SessionRequest`](crate::kv::SessionRequest), which the receiver must validate.
         request: Bytes,
     },
-    /// A follower forwards an [`Ask::Administer`] request to the leader of `term`.
+    /// An [`Ask::Administer`] request that a follower forwards to the leader of `term`.
     Administer {
         /// Request id, chosen by the follower.
         id: RequestId,

@@ -32,7 +32,7 @@ pub(super) struct Snapshots {
     pub(super) incoming: Option<Incoming>,
     /// The last term in which this node rejected a snapshot from the leader.
     pub(super) rejected_term: Option<Term>,
-    /// The open backups, each with the time at which it expires unless its client reads again.
+    /// Expiry time of each backup in progress. Each read by the backup's client postpones the expiry.
     pub(super) backups: BTreeMap<ViewId, Time>,
 }
 
@@ -48,7 +48,7 @@ pub(super) struct OwnSnapshot {
 #[derive(Debug)]
 pub(super) struct Install {
     pub(super) view: ViewId,
-    /// Number of the next chunk to send. `data` holds that chunk, which is read ahead to detect the end of the snapshot.
+    /// Number of the next chunk to send. That chunk is read into `data` in advance, to detect the end of the snapshot.
     pub(super) number: u64,
     pub(super) data: Option<Bytes>,
 }
@@ -89,7 +89,7 @@ impl Snapshots {
         }
     }
 
-    /// Counts `size` more bytes of applied commands. The next snapshot starts when this count reaches a threshold.
+    /// Adds `size` to the number of applied bytes. The next snapshot starts when that number reaches a threshold.
     pub(super) const fn count_applied(&mut self, size: usize) {
         self.applied_bytes += size as u64;
     }

@@ -18,7 +18,7 @@ pub struct Log {
     histories: Vec<(Epoch, Offset)>,
     /// Size of the log up to its last entry, including compacted entries.
     bytes: u64,
-    /// Each entry in `entries` that changes the set of in-sync replicas, as its offset and the new set.
+    /// The changes to the set of in-sync replicas that `entries` contains. Each change is the offset of its entry and the new set.
     in_sync: VecDeque<(Offset, BTreeSet<NodeId>)>,
 }
 
@@ -42,8 +42,8 @@ impl Log {
         self.entries.back().map_or(self.base.at, |entry| entry.position)
     }
 
-    /// Returns the position of the last client write. The kind of a compacted entry is unknown, so every compacted entry counts as a write,
-    /// except the first entry that each leader appended.
+    /// Returns the position of the last client write. The log does not know which compacted entries were writes. It assumes that all of
+    /// them were, except the first entry of each leader.
     pub fn last_write(&self) -> Position {
         let writes = |entry: &&Entry| matches!(entry.payload, Payload::Write(_));
         if let Some(entry) = self.entries.iter().rev().find(writes) {
@@ -97,7 +97,8 @@ impl Log {
         self.position(position.offset) == Some(position)
     }
 
-    /// Returns true if the entry at `position` is in this log, or was compacted and belongs to an epoch that the log still records.
+    /// Returns true if this log has the entry at `position`, or had it before compaction. For a compacted entry, this works only while the
+    /// log still records the entry's epoch.
     pub fn had(&self, position: Position) -> bool {
         if position.offset >= self.base.at.offset {
             return self.contains(position);
@@ -230,7 +231,7 @@ impl Log {
         true
     }
 
-    /// Like `replay`, but skips entries that are already compacted. Used while recovery reads a snapshot.
+    /// Like `replay`, but skips entries that are already compacted. Recovery calls this while it reads a snapshot from disk.
     pub(super) fn replay_after_base(&mut self, entries: &[Entry]) -> bool {
         let known = entries.iter().take_while(|entry| entry.position.offset <= self.base.at.offset).count();
         self.replay(&entries[known..])

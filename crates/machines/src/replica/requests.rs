@@ -142,7 +142,7 @@ impl Replica {
         Answer::Value { value, version, role: self.role(), offset: self.applied, lag: self.lag(now) }
     }
 
-    /// Responds to each pending read whose required log offset has been applied.
+    /// Responds to the pending reads that are ready. A read is ready once the log is applied up to the offset that the read waits for.
     pub(super) fn serve_reads(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut ready = Vec::new();
         for (id, pending) in &self.requests {
@@ -250,7 +250,7 @@ impl Replica {
                 self.send(leader, Body::HandOver, out);
             }
             (_, None) => {
-                // With voting, the promotion cannot lose entries, because a majority must confirm that this node's log is up to date.
+                // With `--rule vote`, a promotion loses no entries, because a majority must confirm that this node's log is up to date.
                 let is_certain = self.config.rule == Rule::Vote;
                 self.add_pending(now, id, Work::Promote { may_lose: 0, is_certain }, deadline, out);
                 match self.config.rule {
@@ -259,7 +259,7 @@ impl Replica {
                     Rule::Lowest | Rule::Highest if self.may_start_election() && self.has_waited_for_peers(now) => {
                         self.become_leader(now, Reason::Promoted, out);
                     }
-                    // Do not become the leader before the election timeout, so that the live peers can first report their log ends.
+                    // Do not become the leader yet. The live peers get one election timeout to report the last entries of their logs.
                     Rule::Lowest | Rule::Highest => {}
                 }
             }

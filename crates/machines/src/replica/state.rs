@@ -29,7 +29,7 @@ impl Replica {
         self.serve_reads(now, out);
     }
 
-    /// Applies the committed entries after a restart, when no request is pending.
+    /// Applies the committed entries after a restart. No request is pending at that time, so no responses are sent.
     pub(super) fn apply_after_restart(&mut self) {
         while self.applied < self.commit {
             let offset = self.applied.next();

@@ -78,7 +78,7 @@ impl Replica {
         }
     }
 
-    /// Allows voting again after a data loss ([`Replica::without_memory`]), once this node has caught up with every peer.
+    /// A node that has lost its data must not vote ([`Replica::without_memory`]). Lifts this ban once it has caught up with every peer.
     fn finish_rejoin(&mut self, out: &mut Effects<Self>) {
         let own = self.log.last().reach();
         let has_all = |peer: &Peer| peer.last_contact.is_some() && peer.last.reach() <= own;
@@ -88,8 +88,8 @@ impl Replica {
         }
     }
 
-    /// Returns true if `peer` is a member of the cluster. Some members may be configured by address only, so their names are unknown until
-    /// they connect. While such a member remains, an unknown `peer` is recorded as that member.
+    /// Returns true if `peer` is a member of the cluster. If a member is configured by address only, its name is unknown until it connects.
+    /// So if any member still lacks a name, an unknown `peer` is assumed to be that member, and its name is recorded.
     pub(super) fn introduce(&mut self, peer: NodeId) -> bool {
         if self.peers.contains_key(&peer) {
             return true;
@@ -102,8 +102,8 @@ impl Replica {
         true
     }
 
-    /// Reduces the number of peers with unknown names by one, because a configured address turned out to belong to a node that is already
-    /// counted. This may lower the majority, which is safe because the removed peer was never a separate node.
+    /// Removes one peer that is known only by its address, because that address belongs to a node that is already counted. A majority may
+    /// then need fewer nodes. This is safe, because the removed peer was never a separate node.
     fn forget_unnamed(&mut self) {
         if self.unnamed > 0 && self.config.unnamed > 0 {
             self.unnamed -= 1;

@@ -108,8 +108,8 @@ pub struct Faults {
     pub duplication: u32,
     /// Range of message delays. Different delays reorder messages.
     pub delay: RangeInclusive<Duration>,
-    /// Probability per tick of a partition. A partition blocks a link in one direction, blocks a link in both, or isolates a node, with
-    /// equal probability.
+    /// Probability per tick of a partition. Three kinds are equally likely: a link is blocked in one direction, a link is blocked in both
+    /// directions, or a node is isolated.
     pub cut: u32,
     /// Duration of a partition.
     pub cut_for: RangeInclusive<Duration>,

@@ -265,7 +265,7 @@ impl<P: Observable> World<P> {
         self.peers.retain(|peer| *peer != node);
     }
 
-    /// Drops all messages from `from` to `to` until `join` restores the link.
+    /// Blocks the link between two nodes in one direction. Its messages are dropped until the method `join` restores the link.
     pub fn cut(&mut self, from: P::Peer, to: P::Peer) {
         self.trace.hash_in(self.now, format_args!("cut {from:?} -> {to:?}"));
         let (a, b) = (self.number(from), self.number(to));

@@ -33,7 +33,7 @@ pub(super) trait Call {
         if status == StatusCode::SWITCHING_PROTOCOLS { Verdict::Accept } else { Verdict::RejectedByPeer }
     }
 
-    /// Called after a peer has accepted the connection. The argument is this node's own address, as it was sent to the peer.
+    /// Called after a peer has accepted the connection. The argument is the address that this node advertised to the peer.
     fn on_addr_advertised(&self, _own: String) {}
 }
 
@@ -51,10 +51,10 @@ pub(super) enum Verdict {
     Retry,
 }
 
-/// Dials peer `to` at `addr`. `from` and `own_addr` are this node's name and address.
+/// Dials a peer. The parameters `to` and `addr` are the peer's name and address. `from` and `own_addr` are those of this node.
 ///
 /// # Errors
-/// Fails if no node responds in time, if the responding node is not `to`, or if either side rejects the other.
+/// Fails if no node responds in time, if a node other than the expected peer responds, or if either side rejects the other.
 pub(super) async fn dial(
     addr: &str,
     protocol: PeerProtocol,
@@ -95,7 +95,7 @@ pub(super) async fn dial(
 pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>);
 
 impl Streams {
-    /// Registers a new stream from peer `from` and cancels its previous stream. Returns the new stream's cancellation token.
+    /// Registers a new stream from the given peer, and cancels that peer's previous stream. Returns the new stream's cancellation token.
     fn register(&self, from: NodeId) -> CancellationToken {
         let replaced = CancellationToken::new();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);

@@ -39,8 +39,8 @@ impl<A> PendingRequests<A> {
         self.lock().clear();
     }
 
-    /// Registers request `id`, which expires shortly after `deadline`. Returns the response receiver and a guard that unregisters the
-    /// request.
+    /// Registers request `id`, which expires shortly after `deadline`. Returns a channel for the response, and a guard. Dropping the guard
+    /// unregisters the request.
     pub(super) fn register(&self, id: u64, deadline: Instant) -> (oneshot::Receiver<A>, RequestGuard<'_, A>) {
         let (answer, answered) = oneshot::channel();
         self.lock().insert(id, Pending { answer, deadline });
@@ -53,8 +53,8 @@ impl<A> PendingRequests<A> {
 }
 
 impl<A: Send + 'static> PendingRequests<A> {
-    /// Starts a task that drops expired requests. The state machine also reports timeouts, but a slow disk can delay it. The task ends when
-    /// `self` is dropped.
+    /// Starts a task that drops expired requests. The state machine also reports timeouts, but a slow disk can delay those reports. The
+    /// task ends when `self` is dropped.
     pub(super) fn spawn_expiry_task(self: &Arc<Self>) {
         let of_this = Arc::downgrade(self);
         tokio::spawn(async move {

@@ -29,8 +29,8 @@ use netbelt_machines::wire::Wire;
 
 /// Maximum size of a message received over UDP. It is larger than an Ethernet frame, because other programs send messages that large.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;
-/// Size of the UDP socket's kernel receive buffer. At 100,000 small messages per second, it fills in 20 ms. In a larger buffer, messages
-/// would only wait longer and get late responses.
+/// Size of the UDP socket's kernel receive buffer. At 100,000 small messages per second, the buffer fills in 20 ms. A larger buffer would
+/// not help, because messages would only wait longer and their responses would be late.
 const MESSAGE_RCVBUF: usize = 1 << 20;
 
 /// The UDP socket of a node. Clones share the socket, so that one task can send while another [receives](Udp::receive).
@@ -46,7 +46,8 @@ pub struct Udp {
     outbox: Outbox,
 }
 
-/// A local address, and the peers whose datagrams to that address are being processed. Responses to them are sent from this address.
+/// The senders of the datagrams that are being processed, and the local address at which those datagrams arrived. Responses to these
+/// senders use that address as their source.
 #[derive(Debug, Default)]
 struct Requesters {
     destination: Option<Destination>,
@@ -60,7 +61,7 @@ struct Outbox {
     /// End offset of each datagram in `bytes`.
     ends: Vec<usize>,
     to: Vec<Option<SockaddrStorage>>,
-    /// Source address of all these datagrams. If `None`, the kernel chooses the address.
+    /// Source address of all datagrams in this batch. If `None`, the kernel chooses the address.
     from: Option<Destination>,
 }
 
@@ -152,7 +153,7 @@ impl Udp {
             let sent =
                 sendmmsg(self.socket.as_raw_fd(), &mut headers, rest, to, control.as_slice(), MsgFlags::MSG_DONTWAIT);
             done += match sent.map(Iterator::count) {
-                Ok(sent @ 1..) => sent, // if only some datagrams were sent, the next `sendmmsg` call reports the error
+                Ok(sent @ 1..) => sent, // if a datagram failed, the next `sendmmsg` call starts with it and returns the error
                 Ok(0) | Err(_) => {
                     self.metrics.unsent.inc();
                     1

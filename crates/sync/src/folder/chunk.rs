@@ -18,7 +18,7 @@ use crate::merge::ChunkId;
 /// Files of up to this size, in bytes, are not split into several chunks.
 pub const WHOLE: u64 = 64 << 10;
 
-/// Pairs of a minimum file size and the average chunk length for such files. Smaller files have chunks of 64 KiB on average.
+/// Average chunk length by file size, as (minimum file size, average length). Below all these sizes, the average is 64 KiB.
 const AVERAGES: [(u64, usize); 3] = [(8 << 30, 1 << 20), (1 << 30, 256 << 10), (64 << 20, 128 << 10)];
 
 /// The first 256 numbers of `SplitMix64` (Steele, Lea and Flood, 2014), seeded with 0.
@@ -135,7 +135,7 @@ impl Hasher {
         }
     }
 
-    /// Appends a chunk with a known id, without reading its bytes. The caller guarantees that a chunk boundary follows after `len` bytes.
+    /// Appends a chunk of `len` bytes whose id is already known, without reading it. The chunk must end at a real chunk boundary.
     pub(super) fn put_chunk(&mut self, chunk: ChunkId, len: u32) {
         assert!(self.is_between_chunks());
         self.chunks.push((chunk, len));

@@ -45,8 +45,8 @@ pub enum Change {
     Closed(RelPath),
     /// The whole subtree at this path may have changed, and must be scanned.
     Tree(RelPath),
-    /// A program wrote to a file that it had kept open after the file was replaced or deleted, and has now closed it. The file is stored as
-    /// an old version under this content id.
+    /// A saved old version has changed. A program kept a file open while the file was replaced or deleted, wrote to it, and then closed it.
+    /// The value is the content id under which the old version is stored.
     Old(ContentId),
     /// The local ignore rules in `.sync/ignore` have changed.
     Rules,
@@ -179,7 +179,7 @@ impl Watcher {
         }
     }
 
-    /// Watches a directory recursively. Adds each watch before it lists the directory, so that no new subdirectory is missed.
+    /// Watches a directory recursively. Each directory is watched first and listed afterwards, so that no new subdirectory is missed.
     fn watch(&mut self, disk: &Disk, path: RelPath, is_ignored: &impl Fn(&RelPath) -> bool) -> io::Result<()> {
         let mut next = vec![path];
         if next[0].is_root() {
@@ -201,7 +201,7 @@ impl Watcher {
                 }
                 Err(_) => continue, // the directory was removed or cannot be opened; the next scan reports any error
             };
-            // Watch through the descriptor, because the path may already refer to another directory.
+            // Add the watch through the open file descriptor, because `path` may already refer to another directory.
             let fd_path = format!("/proc/self/fd/{}", directory.as_raw_fd());
             match inotify::add_watch(&self.inotify, fd_path, events) {
                 Ok(watch) => {

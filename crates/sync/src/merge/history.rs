@@ -15,8 +15,8 @@ use super::record::{EventStatus, Record};
 use super::summary::Known;
 use super::tree::Tree;
 
-/// Maximum number of branches (chains of one author's events) in the summary with which a device reports its known events to a peer. The
-/// summary omits the oldest branches beyond this limit, so the peer sends their events again.
+/// A device sends each peer a summary of its known events, listed by branch (a chain of one author's events). This is the maximum number of
+/// branches in a summary. Older branches are omitted, so the peer sends their events again.
 const MAX_BRANCHES: usize = 1000;
 
 /// An append-only set of events. If the set contains an event, it also contains all events on which that event depends.
@@ -73,7 +73,7 @@ pub enum NotAdded {
     #[error("event {event} builds on event {missing}, which is missing here")]
     Gap {
         event: EventId,
-        /// The id of the unknown event. `event` refers to this id in its field `prev` or `replaces`.
+        /// The id of the unknown event. It appears in the field `prev` or `replaces` of the rejected event.
         missing: EventId,
     },
     /// An event does not follow its predecessor (`prev`): its author or sequence number is wrong. A retry does not help.
@@ -142,8 +142,8 @@ impl History {
         Ok((last, events.iter().map(numbers).collect::<Result<_, _>>()?))
     }
 
-    /// Returns the branch to which the successor of event `last` belongs, and creates that branch if necessary. Also returns true if this
-    /// forks the author's events, which means that the branch is new and the author already had another branch.
+    /// Returns the branch for the event that follows event `last`, and creates that branch if necessary. The second result is true if the
+    /// author's events have forked: the branch is new, and the author already had another branch.
     fn branch_after(&mut self, last: Option<u32>, author: Author, seq: u64) -> (u32, bool) {
         if let Some(last) = last {
             let Position { branch, index } = self.origins[last as usize].position;
@@ -199,7 +199,7 @@ impl History {
         if index == 0 { branch.fork_point } else { Some(branch.events[index as usize - 1]) }
     }
 
-    /// Returns the sequence number and id of the author's last event. If the author has several branches, uses the highest sequence number.
+    /// Returns the sequence number and id of the last event of `author`. Among several branches, the highest sequence number wins.
     pub fn tip(&self, author: Author) -> Option<(u64, EventId)> {
         let tips =
             self.branches.iter().filter(|branch| branch.author == author).filter_map(|branch| branch.events.last());
@@ -236,7 +236,7 @@ impl History {
             has(&mut have, number);
         }
         for (branch, from) in self.branches.iter().enumerate().rev() {
-            // A peer that has part of a branch also has the event from which the branch forks. That event is always in an earlier branch.
+            // A peer that has part of a branch also has that branch's fork point. The fork point always lies in an earlier branch.
             if let Some(from) = from.fork_point.filter(|_| have[branch] > 0) {
                 has(&mut have, from);
             }
@@ -245,9 +245,8 @@ impl History {
         self.batches.iter().enumerate().filter(|(_, last)| lacks(last)).map(|(number, _)| number).collect()
     }
 
-    /// Returns true if a peer has events of `author` that this history lacks. `theirs` is the peer's summary of its events. If a peer has
-    /// unknown events of this device itself, then this device's directory was restored or copied. In that case, the engine adds those
-    /// events and continues under a new author id.
+    /// Returns true if a peer's summary, `theirs`, lists events of `author` that this history lacks. If `author` is this device itself,
+    /// such events mean that its directory was restored or copied. The engine then adds those events and continues under a new author id.
     pub fn lacks(&self, theirs: &Known, author: Author) -> bool {
         theirs.0.get(&author).is_some_and(|ids| ids.iter().any(|id| self.number(id).is_none()))
     }
@@ -261,8 +260,8 @@ impl History {
         let past = |path| {
             let (mut open, mut seen, mut events) = (vec![(path, u32::MAX)], BTreeMap::new(), Vec::new());
             while let Some((path, end)) = open.pop() {
-                // Several renames can lead to the same path, so the loop may visit it again. Skip the events that earlier visits have
-                // handled.
+                // Several renames can lead to the same path, so the loop may visit a path more than once. Skip the events that an earlier
+                // visit has handled.
                 let seen = seen.entry(path).or_insert(0);
                 let unseen = all.get(path).map_or(&[][..], |numbers| &numbers[*seen..]);
                 for number in unseen.iter().copied().take_while(|number| *number < end) {
@@ -278,10 +277,10 @@ impl History {
         paths.iter().map(|path| (path, past(path))).collect()
     }
 
-    /// Returns the content ids that all peers must erase from their old versions. A delete event with the `forget` flag requests this.
+    /// Returns the contents that all peers must erase from their saved old versions, because a delete event has the `forget` flag.
     ///
-    /// Content is not erased if another path had the same content at the time of the deletion or later. An earlier use of the content, such
-    /// as an editor's temporary file, does not prevent the erasure.
+    /// A content is kept if another path had it at the time of the deletion or later. If the other path had it only before the deletion, as
+    /// an editor's temporary file does, the content is still erased.
     pub fn forgotten(&self) -> BTreeSet<ContentId> {
         let records = &self.tree.records;
         let (mut named, mut contents) = (BTreeSet::new(), BTreeMap::new());
@@ -313,8 +312,8 @@ impl History {
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
     }
 
-    /// The `forget` command erases the old versions of the paths in `forgotten`. Returns the current files that still have the content of
-    /// one of those versions. Empty files are omitted.
+    /// Returns the current, non-empty files that have the same content as an erased version. `forgotten` lists the paths whose old versions
+    /// the `forget` command has erased.
     pub fn paths_with_forgotten_content(&self, forgotten: &[RelPath]) -> Vec<RelPath> {
         let records = &self.tree.records;
         let forgotten: BTreeSet<_> = forgotten.iter().collect();

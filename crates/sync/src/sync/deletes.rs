@@ -24,7 +24,7 @@ pub(super) enum Verdict {
 
 #[derive(Debug, Default)]
 pub(super) struct Deletes {
-    /// One item per deletion within the last `WINDOW`: its time, and how many files the directory had just before it.
+    /// For each deletion within the last `WINDOW`, the time of the deletion and the number of files that existed just before it.
     file_counts: Vec<(Time, usize)>,
     /// Paths whose deletion waits for the user's confirmation, including directories.
     pub(super) held: BTreeSet<RelPath>,
@@ -32,8 +32,8 @@ pub(super) struct Deletes {
     pub(super) confirmed: BTreeSet<RelPath>,
     /// Number of files that may still be deleted without confirmation.
     ///
-    /// This is a count because a simple flag could be left on permanently (in a service file, for example), and would then permit every
-    /// later accidental deletion.
+    /// The user grants a number instead of setting a flag. A flag could be left on permanently, for example in a service file, and would
+    /// then permit every later accidental deletion.
     allowance: usize,
 }
 
@@ -48,8 +48,8 @@ impl Deletes {
     }
 
     /// Decides whether the user must confirm the deletion of the files in `deleted`. `files` is the total number of files before the
-    /// deletion. `was_held` is true if the deletion is already waiting for confirmation. It then keeps waiting, even if so many files were
-    /// added since that it is no longer a mass deletion.
+    /// deletion. `was_held` is true if the deletion is already waiting for confirmation. Such a deletion stays a mass deletion, however
+    /// many files have been added in the meantime.
     ///
     /// Files that were both created and deleted within `WINDOW` do not count, because editors often create short-lived files.
     pub(super) fn judge(&mut self, now: Time, deleted: &BTreeSet<RelPath>, files: usize, was_held: bool) -> Verdict {

@@ -19,14 +19,14 @@ const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
 /// Time within which a user is expected to notice a mistake. If old versions are kept at least this long, deletions by peers need no
 /// confirmation.
 const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
-/// New content is first written to temporary files. Up to this many are flushed one by one. For more, flushing the file system is faster.
+/// Maximum number of temporary files that are flushed one by one. With more files, one flush of the whole file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 16;
 
 /// The steps that bring the disk up to date with the changes of all peers. Changes that arrive after planning go into the next plan.
 #[derive(Default)]
 pub(super) struct Plan {
     steps: VecDeque<Step>,
-    /// All paths that this plan updates. A path needs another plan afterwards if it is also in the field `incomplete` or `changed`.
+    /// All paths that this plan updates. Those that are also in the field `incomplete` or `changed` must be planned again afterwards.
     paths: BTreeSet<RelPath>,
     /// Paths whose step could not be executed.
     incomplete: BTreeSet<RelPath>,
@@ -98,7 +98,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Records in the index which paths the steps are about to change. Returns false if the index cannot be written.
     fn begin_steps(&mut self, steps: &[Step]) -> bool {
-        // `Know` and `Touch` steps change only the index or the attributes of a file.
+        // Omit `Know` and `Touch` steps, because they change only the index or the attributes of a file.
         let is_change = |step: &&Step| !matches!(step, Step::Know { .. } | Step::Touch { .. });
         let changing: BTreeSet<_> = steps.iter().filter(is_change).flat_map(paths_of).cloned().collect();
         if changing.is_empty() {
@@ -169,11 +169,11 @@ impl<F: FileSystem> Engine<F> {
     /// Plans the next steps. Returns false if no path is ready.
     fn make_plan(&mut self) -> io::Result<bool> {
         if self.doubtful_deletes().is_none() {
-            // Only deleted files need the user's confirmation. No file is waiting for it, so check any waiting directories again.
+            // No file deletion is waiting for confirmation. Directories alone need no confirmation, so check their deletions again.
             self.shared.judge_held_again();
         }
         self.recreate_held_directories();
-        // Allow permission changes on a directory that cannot be listed, because they may make it readable.
+        // A directory that cannot be listed is normally skipped. Still apply new permissions to it, because they may make it readable.
         let gets_permissions = |path: &RelPath| {
             let node = self.shared.history.tree().at(path);
             node.zip(self.shared.index.get(path)).is_some_and(|(node, known)| {
@@ -188,7 +188,8 @@ impl<F: FileSystem> Engine<F> {
                 && !self.scanner.is_below_unlisted(path)
                 && (self.shared.path_errors.get(path).is_none_or(|error| error.is_retrying) || gets_permissions(path))
         };
-        // Writing a path also creates its missing parent directories. So the path must wait while any of them waits, such as for a scan.
+        // Writing a path also creates its missing parent directories. So postpone the path while one of these directories is blocked, for
+        // example by a pending scan.
         let has_directory = |path: &RelPath| {
             let is_there =
                 |at: &RelPath| self.shared.index.get(at).is_some_and(|known| known.on_disk.entry.is_directory());
@@ -205,7 +206,7 @@ impl<F: FileSystem> Engine<F> {
         if judge_removals(&mut self.shared, &steps) == Verdict::Hold {
             incomplete.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
         }
-        // The steps in `incomplete` were removed from the plan. If one is a rename, its source path must be planned again.
+        // `incomplete` holds the steps that were removed from the plan. The source path of each removed rename must be planned again.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
         let incomplete = incomplete.into_iter().filter_map(moved).collect();
         self.plan = Plan {
@@ -218,7 +219,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(true)
     }
 
-    /// Recreates a locally deleted directory if a peer adds a file to it before the user has confirmed the deletion.
+    /// Recreates each directory whose local deletion still waits for the user's confirmation, if a peer has added a file to it.
     fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
         if shared.deletes.held.is_empty() {
@@ -249,7 +250,7 @@ impl<F: FileSystem> Engine<F> {
         done
     }
 
-    /// Returns the reason why the entry cannot be installed yet, or `None` if it is ready.
+    /// Returns the reason why `entry` cannot be written to `path` yet, or `None` if it can be written.
     fn install_blocker(&self, path: &RelPath, entry: &Entry, instead_of: Option<&Entry>) -> Option<StepOutcome> {
         if let Some(Entry::File { content, .. }) = instead_of
             && (self.fetches.is_needed_elsewhere(&self.shared.history, path, *content) || self.restorer.needs(*content))
@@ -260,13 +261,13 @@ impl<F: FileSystem> Engine<F> {
         if self.installer.staged.contains_key(path) {
             return None;
         }
-        // No temporary file is ready for this path, but its content may have just arrived: in another file, or as a saved old version.
+        // This path has no temporary file yet. Check whether its content has just arrived, in another file or in a saved old version.
         let is_here = self.shared.index.with_content(*content).next().is_some()
             || !self.fetches.waits_for(*content) && !self.shared.path_errors.contains_key(path);
         Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
-    /// Retries the paths that were waiting for file content which the installer has just written to the disk.
+    /// Collects the file contents that the installer has just written to the disk, and retries the paths that were waiting for them.
     pub(super) fn report_available(&mut self) {
         for available in std::mem::take(&mut self.installer.available) {
             match available {
@@ -292,8 +293,9 @@ impl<F: FileSystem> Engine<F> {
             self.unstage(path);
             let other = if *size > WHOLE { self.installer.staged_with(*content).cloned() } else { None };
             let is_staged = other.as_ref().is_some_and(|other| steps.iter().any(|step| path_of(step) == other));
-            // Another path may already have a temporary file with the same content. If that path is not part of these steps, take the file
-            // over. Waiting is not safe: that path may never be written, for example if its name differs from another only in case.
+            // Another path may already have a temporary file with the same content. If none of `steps` writes that path, take over its
+            // file. Waiting is not safe, because that path may never be written, for example if its name differs from another name only in
+            // case.
             if let Some(other) = other.filter(|_| !is_staged) {
                 self.fetches.wait_for(path, *content);
                 self.unstage(&other);
@@ -322,7 +324,7 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Releases the temporary file that holds the new content for `path`. Passes it to a path that needs the same content, or removes it.
+    /// Releases the temporary file of `path`. If another path needs the same content, it gets the file. Otherwise the file is removed.
     fn unstage(&mut self, path: &RelPath) {
         let Some(Staged { temp, content, .. }) = self.installer.staged.remove(path) else { return };
         if !self.fetches.hand_over(&mut self.shared, content, &temp) {
@@ -331,9 +333,9 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Decides whether the local user must confirm deletions that come from peers. The user of the deleting peer has already confirmed them. A
-/// second confirmation is unnecessary if the deleted files stay restorable here for at least `SAFE_AGE`. Deletions that were waiting for
-/// confirmation before a restart still need it.
+/// Decides whether the local user must confirm deletions that come from a peer. That peer's user has already confirmed them, so no second
+/// confirmation is needed if the files stay restorable here for at least `SAFE_AGE`. However, a deletion that was waiting for confirmation
+/// before a restart continues to wait.
 fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
     let removes =
         steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });

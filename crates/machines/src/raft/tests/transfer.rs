@@ -82,7 +82,7 @@ fn queued_proposals_are_dropped_when_successor_takes_over() {
     assert_eq!((effects.votes(), effects.dropped()), (vec![(n(2), true)], 1));
 }
 
-/// Thesis §4.2.3: in a leadership transfer, the other nodes vote even though they have an active leader.
+/// In a leadership transfer, nodes grant their votes even though they have an active leader (thesis §4.2.3).
 #[test]
 fn successor_skips_pre_vote_in_leadership_transfer() {
     let mut node = TestNode::with_log(1, &[1]);

@@ -1,7 +1,7 @@
 //! Script support for bully elections.
 //!
-//! With a quorum, the script checks after each line that every term has at most one leader and at most one vote per node. Without a quorum,
-//! a script may `expect` two leaders.
+//! In quorum mode, two properties are checked after each script line: every term has at most one leader, and every node votes at most once
+//! per term. Without quorum mode, a script may `expect` two leaders.
 
 use serde_json::json;
 
@@ -23,7 +23,7 @@ pub enum Setting {
     Rule(Rule),
     /// True if a leader needs the votes of a majority.
     Quorum(bool),
-    /// True if the current leader stays when a node with a preferred id returns.
+    /// If true, the current leader keeps the leadership when a higher-ranked node rejoins.
     Sticky(bool),
 }
 
@@ -38,7 +38,7 @@ pub struct Settings {
 pub enum Own {
     /// Makes a leader resign.
     Resign(usize),
-    /// Notifies a former leader that the program it ran as the leader has exited.
+    /// Notifies a former leader that its child process has exited.
     Ended(usize),
 }
 

@@ -13,7 +13,7 @@ use crate::kademlia::{Body, Contact, Endpoint, Id, Message, Method, Query, Reply
 
 /// Number of false contacts in a response. An honest response has the same number of contacts.
 const CONTACTS_PER_RESPONSE: usize = 8;
-/// In a fake contact, the UDP port shows which target id is attacked. This is the port for the first target; later targets count up.
+/// The UDP port of a fake contact identifies the attacked id. The first attacked id uses this port, and further ids use the next ports.
 const FIRST_PORT: u16 = 10_000;
 /// Maximum number of attacked ids. Each id needs its own UDP port.
 pub const MOST_TARGETS: usize = 50_000;
@@ -28,7 +28,7 @@ pub struct Crowd {
 }
 
 impl Crowd {
-    /// Makes the nodes in `liars` attack the ids in `targets`. Each node is given with its real id and address.
+    /// Makes the nodes in `liars` attack the ids in `targets`. `liars` holds the index of each node, and its real id and address.
     ///
     /// # Panics
     /// Panics if there are more than [`MOST_TARGETS`] targets.
@@ -69,7 +69,7 @@ impl Crowd {
         })
     }
 
-    /// Returns a fake contact: the address of the next attacker (round-robin), with an id close to the target `target_index`.
+    /// Returns a fake contact whose id is close to target number `target_index`. The attackers take turns to supply the address.
     fn next_false_contact(&mut self, target_index: u16) -> Contact {
         self.lies += 1;
         let (liar, known) = self.liars[self.lies % self.liars.len()];

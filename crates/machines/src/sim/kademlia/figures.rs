@@ -49,7 +49,7 @@ pub struct Figures {
     pub idle_bytes: Option<f64>,
     /// Number of nodes that accepted each stored item.
     pub copies: Sample,
-    /// Number of searches, counting only those whose item is still stored on a reachable node.
+    /// Number of searches for items that are still stored on a reachable node. Searches for lost items are not counted.
     pub gets: usize,
     /// Number of the searches counted in `gets` that found their item.
     pub found: usize,
@@ -57,7 +57,7 @@ pub struct Figures {
     pub gone: usize,
     /// Time until a search received its value, in milliseconds.
     pub value_ms: Sample,
-    /// Time until a search received its value, in multiples of the median round-trip time.
+    /// How long a search took to receive its value, as a multiple of the median round-trip time.
     pub value_trips: Sample,
     /// Number of sequential queries that a lookup needed to reach the closest live node.
     pub hops: Sample,

@@ -208,8 +208,8 @@ impl Swarm {
         self.schedule_wake_up(node);
     }
 
-    /// Schedules a wake-up for the node's next timer, unless an earlier wake-up is queued. This keeps the queue short, because most timers
-    /// are reset before they expire.
+    /// Schedules a wake-up for the node's next timer, unless an earlier wake-up is already queued. Most timers are reset before they
+    /// expire, so queueing an event for every timer would make the queue much longer.
     fn schedule_wake_up(&mut self, node: Node) {
         let member = &mut self.members[node as usize];
         let Some(next) = member.timers.iter().flatten().min().copied().filter(|_| member.machine.is_some()) else {
@@ -230,7 +230,7 @@ impl Swarm {
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => match record {},
-                // A DHT node never emits this effect, which sends a message while a disk write is in progress.
+                // This effect sends a message during a disk write. A DHT node never emits it.
                 Effect::Meanwhile { .. } => {}
                 Effect::Send { to, message } => self.send(endpoint(node), to, message),
                 Effect::SetTimer(timer, length) => self.set_timer(node, timer, &length),

@@ -17,7 +17,7 @@ use crate::sim::world::World;
 
 /// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
-/// Maximum time that a client with a session waits before it retries on another node. The time is shorter than many elections.
+/// How long a client with a session waits for a response before it retries on another node. Many elections take longer than this.
 const SESSION_TIMEOUT: Duration = Duration::from_millis(400);
 const KEYS: u64 = 3;
 
@@ -143,8 +143,8 @@ impl Clients {
         self.clients[client].names.last().expect("it has one").clone().into()
     }
 
-    /// Gives a client a new id after the cluster has evicted its session. An id may end in `;since=` and the store's current version. Every
-    /// second id does, so that both forms are tested.
+    /// Gives a client a new id after the cluster has evicted its session. Every second id ends in `;since=` and the store's current
+    /// version, so that ids with and without this suffix are tested.
     fn rename(&mut self, world: &World<RaftKv>, client: usize) {
         let number = self.clients[client].names.len();
         let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();

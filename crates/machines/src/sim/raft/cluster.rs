@@ -94,7 +94,7 @@ pub struct Cluster {
     next_request: u64,
     /// The pending test writes, one per node, that must succeed after the faults end.
     probes: BTreeMap<RequestId, NodeId>,
-    /// Time at which removed nodes are next shut down. `None` until the faults end.
+    /// Time of the next cleanup, which shuts down the nodes that were removed from the cluster. `None` until fault injection ends.
     cleanup_at: Option<Time>,
 }
 
@@ -212,7 +212,7 @@ impl Scenario for Cluster {
             }
             Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
                 if role == RoleName::Leader {
-                    // The event may be outdated: the node may have stepped down since it became the leader.
+                    // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
                     self.checker.on_leader(node, term, world.machine(node).map(RaftKv::raft))?;
                 }
                 invariants::election_safety(world.machines().map(RaftKv::raft))
@@ -288,8 +288,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Shuts down the nodes whose removal from the cluster is committed. The simulated operator may have missed a removal because of a
-    /// fault.
+    /// Shuts down each node whose removal from the cluster is committed. The simulated operator normally does this, but a fault can prevent
+    /// the operator from noticing a removal.
     fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
         for node in operator::non_members(world) {
             world.retire(node);
@@ -299,8 +299,8 @@ impl Cluster {
         self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
     }
 
-    /// Checks that the node's committed entries match those of all other nodes. The check is skipped while the node has pending disk
-    /// writes. A leader counts itself towards a majority before its own write ends, so its commit index is not reliable until then.
+    /// Checks that all nodes agree with the committed entries of `node`. Skips the check while `node` has pending disk writes, because a
+    /// leader counts its own copy of an entry before that copy is durable. Its commit index is therefore not reliable yet.
     fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
         world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
     }

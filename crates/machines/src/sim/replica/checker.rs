@@ -57,7 +57,7 @@ pub(super) struct Checker {
 struct LastCheck {
     commit: Offset,
     applied: Offset,
-    /// Time at which the node's applied offset decreased. Cleared when the node reports a valid cause: a rollback or a received snapshot.
+    /// Time at which the node's applied offset decreased. Cleared when the node reports a rollback or snapshot that explains the decrease.
     decreased_at: Option<Time>,
 }
 
@@ -98,7 +98,7 @@ impl Checker {
     pub(super) fn holders(&self, entry: Position) -> BTreeSet<NodeId> {
         let has = |disk: &Disk| self.chains.holds(disk.log.last(), entry);
         let had = |id: &NodeId| self.reached.get(&(*id, entry.epoch)).is_some_and(|last| entry.offset <= *last);
-        // If elections need no votes, an acknowledgement may arrive after a second leader has already overwritten the entry.
+        // Former copies count because, without voting, a second leader may overwrite an entry before its acknowledgement arrives.
         let counts = |(id, disk): &(&NodeId, &Disk)| has(disk) || !self.guarantees.is_lossless && had(id);
         self.disks.iter().filter(counts).map(|(id, _)| *id).collect()
     }
@@ -128,7 +128,7 @@ impl Checker {
         self.last_checks.remove(&node);
         let Some(machine) = machine else { return Ok(()) };
         let disk = self.disks.entry(node).or_default();
-        // The term may be higher than the stored term, because the node of a single-node cluster elects itself as soon as it starts.
+        // A node may start with a higher term than its disk holds, because a node without peers elects itself as soon as it starts.
         let (now, before) = (machine.promise(), disk.promise);
         if now.term < before.term || now.term == before.term && now.to != before.to {
             return Err(format!(
@@ -147,8 +147,8 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that a new leader is the only leader of `term` and has all committed entries. Each check runs only if the configuration
-    /// guarantees that property. `machine` may already be in a later term.
+    /// Checks that `node` is the only leader of `term`, and that it has all committed entries. Each check runs only if the configuration
+    /// guarantees that property. `machine` is the node's current state, which may already be in a later term.
     pub(super) fn on_leader(&mut self, node: NodeId, term: Term, machine: Option<&Replica>) -> Result<(), String> {
         self.leaderships += 1;
         let first = *self.leaders.entry(term).or_insert(node);
@@ -233,7 +233,7 @@ impl Checker {
         Ok(())
     }
 
-    /// Checks that an entry that the leader acknowledges is on as many disks as the replication mode requires.
+    /// Checks an entry that the leader acknowledges. The entry must be on as many disks as the replication mode requires.
     pub(super) fn check_copies(&self, node: NodeId, machine: &Replica, entry: Position) -> Result<(), String> {
         let (config, holders) = (machine.config(), self.holders(entry));
         let needed = match config.replication {
@@ -285,7 +285,7 @@ impl Checker {
         Ok(entry)
     }
 
-    /// Checks that a read returned the value that `key` had at `offset`. Skips the check if the node has not stored that offset.
+    /// Checks that the `value` that a read returned is the value of `key` at log `offset`. Skips the check if `node` lacks that entry.
     pub(super) fn on_read(
         &self,
         node: NodeId,
@@ -301,7 +301,7 @@ impl Checker {
         Err(format!("reads: at {last:?}, {node} has {key:?} = {expected:?}, but answers {value:?}"))
     }
 
-    /// Handles a node's event. After a rollback or a received snapshot, the applied offset may decrease. A hash mismatch is an error.
+    /// Fails if `event` reports a hash mismatch. If it reports a rollback or a received snapshot, allows the applied offset to decrease.
     pub(super) fn on_event(&mut self, node: NodeId, event: &Event) -> Result<(), String> {
         match event {
             Event::Cut { .. } | Event::Resync { done: true, .. } => {

@@ -11,7 +11,7 @@ mod transcript;
 use std::io::Write;
 use std::path::PathBuf;
 
-/// Resolves the relative path `below` in the vectors directory. Prints a notice and returns `None` if the path does not exist.
+/// Finds a file or directory of test vectors, given its relative path. Prints a notice and returns `None` if it does not exist.
 fn vectors(below: &str) -> Option<PathBuf> {
     let given = std::env::var_os("NETBELT_VECTORS").map(PathBuf::from);
     let beside = crate::in_repository("../shared/vectors");

@@ -35,7 +35,7 @@ fn play_all<S: Scripted>(dir: &str, prefix: &str) -> usize {
     names.len()
 }
 
-/// Runs a script and returns the number of checks: one per field of an `expect` line, and one per command with a `# refused` comment.
+/// Runs a script and returns its number of checks. Each field of an `expect` line is a check, and so is each `# refused` comment.
 pub(crate) fn play<S: Scripted>(text: &str) -> Result<usize, String> {
     let mut script = Script::<S>::new(Keep::Moments);
     let mut facts = 0;

@@ -15,7 +15,8 @@ use crate::net::peer_addrs::PeerAddrs;
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::Configuration;
 
-/// How long the members stay connected to a removed node. This is enough to commit the removal and, if needed, to transfer the leadership.
+/// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
+/// leader, to transfer the leadership.
 const LEAVE_PAUSE: Duration = Duration::from_secs(2);
 
 #[derive(Debug)]
@@ -31,7 +32,7 @@ pub struct Members {
 #[derive(Clone, Debug)]
 struct View {
     configuration: Configuration,
-    /// Peer addresses from sources other than the configuration, such as the command line.
+    /// Peer addresses that do not come from the cluster configuration. For example, they may come from the command line.
     addrs: PeerAddrs<NodeId>,
     /// Addresses of recently removed members. They stay connected briefly, so they can learn of the removal and hand over leadership.
     leaving: BTreeMap<NodeId, String>,
@@ -43,7 +44,7 @@ impl Members {
     /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
     ///
     /// # Errors
-    /// Fails if `configuration` lacks a former member, and the record of that removal cannot be saved to disk.
+    /// Fails if `configuration` shows that a member was removed, and this removal cannot be saved to disk.
     pub fn new(
         id: NodeId,
         configuration: Configuration,
@@ -130,7 +131,7 @@ impl Members {
         *self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner) = Some(addr);
     }
 
-    /// Returns this node's address as it was last sent to a peer. Falls back to the listening address `own_addr`.
+    /// Returns the address that this node last advertised to a peer. If there is none, returns `own_addr`, the listening address.
     pub(super) fn own_addr(&self, own_addr: &str) -> String {
         let reached = self.advertised_addr.lock().unwrap_or_else(PoisonError::into_inner);
         reached.clone().unwrap_or_else(|| own_addr.to_owned())
@@ -170,7 +171,7 @@ impl Members {
         }
     }
 
-    /// Waits until `id` is removed from the cluster, plus the delay `LEAVE_PAUSE`. If `id` is not a member yet, first waits for it to join.
+    /// Waits until node `id` is removed from the cluster, and then for `LEAVE_PAUSE`. If `id` is not a member yet, it must join first.
     pub(super) async fn wait_until_removed(&self, id: NodeId) {
         let mut views = self.view.subscribe();
         for expected in [true, false] {

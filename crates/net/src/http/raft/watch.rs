@@ -14,15 +14,15 @@
 //! data: {"key":"user/7","version":44}
 //! ```
 //!
-//! Each change is sent once, in version order, after it is committed, applied and durable on this node. The header `Last-Event-ID`
-//! overrides `after`. Without either, the stream starts after all writes that were acknowledged before the request. Versions are the same
-//! on all nodes, so a client can resume on any node after the last id that it received. While only other keys change, the node sends ids
-//! without an event to advance the client's position.
+//! Each change is sent once, in version order, when it is committed, applied and durable on this node. The stream starts after the version
+//! in the header `Last-Event-ID`, or else in the parameter `after`. If both are missing, it starts after all writes that were acknowledged
+//! before the request. Versions are the same on all nodes, so a client can resume on any node after the last id that it received. If only
+//! keys outside `prefix` change, the node sends ids without an event, which advance the client's position.
 //!
 //! A node keeps only the latest changes. If a client requests older changes or falls too far behind, the stream ends with `event: gone` and
 //! `{"error","oldest"}`, followed by `id: gone`. The client must then read the keys again and start a new watch. A browser reconnects
-//! automatically with that id, and gets a 204 response that stops it. A client that falls behind in the middle of a large event is
-//! disconnected, and gets the `gone` event when it reconnects.
+//! automatically with the id `gone`, so the node responds with 204 to stop the browser. A client that falls behind in the middle of a large
+//! event is disconnected, and gets the `gone` event when it reconnects.
 //!
 //! Sending changes takes at most an eighth of the node's time (`http::kv::dispatcher`). A watcher's memory is limited to three pages of
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
@@ -48,8 +48,8 @@ pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result
         Some(version) => version,
         None => node.read(Query::Version, &parameters).await??,
     };
-    // Reject a version that does not exist yet, because the client would miss all changes up to it. Such a version comes from another
-    // cluster or from before a restore.
+    // Reject a start version that does not exist yet, because the client would miss all changes up to that version. A client can have such
+    // a version from another cluster, or from the time before this cluster was restored from a backup.
     if after > node.watchers.published_version() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {

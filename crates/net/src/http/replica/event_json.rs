@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use netbelt_machines::node_id::NodeId;
 use netbelt_machines::replica::{Event, Position};
 
-/// Returns the name and the JSON of `event`. Returns `None` for responses to requests, and for rolled-back writes (see [`rejected`]).
+/// Returns the name and the JSON of `event`. Returns `None` if `event` is a response or lists writes to roll back (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
     let (event, mut json) = match event {
@@ -32,13 +32,13 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     Some((event, json))
 }
 
-/// Builds the `rejected` event. It reports that writes were saved to `file` and will be rolled back, because the leader lacks them.
+/// Builds the `rejected` event, which reports that the node has saved writes to `file`. The leader lacks them, so they get rolled back.
 pub fn rejected(fork: Position, writes: usize, complete: bool, file: &dyn Display) -> Value {
     let json = json!({ "writes": writes, "fork": position_json(fork), "complete": complete, "file": file.to_string() });
     named("rejected", json)
 }
 
-/// Builds the `not_saved` event. It reports that the writes to be rolled back cannot be saved to a file.
+/// Builds the `not_saved` event, which reports that the node must roll back writes but cannot save them to a file first.
 pub fn not_saved(why: &str) -> Value {
     named("not_saved", json!({ "why": why }))
 }
@@ -52,7 +52,7 @@ pub(super) fn position_json(position: Position) -> Value {
     json!({ "term": position.epoch.term.0, "history": history(position), "offset": position.offset.0 })
 }
 
-/// Returns the random id of the leader that wrote `position`. The id is a hexadecimal string, because JSON numbers cannot hold 64 bits.
+/// Returns the random id of the epoch (period of leadership) of `position`, in hexadecimal. A JSON number cannot hold its 64 bits.
 pub(super) fn history(position: Position) -> String {
     format!("{:016x}", position.epoch.history)
 }

@@ -1,4 +1,4 @@
-//! Forwards the state machine's events to pending requests and event streams.
+//! Delivers each event of the state machine to the request that waits for it, or to the clients' event streams.
 
 use std::sync::Arc;
 
@@ -17,7 +17,7 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// Event ids start at `first`, which must exceed every event id from earlier starts of this node.
+    /// `first` is the id of the first event. It must be higher than every event id that this node used before it restarted.
     pub fn new(first: u64) -> Self {
         Self { requests: Arc::default(), feed: Feed::new(first) }
     }

@@ -2,7 +2,7 @@
 //!
 //! An `fdatasync` flushes all pending writes of the disk, and may also discard the blocks of removed files. Filling a new log file with
 //! zeros, or removing a few log files, delays the next `fdatasync` by about 20 ms. Background work therefore runs in small steps with
-//! pauses. The pauses end when a caller waits for the result.
+//! pauses. The pauses are skipped once a caller is waiting for the work to finish.
 
 use std::io;
 use std::sync::Arc;
@@ -20,7 +20,7 @@ pub(super) struct Background<T> {
     thread: Option<JoinHandle<T>>,
 }
 
-/// Slows down background work with pauses. Setting the inner flag disables the pauses, for when a caller needs the result.
+/// Slows down background work with pauses. A caller that waits for the work to finish sets the inner flag, which disables the pauses.
 #[derive(Clone, Debug, Default)]
 pub(super) struct Throttle(Arc<AtomicBool>);
 

@@ -1,7 +1,7 @@
 //! The implementation of `FileSystem` for a real directory.
 //!
-//! Paths are passed to `openat2` relative to the root, with a flag that makes the kernel reject symbolic links. Rename, unlink and similar
-//! calls have no such flag, so they get an open parent directory and a single name.
+//! Paths are passed to `openat2` relative to the root, with a flag that makes the kernel reject symbolic links. System calls such as
+//! `rename` and `unlink` have no such flag. They are therefore called with an open parent directory and a single file name.
 
 mod attributes;
 mod flusher;
@@ -139,9 +139,9 @@ impl Disk {
         Ok(())
     }
 
-    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. A file is hard-linked to the new name, which
-    /// fails if that name exists, and the old name is then removed. Directories cannot be hard-linked, so they are renamed normally. At
-    /// worst, that overwrites an empty directory.
+    /// Renames without overwriting, on file systems such as NFS that lack `RENAME_NOREPLACE`. For a file, creates a hard link with the new
+    /// name and then removes the old name. Creating the link fails if the new name exists. A directory cannot be hard-linked, so it gets a
+    /// normal rename, which at worst overwrites an empty directory.
     fn rename_new_fallback(&self, from: &RelPath, to: &RelPath) -> io::Result<()> {
         let ((there, old), (here, new)) = (self.open_parent(from)?, self.open_parent(to)?);
         if fs::linkat(&there, old, &here, new, AtFlags::empty()).is_ok() {
@@ -226,8 +226,8 @@ impl FileSystem for Disk {
         match self.open_at(path, OFlags::RDONLY | OFlags::NONBLOCK | OFlags::NOCTTY) {
             Ok(file) if stat_open(&file)?.kind == Kind::File => Ok(file.into()),
             Ok(_) => Err(not_a_file()),
-            // These errors have two causes. If the path is a symbolic link or a socket, `stat` succeeds and the result is "not a file". If
-            // a parent is not a directory, `stat` fails and its error is returned.
+            // Use `stat` to tell two causes of these errors apart. If the path is a symbolic link or a socket, `stat` succeeds, so return
+            // "not a file". If a parent is not a directory, `stat` fails, so return its error.
             Err(error) if matches!(Errno::from_io_error(&error), Some(Errno::NOTDIR | Errno::NXIO)) => {
                 self.stat(path).and_then(|_| Err(not_a_file()))
             }

@@ -45,15 +45,15 @@ fn any_action() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Returns a file entry. Each pair of `content` values (0 and 1, 2 and 3, ...) gets content ids with the same prefix. This makes the names
-/// of their conflict copies collide.
+/// Returns a file entry. The `content` values 0 and 1 get content ids with the same prefix, and so do 2 and 3, and so on. The conflict
+/// copies of two such files therefore have colliding names.
 fn version(content: u8, time: i64) -> Entry {
     let mut id = [content; 32];
     id[..8].fill(content / 2);
     Entry::File { content: ContentId(id), size: 1, mode: 0o644, mtime: WallTime(time) }
 }
 
-/// All peers. Also records, for each event, what the author's disk held at that path before the change.
+/// The simulated peers. For each event, it also records the entry that the author's disk had at the event's path before the change.
 struct World {
     peers: Vec<Peer>,
     previous_entries: BTreeMap<EventId, Option<Entry>>,
@@ -151,7 +151,7 @@ fn check_versions_are_kept(world: &World) -> Result<(), TestCaseError> {
         let Some(entry) = event.change.entry.as_ref().filter(|entry| !entry.is_directory()) else { continue };
         let had = |by: &Event| world.previous_entries[&by.id].as_ref().is_some_and(|had| had.is_alike(entry));
         let is_replaced = events().any(|by| by.change.replaces.contains(&event.id) && had(by));
-        // Identical changes share one conflict copy, so deleting that copy removes all of them.
+        // Identical changes share one conflict copy, so deleting that copy removes the file versions of all those changes.
         let is_same = |other: &Event| {
             let (a, b) = (&event.change, &other.change);
             a.path == b.path && a.replaces == b.replaces && b.entry.as_ref().is_some_and(|other| other.is_alike(entry))

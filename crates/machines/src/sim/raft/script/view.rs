@@ -75,7 +75,7 @@ pub(super) fn state(nodes: &Nodes<RaftScript>, node: usize) -> Facts {
     state
 }
 
-/// Returns the value of a field for the `expect` command. Handles only the fields that the `state` command may omit.
+/// Returns the value of field `name` for the `expect` command. Returns `None` for fields that the `state` command always prints.
 pub(super) fn field(nodes: &Nodes<RaftScript>, node: usize, name: &str) -> Option<String> {
     let state = || state(nodes, node);
     match name {
