@@ -16,7 +16,7 @@ pub async fn stdout() {
             ready.clear_ready();
         }
     };
-    // If stdout is a file or a terminal, it either cannot be polled or never reports an error.
+    // Only a pipe reports that its reader has closed it. A file or a terminal either cannot be polled or never reports an error.
     #[expect(deprecated, reason = "sound for a descriptor that stays open; its successor is unsafe for all")]
     let watched = AsyncFd::with_interest(std::io::stdout(), Interest::ERROR);
     let Ok(stdout) = watched else {

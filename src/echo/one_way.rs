@@ -1,8 +1,8 @@
 //! The server side of one-way throughput measurements.
 //!
-//! The server discards all data (RFC 863), unless a connection begins with a request from `tcp-echo bench`. The server confirms a request
-//! with [`ACCEPTED`]. After [`SEND`], the server sends data until the client disconnects. After [`COUNT`], the server discards the data and
-//! periodically reports the number of bytes read since the request, as a big-endian `u64`.
+//! By default, the server discards all data (RFC 863). `tcp-echo bench` can instead begin a connection with one of two requests, which the
+//! server confirms with [`ACCEPTED`]. For the request [`SEND`], the server sends data until the client disconnects. For [`COUNT`], the
+//! server discards the data and periodically reports the number of bytes read since the request, as a big-endian `u64`.
 
 use std::io::{self, ErrorKind};
 use std::sync::LazyLock;

@@ -14,7 +14,7 @@ use sha2::{Digest, Sha256};
 
 use super::quote;
 
-/// Maximum length of a line in a job log. It fits the longest command that Linux accepts, in quoted form, plus the other columns.
+/// Maximum length of a line in a job log. This is enough for the longest command that Linux accepts, once quoted, plus the other columns.
 const MAX_JOBLOG_LINE: usize = 16 << 20;
 const HEADER: &str = "Seq\tHost\tStarttime\tJobRuntime\tSend\tReceive\tExitval\tSignal\tCommand\n";
 
@@ -209,7 +209,7 @@ impl Seen {
         true
     }
 
-    /// Returns how many of the skipped jobs are logged as failed, with no later success.
+    /// Returns the number of skipped jobs that failed according to the log, and did not succeed in a later attempt.
     pub const fn failed(&self) -> u64 {
         self.failed
     }

@@ -57,7 +57,7 @@ impl Rows {
         }
     }
 
-    /// Reads rows from `lines`, such as command-line arguments, without removing blank lines or a byte-order mark.
+    /// Reads rows from ready-made `lines`, such as command-line arguments. Keeps blank lines and any byte-order mark.
     pub(super) fn of_lines(
         lines: impl Iterator<Item = io::Result<Line>> + Send + 'static,
         format: Format,
@@ -185,7 +185,7 @@ impl<R: Read> Read for NoUtf16<R> {
     }
 }
 
-/// Returns the name of the encoding if `text` looks like UTF-16: it starts with a byte-order mark or a line of 16-bit Latin letters.
+/// Returns the name of the encoding if `text` looks like UTF-16. The signs are a byte-order mark, or a first line of 16-bit Latin letters.
 fn utf16(text: &[u8]) -> Option<&'static str> {
     let is_line = |newline: [u8; 2], high: usize| {
         let mut units = text.as_chunks::<2>().0.iter().take_while(|unit| unit[high] == 0);

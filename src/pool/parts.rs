@@ -51,7 +51,7 @@ fn stem(path: &[u8]) -> &[u8] {
     memrchr(b'.', name(path)).map_or(path, |dot| &path[..path.len() - name(path).len() + dot])
 }
 
-/// Returns the parent directory as dirname(1) does, so `.` for a name without a slash.
+/// Returns the parent directory, like dirname(1). For a name without a slash, the result is `.`.
 fn directory(path: &[u8]) -> &[u8] {
     let path = without_slashes_at_end(path);
     memrchr(b'/', path).map_or(b".", |slash| without_slashes_at_end(&path[..=slash]))

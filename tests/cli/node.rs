@@ -246,7 +246,7 @@ fn node_remembers_its_peers_after_restart() {
     node.request("POST", "/kv?timeout=2s", &http::set_body("a", "1")).expect(503);
 }
 
-/// `--peer` names a node that is not a member of the stored cluster. Starting with such a mistake could split the cluster.
+/// If `--peer` names a node that is not a stored member, the node must not start, because such a mistake could split the cluster.
 #[test]
 fn node_refuses_to_start_if_peer_is_not_cluster_member() {
     let dir = temp();
@@ -594,7 +594,7 @@ fn node_keeps_running_if_stdout_is_closed() {
     let dir = temp();
     let mut process = Process::start_with_read_mode(node_in(dir.path(), "n1"), ReadMode::OneLine);
     let ready: Value = serde_json::from_str(&process.out.line_with("ready")).unwrap();
-    // With `--json`, the node prints its role after the `ready` event, and so writes to the closed pipe.
+    // Stdout is closed at this point. The node still writes to it, because with `--json` it prints its role after the `ready` event.
     let addr = ready["addr"].as_str().unwrap().parse().unwrap();
     eventually("a healthy node", || match http::get(addr, "/health") {
         Ok(response) if response.status == 200 => Ok(()),

@@ -32,7 +32,7 @@ struct TcpNode {
 }
 
 impl TcpNode {
-    /// Starts a node on `listener`. If `dir` has a log, the node recovers the largest number that it knew from there.
+    /// Starts a node on `listener`. If `dir` contains a log, the node restores its state (the largest known number) from that log.
     async fn start(dir: &Path, listener: TcpListener, all: &[SocketAddr], seed: u64) -> Self {
         let own = listener.local_addr().unwrap();
         let others: Vec<_> = all.iter().copied().filter(|addr| *addr != own).collect();

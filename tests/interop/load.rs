@@ -1,12 +1,12 @@
 //! The load generator of `benches/dht.sh`, and the servers that are compared with `dht-node`.
 //!
 //! Three commands start servers and print their ports. `load echo BYTES` only sends fixed responses in batches. `load mainline NODE..` runs
-//! a node of the `mainline` crate. `load neighbours` runs sixteen nodes that fill the routing table of the measured node. The other
+//! a node of the `mainline` crate. `load neighbours` runs sixteen nodes, which fill the routing table of the node under test. The other
 //! commands put load on a local node and print one line of JSON:
 //!
 //! - `load find PORT PID SECONDS` waits until the node knows eight contacts, then measures `find_node` responses per CPU second.
 //! - `load answers PORT PID SECONDS` does the same without waiting. `load put PORT PID SECONDS` measures puts of signed items.
-//! - `load flood PORT SECONDS RATE` sends `RATE` puts with invalid tokens per second, and measures the ping latency.
+//! - `load flood PORT SECONDS RATE` sends `RATE` puts per second, all with invalid tokens, and measures the ping latency.
 //! - `load fill ADDR COUNT` stores `COUNT` values, each from a different source address.
 
 use std::error::Error;
@@ -117,7 +117,7 @@ fn at(port: u16) -> SockaddrIn {
     SocketAddrV4::new(Ipv4Addr::LOCALHOST, port).into()
 }
 
-/// Responds to every datagram with a fixed payload of length `bytes`. Its throughput is an upper bound for any DHT node.
+/// Responds to every datagram with a fixed payload of length `bytes`. No real DHT node can exceed the throughput of this server.
 fn echo(bytes: usize) -> Result<()> {
     let mut socket = Socket::bind()?;
     say(&json!({ "port": socket.port()? }))?;

@@ -86,7 +86,7 @@ fn exports(file: &File, name: &str) -> bool {
         || file.tokens.iter().any(|token| token.text == name) && file.paths(&BTreeSet::new()).iter().any(is_reexport)
 }
 
-/// Returns true if the type `of` appears to have a member called `item`. Searches only files that define the type or have an `impl` for it.
+/// Returns true if `item` appears to be a member of the type named in `of`. Searches only files that define or implement that type.
 fn has_member(of: &str, item: &str, library: &[File]) -> bool {
     let homes = library.iter().filter(|file| file.defines(of) || file.impl_types().contains(of));
     let is_declaration = |two: &[Token]| two[1].text == item && !matches!(two[0].text.as_str(), "." | "::");

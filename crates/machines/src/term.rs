@@ -9,8 +9,8 @@ use std::fmt;
 pub struct Term(pub u64);
 
 impl Term {
-    /// Maximum amount by which one message may increase a node's term. Even a long downtime cannot explain a larger jump, and accepting one
-    /// could exhaust the term numbers.
+    /// Maximum amount by which one message may increase a node's term. Even a long downtime cannot explain a larger jump. Accepting larger
+    /// jumps could exhaust the term numbers.
     const MAX_JUMP: u64 = 1 << 32;
 
     #[must_use]

@@ -1,6 +1,6 @@
 //! Starts threads and runtimes, and returns an error if a system limit prevents this.
 //!
-//! Process limits (`ulimit -u`, or the limit of a container) also count threads. `thread::spawn` and tokio's `spawn_blocking` panic when
+//! Threads count towards process limits (`ulimit -u`, or the limit of a container). `thread::spawn` and tokio's `spawn_blocking` panic when
 //! such a limit is reached.
 
 use std::io;
@@ -27,8 +27,8 @@ pub fn with_runtime<T: Send + 'static>(
 ) -> io::Result<(Handle, JoinHandle<T>)> {
     let runtime = runtime()?;
     let handle = runtime.handle().clone();
-    // Start the thread first, and then send it the runtime. If the closure owned the runtime, a failed spawn would drop the runtime here.
-    // That panics in async code.
+    // Start the thread first, and then send it the runtime. If the closure owned the runtime, a failed spawn would drop the runtime here,
+    // and dropping a runtime in async code panics.
     let (sender, receiver) = mpsc::channel::<Runtime>();
     match spawn(name, move || run(&receiver.recv().expect("the runtime follows"))) {
         Ok(thread) => {

@@ -54,7 +54,7 @@ pub(super) struct GuardedCommand {
     family: Family,
     /// End time of the latest lease that was sent to the guard process.
     lease_end: Moment,
-    /// End time and send time of the oldest lease that the guard process has not acknowledged.
+    /// The oldest lease that the guard process has not acknowledged: when the lease ends, and when it was sent.
     unacknowledged: Option<(Moment, Instant)>,
     exit: Option<CommandExit>,
 }

@@ -31,7 +31,7 @@ pub(super) struct Reporter {
 impl Reporter {
     /// Starts the thread that prints events to `output`.
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // `Events` cancels this token when the output is closed. Pass a token that nothing waits for, so that the node keeps running.
+        // `Events` cancels its token if the output is closed. The node must keep running in that case, so pass an unused token.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
     }

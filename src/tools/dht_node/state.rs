@@ -15,7 +15,7 @@ use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;
 
-/// Longest interval between writes of the state file. It is short enough that most saved contacts are still online after a crash.
+/// Longest interval between writes of the state file. After a crash, most contacts that were saved this recently are still online.
 const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
 
 /// The JSON format of the state file.
@@ -30,7 +30,7 @@ struct StateJson {
 }
 
 const FORMAT: u32 = 1;
-/// The state is saved more often while the file has fewer contacts than this. To rejoin after a crash, the node needs at least one saved
+/// Until the state file has this many contacts, it is saved at short intervals. To rejoin after a crash, the node needs at least one saved
 /// contact that is still online.
 const ENOUGH_CONTACTS: usize = 8;
 const SHORT_PAUSE: Duration = Duration::from_millis(250);
@@ -117,7 +117,7 @@ impl StateFile {
         write().map_err(failed)
     }
 
-    /// Periodically writes the state if it has changed, and once more when `stop` is cancelled.
+    /// Saves the state periodically, and a last time when `stop` is cancelled. Skips the write if the state is unchanged.
     pub(super) async fn keep(mut self, mut written: State, node: Handle<Kademlia>, stop: CancellationToken) {
         let (mut pause, mut has_failed) = (SHORT_PAUSE, false);
         loop {

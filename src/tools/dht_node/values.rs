@@ -90,7 +90,7 @@ impl ValuesFile {
     pub(super) async fn keep(self, node: Handle<Kademlia>, stop: CancellationToken) {
         let file = Shared(Arc::new(Mutex::new(self)));
         let appender = file.clone();
-        // This closure runs after each batch of queries and before the responses are sent, so items are saved before they are acknowledged.
+        // This closure runs after each batch of queries, before the responses are sent. Each item is thus saved before it is acknowledged.
         let append = node.until(move |node| {
             appender.lock().append(node);
             None::<()>
@@ -216,7 +216,7 @@ fn line(stored: &StoredItem, epoch: Duration) -> String {
     format!("{},\"from\":\"{}\",\"expires\":{expires}}}\n", item.trim_end_matches('}'), stored.from)
 }
 
-/// Parses and verifies a line. `expires` in the result is the remaining lifetime at `now`, or zero if the item has expired.
+/// Parses and verifies a line. The result's `expires` field holds the lifetime that remains at the time `now`, which may be zero.
 fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
     let Origin { from, expires } = serde_json::from_slice(line).ok()?;
     let left = Duration::from_secs(expires).saturating_sub(now).min(LIFETIME);

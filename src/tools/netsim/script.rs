@@ -110,8 +110,8 @@ fn next_line(lines: &mut impl BufRead, path: &str, number: usize) -> Result<Opti
     }
 }
 
-/// Converts the response to a command into JSON objects. Most commands yield one object. `state` yields one per node, and `pending` yields
-/// one per message plus a final object.
+/// Converts a command's result into JSON objects. Most commands yield one object. The command `state` yields one per node, and the command
+/// `pending` yields one per message plus a final object.
 fn answers<S: Scripted>(command: &Command<S>, answer: Answer, line: usize, script: &Script<S>) -> Vec<Value> {
     let mut object = json!({ "ok": true, "line": line });
     let mut before = Vec::new();

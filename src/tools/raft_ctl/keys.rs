@@ -14,7 +14,7 @@ use crate::cli::{Failure, Kind, Output};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use crate::tools::encoded;
 
-/// If a value on stdin is too large, up to this many more bytes are read, so that the error can report the value's size.
+/// The error for an oversized value on stdin reports the value's size. At most this many extra bytes are read to measure that size.
 const MAX_COUNTED: u64 = 1 << 30;
 
 /// Sets `key`. If `if_value` or `if_version` is given, the current value or version must match.

@@ -34,8 +34,8 @@ impl Args {
         listen.start(may_be_exposed).await
     }
 
-    /// Returns the address that peers use to reach this node: `--advertise` if set, and otherwise the listen address `addr`. If `addr` is a
-    /// wildcard, prefers this node's own entry in `--peer`.
+    /// Returns the address that peers use to reach this node. `--advertise` has priority, and the default is the listen address `addr`. If
+    /// `addr` is a wildcard address and `--peer` has an entry for this node, that entry is used instead of `addr`.
     pub(super) async fn server_address(&self, addr: SocketAddr) -> ServerAddress {
         if let Some(advertise) = &self.advertise {
             return ServerAddress::Said(advertise.clone());
@@ -47,8 +47,8 @@ impl Args {
         if let Some(own) = named {
             return ServerAddress::Said(own.addr.clone());
         }
-        // A `--peer` entry without an ID uses its host name as the ID. If there is such an entry, this node's ID may be a host name too.
-        // Advertise the ID if it resolves to this computer.
+        // If a `--peer` entry has no ID, its host name serves as the ID. In such a cluster, this node's ID may be a host name too.
+        // Advertise the ID as this node's host name if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
             let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;

@@ -56,8 +56,8 @@ impl Args {
         Ok((log, machine, known))
     }
 
-    /// Checks that each `--peer` node is a cluster member. A non-member is an error if the cluster still has its original members, because
-    /// that node was probably left out when the cluster was created. If the membership has changed, a non-member causes only a warning.
+    /// Checks that each `--peer` node is a cluster member. If a node is not, and the membership has never changed, the check fails: the
+    /// node was probably left out when the cluster was created. If the membership has changed, the check only logs a warning.
     fn check_members(&self, data_dir: &DataDir, configuration: &Configuration) -> Result<(), Failure> {
         for Peer { id, addr: given, .. } in self.others() {
             let stored = configuration.members().get(id).map(|member| MemberAddr::of(&member.addr).addr);

@@ -65,8 +65,8 @@ pub(super) struct DirLock {
 }
 
 impl Home {
-    /// Prepares a directory for synchronisation and creates its key. If the directory is already prepared, only changes its folder name, or
-    /// replaces its key if `new_id` is true.
+    /// Prepares a directory for synchronisation and creates its key. For a directory that is already prepared, `new_id` replaces the key,
+    /// and `folder` without `new_id` changes only the folder name.
     pub(super) fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Failure> {
         fs::create_dir_all(root).map_err(|error| path_error("create", root, &error))?;
         let own = root.join(".sync");
@@ -156,8 +156,8 @@ impl Home {
         let at = fs::metadata(&self.root).map_err(|error| path_error("access", &self.root, &error))?;
         let boot = self.root.join(".sync/boot");
         if folder.device != at.dev() && boot.exists() {
-            // The device number has changed without a clean shutdown, so the disk may have been unplugged and lost data. Store an invalid
-            // boot id, so that this is treated as a power failure.
+            // The last shutdown was not clean and the device number has changed, so the disk may have been unplugged and lost data. Store
+            // an invalid boot id, which makes this start look like one after a power failure.
             write(&boot, b"elsewhere\n", 0o600)?;
         }
         if (folder.inode, folder.device) != (at.ino(), at.dev()) {
@@ -172,7 +172,7 @@ impl Home {
         Ok((DirLock { _lock: lock, boot }, life))
     }
 
-    /// After a power failure, the engine checks all files at every start until this method records that the check is complete.
+    /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.
     pub(super) fn mark_recovered(&self) -> Result<(), Failure> {
         write(&self.root.join(".sync/boot"), &boot_id(), 0o600)
     }
@@ -276,7 +276,7 @@ fn lock(root: &Path) -> Result<File, Failure> {
     Ok(lock)
 }
 
-/// Returns true if `.sync` contains only the leftovers of a failed `init`, for example after a full disk. `init` may then run again.
+/// Returns true if `.sync` contains only the leftovers of an `init` that failed, for example on a full disk. `init` may then run again.
 fn is_unfinished(own: &Path) -> bool {
     let first = ["key", "key.new", "folder.new"];
     fs::read_dir(own).is_ok_and(|mut names| {

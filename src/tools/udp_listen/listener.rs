@@ -27,7 +27,7 @@ use crate::tools::{at, counted};
 
 /// Under load, udp-listen passes output to its writer thread in chunks of this size, because each handover costs a thread switch.
 const UDP_CHUNK_BYTES: usize = 64 << 10;
-/// How long udp-listen keeps reading the socket buffer at shutdown. This empties any buffer, unless datagrams keep arriving quickly.
+/// Time limit for emptying the socket buffer at shutdown. The time is enough for any buffer size, unless datagrams keep arriving quickly.
 const UDP_DRAIN: Duration = Duration::from_millis(500);
 
 pub(super) struct Listener<'a> {
@@ -97,8 +97,8 @@ impl<'a> Listener<'a> {
         }
         let mut end = pin!(at(self.args.duration.and_then(|duration| self.started.checked_add(duration))));
         let mut failed = pin!(writers.failed());
-        // A closed stdout is an error only if datagrams are printed there. If they are not, the program that reads stdout may close it as
-        // soon as it has read the listen address.
+        // A closed stdout is an error only if datagrams are printed there. In all other cases, the reader of stdout may close it after
+        // reading the listen address.
         let prints_to_stdout = self.args.out_file().is_none() && !self.args.common.quiet;
         let mut stdout_closed = pin!(closed::stdout());
         loop {
@@ -116,7 +116,7 @@ impl<'a> Listener<'a> {
                 () = tick(&mut stats) => self.interval()?,
                 () = &mut failed => return Ok(End::Output),
                 () = &mut stdout_closed, if prints_to_stdout => return Err(Failure::new(Kind::ClosedPipe, "")),
-                // Receiving takes priority over writing. The writer gets the output only when the buffer is full or no datagram is waiting.
+                // Receiving has priority. Output goes to the writer thread only if `pending` is full or no datagram is waiting.
                 received = self.receiver.receive(&self.socket, left, |datagram| {
                     self.sink.handle(&self.socket, &datagram);
                 }), if self.pending.len() < UDP_CHUNK_BYTES => {

@@ -191,7 +191,7 @@ impl Args {
         if !addr.ip().is_loopback() {
             tracing::warn!("{addr} is reachable from other machines, and UDP source addresses can be forged");
         }
-        // Warn only if `--rcvbuf` was given. With the default size, the summary warns if datagrams were dropped.
+        // Warn about a small buffer only if the user gave `--rcvbuf`. Without that option, the summary still warns about dropped datagrams.
         if let (Some(requested), Ok(granted)) = (self.rcvbuf, socket::granted_buffer(socket))
             && granted < requested
         {

@@ -197,7 +197,7 @@ impl Options {
         Ok(Plan { template, inputs, reads_stdin, has_multiple_values, no_jobs_hint: hint })
     }
 
-    /// Returns the pattern that separates columns or, with `--csv`, the field delimiter.
+    /// Returns how to split a line into columns: by a delimiter byte with `--csv`, and by an optional pattern without `--csv`.
     fn columns(&self) -> Result<(Option<Regex>, Option<u8>), Failure> {
         if self.csv {
             return match self.colsep.as_deref().unwrap_or(",").as_bytes() {

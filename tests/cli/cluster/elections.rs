@@ -106,8 +106,8 @@ fn paused_leader_does_not_claim_leadership_after_resuming() {
             connection.send(request("GET", "/leader", &[], b"")).unwrap();
         }
         electors.node(3).process.signal("CONT");
-        // The resumed node 3 must respond with 503 until it is re-elected, which may happen during these four requests. An election takes
-        // two rounds of messages, so it cannot finish before the first response.
+        // After resuming, node 3 must respond with 503 until it is re-elected. The re-election may finish between the four responses. It
+        // cannot finish before the first response, because an election takes two rounds of messages.
         let responses: Vec<_> =
             connections.iter_mut().map(|connection| connection.read_response(false).unwrap()).collect();
         assert_eq!(responses[0].status, 503, "{responses:?}");

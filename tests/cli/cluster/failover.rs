@@ -33,7 +33,7 @@ fn no_acknowledged_write_is_lost_when_the_leader_is_killed() {
     }
 }
 
-/// The client repeats a write with the same idempotency key on other nodes, after a snapshot, a restart and a leader change.
+/// The cluster takes snapshots, restarts a node and changes its leader. The client then repeats a write with the same idempotency key.
 #[test]
 fn retried_command_is_applied_once() {
     let mut cluster = Cluster::of_three();
@@ -160,8 +160,8 @@ fn paused_leader_never_serves_stale_read() {
         let leader = cluster.leader();
         let (old, new) = (format!("old {round}"), format!("new {round}"));
         cluster.node(leader).set("k", &old);
-        // Connect to the old leader before pausing it. Reads are sent on these connections once the new leader has acknowledged a new
-        // value: some during the pause, and some after it.
+        // Connect to the leader before pausing it. Once a new leader has acknowledged a new value, the test sends reads on these
+        // connections. Some reads are sent while the old leader is paused, and the others after it resumes.
         let mut connections: Vec<_> = (0..12).map(|_| Http::connect(cluster.addr(leader)).unwrap()).collect();
         for connection in &mut connections {
             assert_eq!(value_in(&connection.request("GET", "/kv/k", &[], b"").unwrap()).as_deref(), Some(old.as_str()));

@@ -210,8 +210,8 @@ fn cloned_disk_is_rejected_after_original_has_restarted() {
     cluster.converged();
 }
 
-/// Peers must accept a node even if it restarted more than 256 times without contacting them. Otherwise the cluster could never elect a
-/// leader again.
+/// Peers must accept a node that restarted more than 256 times without contacting them. If they rejected such nodes, the cluster could
+/// never elect a leader again.
 #[test]
 fn cluster_elects_leader_after_hundreds_of_restarts() {
     const STARTS: usize = 260;

@@ -99,7 +99,7 @@ fn new_node_receives_snapshot_after_log_compaction() {
         false => Ok(()),
     });
 
-    // Restart n1, so that it drops the log entries in its memory. It then lacks the entries of the deleted segment.
+    // Restart n1 to clear the log entries in its memory. The entries of the deleted segment are then gone completely.
     assert_eq!(first.stop().code(), Some(0));
     let mut first = TestNode::start(node_in(dir.path(), "n1"));
     first.wait_healthy();
@@ -181,7 +181,7 @@ fn leadership_can_be_transferred_to_another_node() {
             Err(std::io::Error::other(health))
         }
     });
-    // The removed node has no member list, so `raft-ctl` needs another address in `--nodes`.
+    // A removed node cannot list the members. `raft-ctl` therefore fails unless `--nodes` also names another node.
     let out = cluster.addr(successor);
     let result = run(ctl(out, &["members", "--timeout", "1s"])).expect(3);
     result.expect_stderr(&[&format!("{removed} was removed from the cluster"), "--nodes"]);

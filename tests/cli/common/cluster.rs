@@ -225,7 +225,7 @@ pub(crate) fn wait_for_health(cluster: &Cluster, number: usize, texts: &[&str]) 
     });
 }
 
-/// Asserts that none of the given nodes reports a leader for several election timeouts.
+/// Watches the given nodes for several election timeouts, and asserts that none of them ever reports a leader.
 #[track_caller]
 pub(crate) fn assert_no_leader(cluster: &Cluster, numbers: &[usize]) {
     for _ in 0..120 {
@@ -251,8 +251,8 @@ impl Client {
         Self { addrs, at, connection: None }
     }
 
-    /// Sends a request to the current node, or to the next node that accepts a connection. After an error, the request may or may not have
-    /// been applied.
+    /// Sends a request to the node that this client is connected to. Without a connection, tries the nodes in turn. After an error, the
+    /// request may or may not have been applied.
     pub(crate) fn request(
         &mut self,
         method: &str,

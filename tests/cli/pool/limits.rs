@@ -8,7 +8,7 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use super::*;
 use crate::common::{Process, copy_program, run};
 
-/// Asserts that all jobs succeed and are logged once under the `ulimit` command `limits`. Each job only sleeps.
+/// Runs `worker-pool` after the `ulimit` command in `limits`. Asserts that every job succeeds and is logged once. The jobs only sleep.
 fn assert_all_jobs_run(limits: &str, jobs: u32, workers: &str, seconds: f32) -> ProcessResult {
     let dir = tempfile::tempdir().unwrap();
     let script =

@@ -111,7 +111,7 @@ fn unmounting_subdirectory_deletes_nothing_on_peers() {
     let (first, _second) = folder.start_two();
     folder.agree_on(&[("a", "1"), ("photos/1", "one"), ("photos/2/3", "three")]);
     drop(mounted);
-    // Write a file to the empty mount point. The peer must still not treat the unmounted files as deleted.
+    // Write a file to the empty mount point. Even then, the peer must not treat the files of the unmounted file system as deleted.
     save(&photos, &[("log", "of a program")]);
     first.process.out.line_with("on another file system than before");
     save(&folder.dir(1), &[("photos/4", "four")]);

@@ -204,7 +204,7 @@ pub struct Hop {
     pub client: Option<[u8; 4]>,
     /// Number of nodes listed in the response.
     pub nodes: usize,
-    /// True if the response contained the item, or new peers of the torrent.
+    /// True if the response contained the requested item, or listed new peers of the requested torrent.
     pub has: bool,
 }
 

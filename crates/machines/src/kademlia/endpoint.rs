@@ -149,7 +149,7 @@ impl Endpoint {
     }
 }
 
-/// Identifies the sender behind an endpoint. Rate limits and quotas are counted per source.
+/// The key by which rate limits and quotas are counted. All endpoints that probably belong to one sender have the same key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Source {
     net: [u8; 16],

@@ -43,7 +43,7 @@ fn restore(chunks: impl IntoIterator<Item = Bytes>) -> Result<State, SnapshotErr
     restorer.finish()
 }
 
-/// Generates requests on few keys and clients, so that they conflict. Some values are large, so that snapshots have several chunks.
+/// Generates requests that share few keys and clients, to cause conflicts. Some values are large, to give snapshots several chunks.
 fn request() -> impl Strategy<Value = SessionRequest> {
     let condition = proptest::option::weighted(
         0.3,
@@ -188,7 +188,7 @@ fn failed_conditional_write_also_fails_when_retried() {
     assert_eq!(state.store().get(b"k").unwrap().value, "red", "the client was told that nothing was done");
 }
 
-/// Returns a state that has evicted the sessions of the clients in `names`, in this order.
+/// Returns a state in which the clients in `names` have lost their sessions. The sessions are evicted in the order of `names`.
 fn state_with_evicted(names: impl IntoIterator<Item = String>) -> State {
     let mut state = State::default();
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
@@ -222,8 +222,8 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
     }
 }
 
-/// A client name can end in `;since=VERSION`, the store version at which the client chose the name. All conditional writes in this test
-/// fail, so that version never changes. A new client must be accepted even though it has the same `since` as an evicted client.
+/// A client name can end in `;since=VERSION`, the store version at which the client chose the name. In this test all conditional writes
+/// fail, which keeps the version constant. A new client therefore has the same `since` as an evicted client, but must still be accepted.
 #[test]
 fn new_client_is_accepted_after_others_are_evicted() {
     let mut state = State::default();
@@ -303,7 +303,7 @@ fn deletion_with(target: u32) -> Operation {
     deletion(end)
 }
 
-/// If a `Delete` reuses the id of a `Set`, it must not get the stored outcome of that `Set`. The caller could panic on such an outcome.
+/// A `Delete` that reuses the request id of a `Set` must not get the stored outcome of the `Set`, which could make the caller panic.
 #[test]
 fn reused_request_id_is_detected_despite_checksum_collision() {
     let mut state = State::default();

@@ -1,12 +1,12 @@
 //! A key-value store that is replicated with Raft. Each node is a state machine without I/O.
 //!
-//! A request first waits until a leader is known, or until its deadline. A read is then served on this node, using Raft's read index. The
-//! leader proposes a write itself, and a follower forwards the write to the leader.
+//! A request first waits until a leader is known, or until its deadline. Any node then serves a read locally, using Raft's read index. If
+//! the leader receives a write, it proposes the write. If a follower receives a write, it forwards the write to the leader.
 //!
 //! If the leader changes, the outcome of a write may be unknown. A write with a client session is then retried with the next leader,
 //! because the session prevents a second execution. A write without a session is never retried, and fails with `OutcomeUnknown`.
 //!
-//! The first leader that commits an entry assigns the cluster id.
+//! The first leader that commits an entry assigns the cluster id. The table shows which modules cover each topic.
 //!
 //! | topic | modules |
 //! |---|---|

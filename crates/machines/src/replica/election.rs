@@ -22,8 +22,9 @@ impl Replica {
         self.elect_if_all_peers_are_up(now, out);
     }
 
-    /// Returns the log position that ranks this node in an election. With `Rule::Vote`, this is the position of its last entry. With the
-    /// other rules, only client writes count. Otherwise, an isolated node could raise its rank by electing itself, which appends an entry.
+    /// Returns the log position that ranks this node in an election. With `Rule::Vote`, this is the position of the last entry. With the
+    /// other rules, it is the position of the last client write. If all entries counted under those rules, an isolated node could raise its
+    /// rank by electing itself, because each new leader appends an entry.
     pub(super) fn election_position(&self) -> Position {
         if self.config.rule == Rule::Vote { self.log.last() } else { self.log.last_write() }
     }
@@ -48,7 +49,7 @@ impl Replica {
         } else if !matches!(self.role, Role::Leader(_)) {
             // A candidate ignores heartbeats and keeps waiting for votes.
         } else if self.config.rule != Rule::Vote && (leader.is_none() || other.is_some()) && self.is_peer_ahead(from) {
-            // The peer has newer writes. This leader may have lost its data or been isolated, and must not overwrite those writes.
+            // The peer has newer writes, perhaps because this leader lost its data or was isolated. Step down so as not to overwrite them.
             self.send(from, Body::TakeOver, out);
             self.step_down(now, Reason::Behind, out);
         } else if term > self.term() {
@@ -64,8 +65,8 @@ impl Replica {
         self.peers.get(&peer).is_some_and(|peer| peer.last.reach() > own)
     }
 
-    /// Steps down because a peer has a higher term. `other` is the leader that the peer follows, if any. If the peer has no leader and the
-    /// election rule is not `Rule::Vote`, this node immediately becomes the leader again, in a higher term.
+    /// Steps down because a peer has a higher term. `other` is the leader that the peer follows, if any. If the peer has no leader and
+    /// elections need no votes, this node immediately becomes the leader again, in a higher term.
     pub(super) fn on_newer_term(&mut self, now: Time, other: Option<NodeId>, out: &mut Effects<Self>) {
         if self.config.rule == Rule::Vote || other.is_some() {
             self.step_down(now, Reason::OtherLeader, out);
@@ -128,9 +129,9 @@ impl Replica {
 
     /// Returns true if this node is eligible to become the leader.
     ///
-    /// With `sync` replication, only the nodes of the in-sync set are sure to have all acknowledged writes. So this node must reach so many
-    /// nodes that at least one of them is in that set. The best candidate among them then has all acknowledged writes. This condition does
-    /// not apply with `Rule::Vote`, or if `min_replicas` is 0.
+    /// With `sync` replication, only the nodes of the in-sync set are sure to have all acknowledged writes. This node is therefore eligible
+    /// only if it reaches enough nodes to include at least one in-sync node. The best reachable candidate then has all acknowledged writes.
+    /// This condition does not apply with `Rule::Vote`, or if `min_replicas` is 0.
     pub(super) fn may_start_election(&self) -> bool {
         let is_exempt = self.config.replication != Replication::Sync || self.config.rule == Rule::Vote;
         let reachable = 1 + self.peers.values().filter(|peer| peer.is_alive).count();

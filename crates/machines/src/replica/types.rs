@@ -85,13 +85,13 @@ pub struct Entry {
 pub enum Payload {
     /// The first entry that a new leader appends.
     Begin,
-    /// Changes the in-sync set: the nodes, including the leader, that must store each later write (`sync` mode only).
+    /// Replaces the in-sync set (`sync` mode only). Every node in this set must store each later write. The set includes the leader.
     InSync(BTreeSet<NodeId>),
     /// A change of the store, as an encoded [request](crate::kv::command::SessionRequest).
     Write(Bytes),
     /// Makes every node hash its state when it applies this entry.
     HashDue,
-    /// Hash of the leader's state at an earlier [`Payload::HashDue`] entry.
+    /// The hash that the leader computed when it applied an earlier [`Payload::HashDue`] entry.
     Hash {
         /// Offset of the `HashDue` entry.
         at: Offset,

@@ -1,7 +1,7 @@
 //! The deterministic simulator: a driver with virtual time, a faulty network and disks that lose unsynced writes.
 //!
 //! The same seed gives exactly the same simulation. All randomness comes from one seeded generator, and no code reads a real clock. Every
-//! event is hashed into the [`trace`].
+//! event is hashed into the [`trace`]. The simulator has these modules:
 //!
 //! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](crate::protocol::Protocol);
 //! - [`faults`]: the kinds of faults and their rates;

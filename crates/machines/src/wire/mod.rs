@@ -92,7 +92,7 @@ pub fn take_bool(from: &mut Bytes) -> Result<bool, WireError> {
     }
 }
 
-/// Appends a time as 64-bit nanoseconds (enough for 584 years). The time must be measured on the decoding node's clock.
+/// Appends a time as 64-bit nanoseconds (enough for 584 years). The value is meaningful only to the node whose clock measured it.
 pub fn put_time(out: &mut BytesMut, time: Time) {
     out.put_u64(u64::try_from(time.since_epoch().as_nanos()).unwrap_or(u64::MAX));
 }

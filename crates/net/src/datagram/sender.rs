@@ -90,7 +90,7 @@ impl Sender {
             };
             set.map_err(setup(&format!("send through {name}")))?;
         }
-        // Enable IP_RECVERR (ip(7)). Without it, the only ICMP error that the kernel reports is a closed port. It discards others, such as
+        // Enable IP_RECVERR (ip(7)). By default, the kernel reports only the ICMP error for a closed port, and discards errors such as
         // "host unreachable" or "no route".
         let keep_errors = match addr {
             SocketAddr::V4(_) => setsockopt(&socket, sockopt::Ipv4RecvErr, &true),
@@ -156,8 +156,8 @@ impl Sender {
             Err(error) if error.kind() == io::ErrorKind::WouldBlock => return Ok(0),
             sent => sent?,
         };
-        // The kernel reports no error for a batch that fails after its first datagram. After such a batch, this function sends a single
-        // datagram (`send_single`), and then checks the socket for the error.
+        // If a batch fails after its first datagram, the kernel reports no error. The next call therefore sends only one datagram
+        // (`send_single`), and checks the socket for the error here.
         if send_single && let Some(error) = self.socket.take_error()? {
             return Err(error);
         }

@@ -5,9 +5,9 @@
 //! even a rejection, therefore contains the [`hello`](super::hello) headers. If either node has a new, empty data directory, the response
 //! is a 503. Nodes that are forming a new cluster confirm each other's identity from the headers of that 503.
 //!
-//! A node generates a random id each time it starts. To detect an outdated copy of a data directory, a node names in `netbelt-knows` the
-//! start of its peer that it remembers. The peer returns the id of that start in `netbelt-start`. If the dialling node is asked for an id
-//! in a rejection, it dials again and includes the id.
+//! The handshake also detects an outdated copy of a data directory. Each start of a node has a sequence number and a random id, and a copy
+//! lacks the ids of later starts. In `netbelt-knows`, a node sends the number of the last start of its peer that it has seen. The peer must
+//! return that start's id in `netbelt-start`. If a rejection asks the dialling node for such an id, the node dials again with the id.
 
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
@@ -31,7 +31,7 @@ pub(super) struct Handshake<'a> {
     to: NodeId,
     /// Whether this node's data directory was new when the handshake started.
     was_new: bool,
-    /// As proof of identity, the peer may ask for the random id of an earlier start of this node. This is that start's sequence number.
+    /// Sequence number of an earlier start of this node, if the peer has requested that start's random id as proof of identity.
     requested_boot: Option<u64>,
 }
 
@@ -73,8 +73,8 @@ impl<'a> Handshake<'a> {
     }
 }
 
-/// Records the result of dialling `to`. Returns true if the error need not be logged. That is the case for a 409 (identity conflict), which
-/// is expected while this node's data directory is new and empty.
+/// Records the result of dialling the peer `to`. Returns true if the peer responded with 409 (identity conflict) while this node's data
+/// directory is new and empty. That error is expected, so the caller need not log it.
 pub(super) fn record_dial<T>(known: &KnownPeers, to: NodeId, dialled: &Result<T, DialError>) -> bool {
     match dialled {
         Ok(_) => known.refused_by(to.as_str(), None),
@@ -112,7 +112,8 @@ pub(super) fn verify_peer(
 
 /// Records that this node has rejected the peer `from`, and builds the error response.
 pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: &PeerRejected) -> Box<Reply> {
-    // A peer that looks like an outdated copy may retry with the id of an earlier start as proof. If so, do not record the rejection yet.
+    // A peer looks like an outdated copy if it does not send the random id of its last start that this node saw. Do not record that
+    // rejection if the peer can still retry with the id.
     if !matches!(rejected, PeerRejected::OtherPast { start, .. } if hello.may_prove(*start)) {
         known.turn_away(from.as_str(), rejected);
     }
@@ -127,8 +128,8 @@ pub(super) fn reject(known: &KnownPeers, from: NodeId, hello: &Hello, rejected: 
     error_with_identity(known, from, hello, status, &known.rejection_message(rejected))
 }
 
-/// Returns this node's identity headers, for the response that accepts a verified peer. If either node has a new, empty data directory,
-/// returns a 503 response as the error instead.
+/// Accepts a verified peer, and returns this node's identity headers for the response. Fails with a 503 response if either node has a new,
+/// empty data directory.
 pub(super) fn accept(known: &KnownPeers, id: NodeId, from: NodeId, hello: &Hello) -> Result<HeaderMap, Box<Reply>> {
     let new = if known.is_new() { Some(id) } else { (hello.has_begun == Some(false)).then_some(from) };
     if let Some(new) = new {

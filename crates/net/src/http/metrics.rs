@@ -41,7 +41,7 @@ pub(super) fn gauge(count: u64) -> i64 {
     i64::try_from(count).unwrap_or(i64::MAX)
 }
 
-/// Registers metrics for the duration of the running fsync and of finished fsyncs. `what` describes the written data, for the help texts.
+/// Registers metrics for the durations of fsyncs, both running and finished. The help texts call the written data by the name in `what`.
 pub(super) fn register_disk(registry: &mut Registry, what: &str, disk: &DiskMetrics) {
     let fsync_age = Gauge::<f64, AtomicU64>::default();
     fsync_age.set(disk.pending_write_time().as_secs_f64());

@@ -8,7 +8,7 @@ use tokio::net::TcpStream;
 use crate::net::address;
 use crate::net::link::KEEP_ALIVE;
 
-/// Enables `TCP_NODELAY` and keep-alive. Sets `TCP_USER_TIMEOUT`, so the connection fails if the peer accepts no data for `stall`.
+/// Enables `TCP_NODELAY` and keep-alive. Sets `stall` as the `TCP_USER_TIMEOUT`: the longest time for which the peer may accept no data.
 pub(super) fn prepare(stream: &TcpStream, stall: Duration) {
     let keep_alive = TcpKeepalive::new().with_time(KEEP_ALIVE).with_interval(KEEP_ALIVE / 5).with_retries(3);
     let socket = SockRef::from(stream);

@@ -136,7 +136,7 @@ where
     /// waited for those writes.
     ///
     /// # Errors
-    /// If a disk write fails, or the disk stalls during shutdown. Messages and events that waited for that write are never delivered.
+    /// Fails if a disk write fails, or if the disk stalls during shutdown. Messages and events that waited for that write are dropped.
     pub async fn run(&mut self, stop: CancellationToken) -> Result<(), disk::Error> {
         let mut batch = Vec::with_capacity(DRIVER_BATCH);
         let mut alarm = Alarm::default();
@@ -215,9 +215,9 @@ where
         }
     }
 
-    /// Polls for more work before the driver sleeps, and yields the processor after each poll. On a virtual machine, waking a processor
-    /// takes about 20 us and happens several times per write. Three nodes and one client on two processors reach 4,300 writes per second
-    /// with polling, and 3,300 without.
+    /// Polls for more work before the driver sleeps, and yields the processor after each poll. Polling avoids wake-ups of the processor,
+    /// which take about 20 us each on a virtual machine. Each write needs several wake-ups. Three nodes and one client on two processors
+    /// reach 4,300 writes per second with polling, and 3,300 without.
     async fn busy_poll(&mut self) {
         if !self.is_polling {
             return;
@@ -247,8 +247,8 @@ where
     }
 }
 
-/// A timer that may fire before its deadline, because it is not reset when the deadline moves later (for example with each message from a
-/// leader). An occasional early wake-up is cheaper than the two system calls of each reset.
+/// A timer that is not reset when its deadline is postponed, as happens with each message from a leader. The timer may therefore fire
+/// early. An occasional early wake-up is cheaper than the two system calls of each reset.
 #[derive(Default)]
 struct Alarm {
     sleep: Option<Pin<Box<Sleep>>>,

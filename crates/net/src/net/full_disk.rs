@@ -5,13 +5,13 @@ use std::time::Duration;
 use super::disk::Reserve;
 use super::driver::Stopped;
 
-/// Interval at which a node recomputes how much disk space to reserve for a snapshot. The log grows by less than a segment in this time.
+/// How often a node recomputes the disk space to reserve for a snapshot. Between two checks, the log grows by less than one segment.
 const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
 /// Delay before a node with a full disk retries a snapshot that it could not take.
 const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 
-/// Compacts the log whenever the disk is full, by calling `compact_log` until it returns true. Also keeps the snapshot size in `reserve` up
-/// to date. Runs until the node stops.
+/// Runs until the node stops. Whenever the disk is full, calls `compact_log` repeatedly until that function returns true. Also passes the
+/// current snapshot size to `reserve` at regular intervals.
 pub async fn compact(
     reserve: Reserve,
     snapshot_bytes: impl AsyncFn() -> Result<u64, Stopped>,

@@ -10,7 +10,7 @@ use super::tree::{Occupant, Tree};
 pub enum Why {
     /// No event decides the state of this path.
     Unknown,
-    /// There is no conflict: the latest events of the path all describe the same state. Holds these events.
+    /// There is no conflict. The field lists the latest events of the path, which all describe the same state.
     Agreed(Vec<EventId>),
     /// Concurrent changes of the path conflict with each other.
     Won {
@@ -21,8 +21,8 @@ pub enum Why {
         /// The events that lost the conflict. Their files and links are kept as conflict copies.
         others: Vec<EventId>,
     },
-    /// The path stays a directory because it has children, although its latest events describe a file, a link or a deletion. Holds these
-    /// events.
+    /// The path stays a directory because it has children. The field lists the latest events of the path, which describe a file, a link or
+    /// a deletion.
     HoldsSomething(Vec<EventId>),
     /// The path is a conflict copy of another path.
     Copy {

@@ -7,13 +7,13 @@ use super::path::RelPath;
 use super::record::{EventStatus, Record};
 use super::tree::Tree;
 
-/// A point in the history of a directory. It selects a set of events, together with all events on which they depend.
+/// A point in the history of a directory. Each variant selects a set of events. The events on which those depend are included too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Moment {
     /// Includes the events up to this time, by the clocks of their authors.
     At(WallTime),
-    /// Includes the events that arrived at this peer up to and including the given event. If later events have the same author and
-    /// timestamp as the given event, the cut-off moves to the last of them.
+    /// Includes the given event and all events that arrived at this peer before it. Several events can have the same author and timestamp.
+    /// In that case, the last of them to arrive is used instead of the given event.
     After(EventId),
     /// Includes the events that arrived at this peer before this event.
     Before(EventId),

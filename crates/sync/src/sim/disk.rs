@@ -125,8 +125,8 @@ impl SimDisk {
         self.state.borrow_mut().calls_left = None;
     }
 
-    /// Schedules a simulated user's write to `path`. The write happens after the sync engine has made `calls` more disk calls. If the file
-    /// does not exist then, the write is postponed until a disk call at which the file exists.
+    /// Schedules a simulated user's write to `path`, to happen after `calls` more disk calls of the sync engine. If the file is missing at
+    /// that point, the write waits for the first later disk call that finds the file present.
     pub fn save_after(&self, calls: u64, path: RelPath, bytes: Vec<u8>, is_in_place: bool) {
         self.state.borrow_mut().scheduled_save =
             Some(ScheduledSave { calls_before: calls, path, bytes, is_in_place, old_content: None });
@@ -209,7 +209,8 @@ impl SimDisk {
         state.space = (state.space + before).saturating_sub(state.inodes.allocated_bytes());
     }
 
-    /// Starts a disk call on `paths`. For the sync engine's calls, runs any scheduled user write and returns any injected error.
+    /// Begins every disk call that accesses `paths`. If the caller is the sync engine, this function first performs a scheduled user write
+    /// that is due, and then fails if an error has been injected.
     fn call(&self, paths: &[&RelPath]) -> io::Result<RefMut<'_, State>> {
         let mut state = self.state.borrow_mut();
         if self.is_peer {

@@ -40,7 +40,7 @@ pub(super) struct Inode {
 /// A change of a directory entry: the directory's inode, the lookup key of the name, and the new name and inode (`None` for a removal).
 type Change = (u64, Box<[u8]>, Option<(Box<[u8]>, u64)>);
 
-/// A group of directory entry changes that is applied atomically and is not durable yet.
+/// Changes of directory entries that are not durable yet. A power failure keeps either all of them or none.
 #[derive(Clone, Debug)]
 struct Transaction {
     changes: Vec<Change>,
@@ -144,7 +144,7 @@ impl Inodes {
         }
     }
 
-    /// Makes the entries of a directory durable, together with any earlier changes of other directories on which they depend.
+    /// Makes the entries of a directory durable. If they depend on earlier changes in other directories, those changes become durable too.
     pub(super) fn sync_names(&mut self, directory: u64) {
         let (mut names, mut directories, mut all) = (BTreeSet::new(), BTreeSet::from([directory]), false);
         let mut kept = Vec::new();

@@ -110,7 +110,7 @@ pub struct Storm {
     /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
     is_mounted: bool,
-    /// A device that used the same event sequence number twice, which fails the test. Not set once a backup has been restored.
+    /// A device that used the same event sequence number twice. Such reuse fails the test, unless a backup was restored before it.
     forked_device: Option<DeviceId>,
     last_incarnation: u64,
 }
@@ -354,8 +354,8 @@ impl Storm {
             .flat_map(|other| self.net.tree(other).into_values())
             .collect();
         let here: BTreeSet<_> = self.net.tree(peer).into_values().collect();
-        // Stop requiring that the file contents on this disk survive, because the restore may destroy them. This applies even if another
-        // disk has the same content, because that copy may be obsolete.
+        // The restore may destroy any content on this disk, so remove such content from `must_survive`. Do so even if another disk has a
+        // copy, because that copy may be obsolete.
         self.must_survive.retain(|text, _| others.contains(text) && !here.contains(text));
         // Flush all disks, so that a later power failure cannot destroy the only remaining copy of a file.
         self.net.peers.iter().for_each(|peer| peer.disk.settle());
@@ -370,7 +370,7 @@ impl Storm {
         }
     }
 
-    /// Runs either a few steps, which may leave work unfinished, or up to two seconds of virtual time.
+    /// Advances the simulation, either by up to two seconds of virtual time or by only a few steps. A few steps may leave work unfinished.
     fn let_time_pass(&mut self) {
         match self.random_below(6) {
             0 | 1 => {
@@ -404,7 +404,7 @@ impl Storm {
             self.record_save(peer, &at, text);
             self.net.touch(peer, &at);
         }
-        self.allow_loss(replaced); // do this after the loop, because a save may have overwritten content that the loop records later
+        self.allow_loss(replaced); // must follow the loop, because one peer's save may overwrite content that a later iteration records
     }
 
     fn record_save(&mut self, peer: usize, at: &RelPath, text: String) {
@@ -413,7 +413,7 @@ impl Storm {
         self.must_survive.insert(text, format!("{at} at peer {}", peer + 1));
     }
 
-    /// Returns the contents of the files at and below a path, which the user discards by overwriting or deleting that path.
+    /// Returns the contents of the files at and below a path. A user who overwrites or deletes the path discards these contents.
     fn texts(&self, peer: usize, at: &RelPath) -> Vec<String> {
         self.net.peers[peer].tree(at).into_values().map(|(text, _)| text).collect()
     }
@@ -565,8 +565,8 @@ impl Storm {
             |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // A peer may lack a path below the mount point `m`, because peers never apply remote changes there. Other peers change such a path
-        // only after a backup has been restored.
+        // Peers never apply remote changes below the mount point `m`, so a path there may be missing. This is allowed only after a backup
+        // has been restored, because no other peer changes such a path before then.
         let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
         // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the

@@ -10,7 +10,7 @@ use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
 use netbelt_machines::sim::observe::facts;
 
-/// The temporary name of a file during a save or rename. No engine runs while this file exists.
+/// The temporary name of a file during a save or rename. The simulation runs no sync engine while this file exists.
 const SAVING: &[u8] = b".saving";
 
 impl Net {

@@ -62,11 +62,11 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
     let replaces = match shared.index.get(path) {
-        // Skip events that the event log lacks. An index restored from a backup can refer to such events.
+        // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
+        // the index was restored from a backup.
         Some(known) => {
             let base = known.on_disk.base.iter().copied().filter(|id| shared.history.get(id).is_some());
-            // A peer may have published a newer version with the same content that the local file had before this edit. The edit then
-            // supersedes that version too.
+            // This edit also supersedes a peer's newer version, if that version has the same content as the local file before the edit.
             let is_alike = |node: &Node| found.entry.is_some() && node.entry.is_alike(&known.on_disk.entry);
             let alike = tree.at(path).filter(|node| is_alike(node)).map(|_| tree.heads(path));
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
@@ -110,7 +110,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
         Ok(batches) => batches,
         Err(error) => {
             found.into_keys().for_each(|path| shared.record_error(path, &error));
-            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay applying the changes of peers, which would rescan the failed paths at once
+            shared.todo.install_at = shared.clock.now + INSTALL_RETRY_DELAY; // also delay installing remote changes, because that would rescan the failed paths at once
             return Ok(true);
         }
     };

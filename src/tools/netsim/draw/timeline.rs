@@ -96,7 +96,7 @@ pub(super) enum Role {
     Leader,
     /// A named state of a protocol other than Raft, as an index into `Words::states`.
     Other(usize),
-    /// A node state that has field values but no name. These states are numbered as they appear, and the number selects the colour.
+    /// The state of a node that reports no named role. Each distinct label of such a state gets a number, which selects the colour.
     Plain(usize),
     Down,
 }
@@ -162,7 +162,7 @@ pub(super) enum MarkKind {
         node: usize,
         index: u64,
     },
-    /// A candidate's vote count: `votes` were received, and `of` is the number of voters. `pre` is true for pre-votes.
+    /// A candidate's progress: it has received `votes` votes, and the field `of` is the number of voters. `pre` is true for pre-votes.
     Votes {
         node: usize,
         votes: usize,

@@ -43,7 +43,7 @@ pub(crate) struct TestNode {
     command: Option<RunningCommand>,
     /// True if the child process has exited but the state machine has not been notified yet, for example because the node is paused.
     has_unreported_exit: bool,
-    /// Term for which this leader will start a new child process, as soon as the previous process has exited.
+    /// Set while this leader waits for its previous child process to exit. The next child process will be started for this term.
     pending_term: Option<Term>,
     /// Tick at which the watchdog stops the child process, unless the lease is renewed.
     guard_deadline: Option<u64>,

@@ -1,8 +1,8 @@
-//! Simulation of Raft.
+//! Simulation of Raft, in these modules:
 //!
 //! - [`cluster`]: the scenario of a key-value cluster, with its `clients` and its `operator`;
 //! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
-//! - [`wipes`]: checks that nodes that lose their disks cannot start a second cluster;
+//! - [`wipes`]: checks that nodes cannot start a second cluster after losing their disks;
 //! - [`script`]: the Raft-specific part of scripts;
 //! - [`observe`]: describes machines and messages for traces.
 

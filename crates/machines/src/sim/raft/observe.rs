@@ -15,7 +15,7 @@ use crate::sim::observe::{Facts, Label, Look, Observable, facts};
 pub struct EntryLabel {
     pub index: u64,
     pub term: u64,
-    /// The command as text, or the list of members. A learner is marked with a question mark.
+    /// The entry's command as text or, for a membership change, the list of members. A question mark identifies a learner.
     pub data: Option<String>,
     /// One of `command`, `noop` and `configuration`.
     pub kind: &'static str,

@@ -1,4 +1,5 @@
-//! The replica scenario: a simulated cluster with clients, whose properties are checked throughout the run.
+//! The replica scenario: a simulated cluster with clients. The table lists the properties that are checked throughout the run, and the
+//! replication modes to which each property applies.
 //!
 //! | property | modes | check |
 //! |---|---|---|
@@ -123,7 +124,7 @@ pub struct Cluster {
     /// Time of the next test request. `None` before the faults end and after the recovery is confirmed.
     probe_at: Option<Time>,
     probes: BTreeMap<RequestId, Probe>,
-    /// Offset of the test write that is made after fault injection ends, and the nodes that have served this write to a reader.
+    /// After the faults end, a test write checks the recovery. This field holds its offset, and the nodes from which it has been read.
     served: Option<(Offset, BTreeSet<NodeId>)>,
     verified: bool,
 }
@@ -340,8 +341,8 @@ impl Scenario for Cluster {
 }
 
 impl Cluster {
-    /// Returns true if the configuration limits data loss: the writes that one leader loses fall within a period shorter than the lag
-    /// timeout. This holds in `async` mode with `Rule::Vote`, if the leader and `min_replicas` followers form a majority.
+    /// Returns true in `async` mode with `Rule::Vote`, if the leader and `min_replicas` followers form a majority. Such a configuration
+    /// limits data loss: all writes that one leader loses were made within a period shorter than the lag timeout.
     fn bounds_losses(&self) -> bool {
         let Config { rule, replication, min_replicas, .. } = &self.config;
         *rule == Rule::Vote && *replication == Replication::Async && min_replicas + 1 >= majority(self.peers.len())
@@ -380,8 +381,8 @@ impl Cluster {
         Ok(())
     }
 
-    /// Before a node discards writes that the leader lacks, it must save them. Checks this rule for the writes in the node's snapshot,
-    /// which ends at `base`. A snapshot has only the last value of each key, so the node need not save earlier values.
+    /// Checks that a node saved the writes in its snapshot that the leader lacks, before discarding them. The snapshot ends at `base`. A
+    /// snapshot has only the last value of each key, so the node need not save earlier values.
     fn check_snapshot_values(&mut self, node: NodeId, base: Position, rejected: &mut Rejected) -> Result<(), String> {
         let chains = &self.checker.chains;
         let mut kept = BTreeSet::new();
@@ -389,7 +390,7 @@ impl Cluster {
             if let Operation::Set { value, .. } = &write.operation
                 && let Some(position) = chains.of_value(value)
             {
-                write.position = position; // the node cannot report the log position of a write in its snapshot, so look it up by value
+                write.position = position; // a snapshot has no log positions, so find the write's position from its value
             }
             kept.extend(write.operation.key().cloned());
         }
@@ -550,8 +551,8 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
-    // Choose the lowest value to draw for `min_replicas`, unless the user sets that option. In `semi-sync` mode with `Rule::Vote`, each
-    // write must reach a majority, so that no write is lost.
+    // `min_replicas` is random unless the user sets it, and this is its lower bound. In `semi-sync` mode with `Rule::Vote`, each write must
+    // reach a majority, so that no write is lost.
     let lower_bound = match (rule, replication) {
         (Rule::Vote, Replication::SemiSync) => majority(peers.len()) - 1,
         (_, Replication::Sync) => 0,
@@ -576,7 +577,7 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
         sticky,
         heartbeat,
         election_timeout: Duration::from_millis(150)..=latest,
-        backlog: 8 * (500 + below(20) * below(1000)), // times 8, because this limits memory, and entries use far more than their data
+        backlog: 8 * (500 + below(20) * below(1000)), // times 8, because this limits memory use, which far exceeds the data size
         hash_every: 1 + below(60),
         max_append_bytes: 100 + below(2000) as usize,
         window: 200 + below(4000) as usize,

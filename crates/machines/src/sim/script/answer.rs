@@ -3,7 +3,7 @@
 use crate::sim::observe::Facts;
 use crate::sim::trace::Flight;
 
-/// A violated protocol property or a failed assertion. Either ends the script.
+/// An error that ends the script: a protocol property was violated, or an assertion failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{0}")]
 pub struct Violation(pub String);

@@ -6,9 +6,9 @@
 //! A node behaves as if its disk writes were synchronous. While `hold-disk` blocks a write, every message and decision that depends on this
 //! write is delayed too.
 //!
-//! - `words` and `command` parse a line, `play` executes the command, and `answer` defines its result;
-//! - `nodes`: the trait [`Scripted`], which each protocol implements, and the simulated nodes;
-//! - `network`: the messages in flight; `recorder`: the trace.
+//! The modules `words` and `command` parse a line, `play` executes the command, and `answer` defines its result. `nodes` has the simulated
+//! nodes and the trait [`Scripted`], which each protocol implements. `network` holds the messages in flight, and `recorder` records the
+//! trace.
 
 mod answer;
 mod command;

@@ -1,4 +1,4 @@
-//! A fixed list of peers, which every node gets from its command line.
+//! A fixed list of peers, which every node gets from its command line. When two nodes connect, they exchange these HTTP headers:
 //!
 //! ```text
 //! netbelt-settings: nodes=1,2,3; rule=highest; timeout=1500ms   settings that must be the same on every node
@@ -48,14 +48,14 @@ use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
 use netbelt_machines::node_id::NodeId;
 
-/// If peers report that this node's name is in use, the node waits this long before it fails. The peers may still see its connection from
-/// before a restart. The value covers the peers' connection timeout (`PEER_STALL`) plus the time to reconnect.
+/// How long a node waits before it fails, if peers report that its name is in use. After a restart, the peers may still see the connection
+/// of the node's old process. The value is the peers' connection timeout (`PEER_STALL`) plus time to reconnect.
 const DUPLICATE_TIMEOUT: Duration = Duration::from_secs(3);
 const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 
-/// When a peer connects, this node waits this long for its own connection to that peer. The time allows several dial attempts.
+/// How long to wait for the outgoing connection to a peer that has connected to this node. The value allows several dial attempts.
 const REACH_TIMEOUT: Duration = Duration::from_secs(10);
 /// Interval between checks whether the outgoing connection to a peer is up.
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
@@ -71,7 +71,7 @@ pub struct Roster<S: RosterProtocol> {
     /// This node's cluster id. `None` if the protocol does not compare cluster ids.
     cluster: Option<Arc<Cluster>>,
     links: Links<S::Peer>,
-    /// Whether peers must also agree on the number of nodes and their names.
+    /// True if the settings that must match on all peers include the number of nodes and their names.
     has_node_settings: bool,
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, PeerState>>,
@@ -203,8 +203,8 @@ impl<S: RosterProtocol> Roster<S> {
             .and_then(|(_, headers)| cluster_in(&headers))
     }
 
-    /// Queries the name of each peer that is known only by its address. `own_addr` is this node's address. The caller must pass each result
-    /// to the state machine first, and only then to [`Roster::name`] or [`Roster::forget`].
+    /// Asks each peer that is known only by its address for its name. `own_addr` is this node's address. The caller must first report each
+    /// result to the protocol state machine. Only then may the caller record the result with [`Roster::name`] or [`Roster::forget`].
     pub async fn ask_names(&self, own_addr: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut queries = JoinSet::new();
         for addr in self.unnamed().into_keys() {
@@ -233,7 +233,7 @@ impl<S: RosterProtocol> Roster<S> {
         lookups
     }
 
-    /// Records that each peer known only by its address has been asked for its name. The number of nodes is then known.
+    /// Records that this node has asked all unnamed peers for their names. From then on, the number of nodes is known.
     pub fn were_asked(&self) {
         self.view.send_modify(|view| view.is_name_query_done = true);
     }
@@ -329,8 +329,8 @@ impl<S: RosterProtocol> Roster<S> {
         Ok(())
     }
 
-    /// Waits until peers report that another node uses this node's name, and returns a peer's error message. The reports must persist for
-    /// `DUPLICATE_TIMEOUT`, so that connections from before a restart can close. Unreachable peers are ignored.
+    /// Waits until peers have reported for `DUPLICATE_TIMEOUT` that another node uses this node's name, and returns one peer's message. The
+    /// delay lets connections from before a restart close. Unreachable peers are ignored.
     pub async fn until_duplicate(&self) -> String {
         let mut views = self.view.subscribe();
         let duplicate_message = |view: &View| {
@@ -403,7 +403,7 @@ impl<S: RosterProtocol> Roster<S> {
         }
     }
 
-    /// Copies the cluster id from a peer that has data. A node that has data of its own keeps its existing id.
+    /// Adopts a peer's cluster id if that peer has data. Does nothing if this node already has both a cluster id and data.
     fn adopt_cluster_id(&self, theirs: Option<ClusterInfo>) {
         if let (Some(cluster), Some(theirs)) = (&self.cluster, theirs)
             && let Err(error) = cluster.adopt_from_peer(theirs)
@@ -492,8 +492,8 @@ async fn dial<S: RosterProtocol>(
     if dialled.is_ok() || rejection.is_some() {
         roster.update_peer(to, |peer| peer.remote_rejection = rejection.map(|refused| refused.why.to_owned()));
     }
-    // Hide two errors that other code reports. A rejection that prevents this node from starting is printed on exit. A 409 is expected
-    // while this node's data directory is new, and the node logs separately why it waits.
+    // Do not log errors that are reported elsewhere. If a rejection prevents this node from starting, it is printed on exit. If this node's
+    // data directory is new, a 409 response is expected, and the node already logs why it waits for its peers.
     let is_reported_elsewhere = if is_conflict { !roster.view.borrow().has_started } else { is_known_as_new };
     if is_reported_elsewhere { Ok(None) } else { dialled }
 }
@@ -661,8 +661,8 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         Some(own)
     }
 
-    /// Waits until this node has an outgoing connection to peer `from`, before any message of that peer is read. A peer that can send but
-    /// cannot be reached must not become the leader, because it would receive no responses. Returns false on timeout.
+    /// Waits until this node has an outgoing connection to the peer `from`. Returns false on timeout. The peer's messages are not read
+    /// before then, because a peer that can send but cannot receive responses must not become the leader.
     async fn wait_until_connected(&self, from: NodeId) -> bool {
         let reached = async {
             while !self.links.is_up(S::peer(from)) {

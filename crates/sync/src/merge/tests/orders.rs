@@ -6,7 +6,7 @@ use std::collections::BTreeMap;
 use super::super::*;
 use super::{DIRECTORY, author, file, is_long, path, view};
 
-/// Returns the number of edits in each tested sequence. Only long runs use five edits, which takes a minute in an optimised build.
+/// Returns the number of edits in each tested sequence. Five edits take a minute in an optimised build, so only long runs use five.
 fn edits() -> usize {
     if is_long() { 5 } else { 4 }
 }

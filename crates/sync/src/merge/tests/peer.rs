@@ -37,8 +37,8 @@ impl Peer {
             let tree = self.history.tree();
             let replaces = match self.disk.get(&path) {
                 Some(on_disk) => on_disk.base.clone(),
-                // The path is not on this disk. If it is also absent from the merged state, the new file replaces any earlier deletions.
-                // Otherwise another peer's version is not installed here yet, and the new file must not replace that version.
+                // The path is not on this disk. If the merged state lacks the path too, the new file supersedes any earlier deletions. If
+                // the merged state has the path, another peer's version is waiting to be installed, and the new file must not supersede it.
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };
@@ -76,7 +76,7 @@ impl Peer {
         self.disk.iter().map(|(path, on_disk)| (path.to_string(), content(&on_disk.entry))).collect()
     }
 
-    /// Plans the steps that bring the disk up to date, runs at most `limit` of them, and returns those.
+    /// Plans the steps that bring the disk up to date. Runs and returns the first `limit` steps.
     pub(super) fn install(&mut self, limit: usize) -> Vec<Step> {
         let mut steps = plan(self.history.tree(), &self.disk, &self.dirty);
         if steps.len() <= limit {
@@ -105,7 +105,7 @@ pub(super) fn converge(peers: &mut [Peer]) {
     }
 }
 
-/// Applies a step. Fails if a real disk would reject the step, or if the step would destroy an entry that it does not expect.
+/// Applies a step to `disk`. Fails if a real disk would reject the step, or if the step would destroy an unexpected entry.
 pub(super) fn apply_step(disk: &mut Files, step: Step) -> Result<(), &'static str> {
     let there = |disk: &Files, path: &RelPath| disk.get(path).map(|on_disk| on_disk.entry.clone());
     let check = |disk: &Files, path: &RelPath, expected: &Option<Entry>| {

@@ -1,5 +1,5 @@
-//! Tests that kill a peer at every point while it applies a remote change. The user then overwrites the file. A version that the user has
-//! seen must not come back as a conflict copy, and any other version must be kept.
+//! These tests kill a peer at every point while it applies a remote change to a file. The peer's user then overwrites that file. The
+//! overwritten version must not come back as a conflict copy. Any version that the user has not seen must be kept.
 
 use std::collections::BTreeSet;
 
@@ -21,7 +21,7 @@ enum Edit {
     Link,
     /// Both peers save the same text.
     SaveTheSame,
-    /// Both peers save different texts. Peer 1 may already have made the conflict copy when it is killed and its user overwrites the file.
+    /// Both peers save different texts. Peer 1 is killed before or after it makes the conflict copy, and then its user overwrites the file.
     Conflict,
 }
 
@@ -71,8 +71,8 @@ struct Outcome {
     has_replaced: bool,
 }
 
-/// Kills peer 1 after it has made `calls` disk operations, and then overwrites the file as its user. If `again` is set, repeats both steps
-/// on the restarted peer, with `again` as the number of disk operations.
+/// Kills peer 1 after `calls` disk operations. The user of peer 1 then overwrites the file. If `again` is `Some(n)`, peer 1 restarts and is
+/// killed again after `n` disk operations, and the user overwrites the file a second time.
 fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>) -> Outcome {
     let mut net = edit_while_disconnected(edit, quirks);
     let new = net.tree(0)["a"].clone();
@@ -111,8 +111,8 @@ fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>
     Outcome { failure: (!is_right).then(wrong), has_finished, has_replaced: seen == Some(new) }
 }
 
-/// Repeats each edit, and kills peer 1 after 0, 1, 2, ... disk operations. Stops once peer 1 has finished installing the edit before it is
-/// killed.
+/// Runs each edit many times, and kills peer 1 after 0, 1, 2, ... disk operations. The series ends with the first run in which peer 1
+/// installs the whole edit before the kill.
 #[track_caller]
 fn kill_at_every_moment(edits: &[Edit], quirks: Quirks) {
     let mut wrong = Vec::new();

@@ -1,8 +1,8 @@
 //! Script support for Raft, without the key-value store.
 //!
 //! The application state of each node is the list of its applied commands. After each script command, the simulator checks the
-//! [`invariants`] and all events so far. While the script holds back a node's disk writes, the node commits nothing that depends on those
-//! writes.
+//! [`invariants`], and also checks all events reported so far. While the script holds back a node's disk writes, the node commits nothing
+//! that depends on those writes. The code is divided as follows:
 //!
 //! - this module: implements the interface of [`script`](crate::sim::script) for Raft;
 //! - `node`: the options and the application state of a node;

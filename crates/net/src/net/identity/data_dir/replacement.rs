@@ -26,8 +26,8 @@ pub(super) fn is_interrupted(path: &Path) -> Result<bool, DataDirError> {
     Ok(!is_there(path.join(IDENTITY))? && is_there(path.join(STAGING).join(IDENTITY))?)
 }
 
-/// Completes or cancels a replacement of the data directory's content. If the old netbelt.json has already been moved out, completes it.
-/// Otherwise cancels it by deleting the staging directory with the new content. The caller must hold the data directory's lock.
+/// Resolves a pending replacement of the data directory's content. If the old netbelt.json has already been moved out, the replacement is
+/// completed. If not, the staging directory with the new content is deleted. The caller must hold the data directory's lock.
 pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDirError> {
     let ready = path.join(STAGING);
     if is_interrupted(path)? {

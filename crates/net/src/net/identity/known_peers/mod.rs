@@ -44,10 +44,11 @@ pub struct KnownPeers {
     incarnation: RandomId,
     starts: Mutex<BootHistory>,
     file: Mutex<PeersFile>,
-    /// Present while this node waits for its peers at the first start of a cluster. Lock `file` before this mutex.
+    /// The state of this node's wait for its peers at the first start of a cluster, or else `None`. Lock order: `file`, then this mutex.
     bootstrap: Mutex<Option<Bootstrap>>,
     has_begun: watch::Sender<bool>,
-    /// For each member, the number of this node's latest boot (process start) that the member knows. `None` until the member reports it.
+    /// Each boot (process start) of this node has a number. For each member, this map holds the number of the last boot that the member has
+    /// seen, or `None` until the member reports it.
     known_boots: Mutex<BTreeMap<String, Option<u64>>>,
     rejections: Mutex<Rejections>,
     membership: Membership,
@@ -77,7 +78,7 @@ impl KnownPeers {
         })
     }
 
-    /// Deletes all peer identities stored in `dir`. Used when the node runs without elections, because peers may then be replaced.
+    /// Deletes all peer identities stored in `dir`. Call this if the node runs without votes, because its peers may then be replaced.
     pub fn forget(dir: &Path) -> Result<(), DataDirError> {
         let mut file = PeersFile::read(dir)?;
         if file.peers.is_empty() {
@@ -107,13 +108,13 @@ impl KnownPeers {
     }
     netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
-    /// Records that this node has seen the election term `term`. The highest term is used in an error message: the one that rejects a peer
-    /// that lost its data, in a cluster with fixed members.
+    /// Records that this node has seen the election term `term`. If a cluster with fixed members rejects a peer that lost its data, the
+    /// error message shows the highest recorded term.
     pub fn has_seen_term(&self, term: u64) {
         self.term.fetch_max(term, Ordering::Relaxed);
     }
 
-    /// Sets the metrics that show whether the disk has stalled. No file is written during a stall, because the write would block the node.
+    /// Sets the metrics that show whether the disk has stalled. During a stall, `KnownPeers` writes no files, so as not to block the node.
     pub fn watch(&self, disk: DiskMetrics) {
         drop(self.disk.set(disk));
     }
@@ -166,8 +167,10 @@ impl KnownPeers {
         }
     }
 
-    /// A peer checks that this node has the id of the last boot (process start) that the peer saw, but a hello lists only recent boots.
-    /// Returns the number of the boot that the peer's `hello` names, if that boot is too old for the list and its id is still stored.
+    /// Returns the number of an old boot (process start) of this node whose random id the peer needs as proof of identity.
+    ///
+    /// The peer's `hello` names the last boot that the peer saw. Returns `None` if that boot is recent, because this node always sends the
+    /// ids of recent boots. Also returns `None` if the id is not stored.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
         let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
         let starts = lock(&self.starts);
@@ -177,8 +180,8 @@ impl KnownPeers {
 
     /// Accepts or rejects `peer` based on the identity in `hello`. `member` is the peer's entry in the cluster configuration, if any.
     ///
-    /// A member's identity is stored durably before this returns, and thus before any of its messages is accepted. This costs one fsync per
-    /// restart of the peer. If the disk is full, the restart of a known peer is recorded only in memory.
+    /// If the peer is a member, its identity is on the disk before this function returns, and so before any of its messages is accepted.
+    /// This costs one fsync per restart of the peer. If the disk is full, the restart of a known peer is recorded only in memory.
     pub fn meet(&self, peer: &str, hello: &Hello, member: Option<&MemberAddr>) -> Result<(), PeerRejected> {
         self.check_and_store(peer, hello, member)?;
         lock(&self.rejections).accept(peer);
@@ -241,8 +244,8 @@ impl KnownPeers {
         }
     }
 
-    /// Records which boot (process start) of this node `peer` saw last. Then deletes the id of each boot for which all members have seen a
-    /// later boot.
+    /// Records the last boot (process start) of this node that `peer` has seen. Then finds the oldest such boot among all members, and
+    /// deletes the random ids of all earlier boots.
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
         let Some(known_boot) = remembered.get_mut(peer) else { return };
@@ -287,8 +290,8 @@ impl KnownPeers {
 
     /// Updates the members, and marks former members as removed. `members` maps each name to true for a voter, or false for a learner.
     ///
-    /// A removed member can reappear in two ways. If it is a learner, it was added again, so it may have a new data directory. If it is a
-    /// voter, its removal was rolled back, so it must still have its old data directory.
+    /// A removed member can reappear in `members`. If it reappears as a learner, it was added again, and may have a new data directory. If
+    /// it reappears as a voter, its removal was rolled back, and it must still have its old data directory.
     pub fn set_members(&self, members: &BTreeMap<&str, bool>) -> Result<(), PeerRejected> {
         lock(&self.known_boots).retain(|name, _| members.contains_key(name.as_str()));
         for name in members.keys().filter(|name| **name != self.me) {
@@ -344,8 +347,8 @@ impl KnownPeers {
         self.file().begun
     }
 
-    /// Makes this node, which has no data yet, wait until `peers` confirm that they have no data either. If `peers_have_no_data` is true,
-    /// the operator has confirmed this, and the node does not wait for unreachable peers.
+    /// Makes a node without data wait until `peers` confirm that they have no data either. `peers_have_no_data` means that the operator
+    /// guarantees that they have none. The node then does not wait for unreachable peers.
     #[must_use]
     pub fn waiting_for(self, peers: BTreeSet<String>, peers_have_no_data: bool) -> Self {
         self.has_begun.send_replace(false);
@@ -408,8 +411,8 @@ impl KnownPeers {
         self.try_finish_founding();
     }
 
-    /// At the first start of a cluster, ends this node's wait for its peers if possible. All required peers must have confirmed this node's
-    /// identity, and no peer may have data.
+    /// At the first start of a cluster, a node waits for its peers. This function ends the wait if all required peers have confirmed this
+    /// node's identity and no peer has data.
     fn try_finish_founding(&self) {
         let mut file = self.file();
         let mut slot = lock(&self.bootstrap);
@@ -452,8 +455,8 @@ impl KnownPeers {
         lock(&self.rejections).set_rejected_by(peer, why);
     }
 
-    /// Returns the reason why this node cannot serve clients, if known. There are three reasons: the node is new and waits for its peers, a
-    /// peer rejects it, or it rejects a member that lost its data.
+    /// Returns the reason why this node cannot serve clients, if known. Either this node is new and waits for its peers, or a peer rejects
+    /// this node, or this node rejects a member that lost its data.
     pub fn refusal(&self) -> Option<String> {
         self.waits_for().or_else(|| lock(&self.rejections).first())
     }
@@ -473,7 +476,7 @@ impl KnownPeers {
         lock(&self.rejections).reject(peer, why, self.rejection_message(why));
     }
 
-    /// Logs that this node disconnected `peer`. A repeated reason is logged only if the connection had been stable (`was_stable`).
+    /// Logs why this node disconnected `peer`. If the reason is the same as last time, logs it only if `was_stable` is true.
     pub fn log_disconnect(&self, peer: &str, why: &str, was_stable: bool) {
         lock(&self.rejections).log_disconnect(peer, why, was_stable);
     }

@@ -30,8 +30,8 @@ pub enum PeerRejected {
         /// This node's cluster id, if known.
         cluster: Option<RandomId>,
     },
-    /// The peer runs on a copy or a backup of its data directory. A data directory records each start of its node, and this directory lacks
-    /// the last start that this node has seen.
+    /// The peer runs on a copy or a backup of its data directory. A data directory records each start of its node. The rejecting node has
+    /// seen a start of the peer that is missing from the peer's directory.
     #[error(
         "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
          copy and start the other one; if that is lost, see docs/nodes.md, 'A copy of a data directory'"
@@ -39,7 +39,7 @@ pub enum PeerRejected {
     OtherPast {
         me: String,
         peer: String,
-        /// Sequence number of the peer's last start that this node has seen. The peer's data directory has no record of it.
+        /// Sequence number of the start that is missing from the peer's data directory: the last start that the rejecting node saw.
         start: u64,
     },
     #[error(
@@ -65,7 +65,7 @@ pub enum Membership {
     Changing,
     /// The command line of every node names all members.
     Fixed,
-    /// The membership of `replica-node`. As with `Fixed`, the command line of every node names all members.
+    /// The command line of every node names all members, just as for `Fixed`. `replica-node` uses this variant.
     Replicated,
 }
 

@@ -14,7 +14,7 @@ pub(super) struct Rejections {
     received: BTreeMap<String, String>,
     /// Messages to peers that this node currently rejects.
     sent: BTreeMap<String, String>,
-    /// The messages in `sent` that reject a member because its data directory is empty.
+    /// The subset of `sent` for members that are rejected because their data directories are empty.
     emptied: BTreeMap<String, String>,
     /// The last logged reason for disconnecting each peer.
     disconnects: BTreeMap<String, String>,
@@ -43,8 +43,8 @@ impl Rejections {
         &self.sent
     }
 
-    /// Returns the message of a peer that rejects this node. If there is none, returns the message with which this node rejects a member
-    /// whose data directory is empty.
+    /// Returns one current rejection message. Prefers a message from a peer that rejects this node. The second choice is a message that
+    /// this node sent to reject a member with an empty data directory.
     pub(super) fn first(&self) -> Option<String> {
         let of_this = self.received.iter().next().map(|(peer, why)| format!("refused by {peer}: {why}"));
         of_this.or_else(|| self.emptied.iter().next().map(|(peer, why)| format!("refused {peer}: {why}")))
@@ -60,7 +60,7 @@ impl Rejections {
         }
     }
 
-    /// Logs that this node disconnected `peer`. A repeated reason is logged only if the connection had been stable (`was_stable`).
+    /// Logs why this node disconnected `peer`. If the reason is the same as last time, logs it only if `was_stable` is true.
     pub(super) fn log_disconnect(&mut self, peer: &str, why: &str, was_stable: bool) {
         if was_stable {
             self.disconnects.remove(peer);
