@@ -13,8 +13,8 @@ fn main() -> ExitCode {
     // Compare only the prefix, because `worker-pool --bring` appends a version to the program name.
     match programs::ALL.iter().find(|(tool, _)| name.starts_with(tool)) {
         Some((_, run)) => run(),
-        // The program name may match no tool, as in the container's default command. Then run `replica-node` if `PEERS` is set, because no
-        // other tool uses that variable.
+        // The program name matches no tool, for example in the container's default command. If `PEERS` is set, run `replica-node`, because
+        // no other tool uses that variable.
         None if env::var_os("PEERS").is_some() => programs::replica_node(),
         None => programs::raft_node(),
     }

@@ -13,7 +13,7 @@ use serde::Serialize;
 
 use super::{Failure, Output};
 
-/// The number of server threads that are still starting, and whether any thread has become ready.
+/// Start-up progress of the server threads: the number that are still starting, and true once at least one is ready.
 static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
 
 thread_local! {
@@ -35,7 +35,7 @@ pub fn forget(ready_file: Option<&Path>) {
     let _ = ready_file.map(fs::remove_file);
 }
 
-/// Reports on stdout, in `ready_file` and to systemd that `tool` listens on `addr`. `id` is the name of the node, if it has one.
+/// Reports that `tool` listens on `addr`. The report goes to stdout, `ready_file` and systemd. `id` is the node's name, if it has one.
 pub fn announce(
     output: &Output,
     tool: &str,
@@ -59,7 +59,7 @@ pub fn announce(
     Ok(())
 }
 
-/// Sets how many server threads will call `announce` or `fail`. After the last call, systemd is notified if any thread is ready.
+/// Sets the number of server threads. systemd is notified once each has called `announce` or `fail`, unless all of them failed.
 pub fn expect(parts: usize) {
     lock_parts().0 = parts;
 }

@@ -52,7 +52,7 @@ pub enum Answers {
     Echo,
     /// Echo with injected delays, drops and resets.
     Faulty(Faults),
-    /// Discard the data (RFC 863). The server sends nothing back, unless the client is `tcp-echo bench` and requests a response.
+    /// Discard the data (RFC 863). The only client that can request a response in this mode is `tcp-echo bench`.
     Nothing,
 }
 
@@ -180,8 +180,8 @@ impl Server {
         }
     }
 
-    /// Serves clients on `workers` until `stop` is cancelled. Then echoes the data that has already arrived, and waits up to [`DRAIN`] for
-    /// the connections to end. Returns the number of connections that had to be closed by force.
+    /// Serves clients on `workers` until `stop` is cancelled. After that, the server still echoes the data that has already arrived, and
+    /// waits up to [`DRAIN`] for the connections to end. Returns the number of connections that had to be closed by force.
     pub async fn serve(self: Arc<Self>, listener: Listener, workers: Workers, stop: CancellationToken) -> usize {
         let mut acceptor = Acceptor::new(listener);
         let accept = async {

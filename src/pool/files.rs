@@ -30,7 +30,7 @@ fn count_open() -> u64 {
     fs::read_dir("/proc/self/fd").map_or(32, |all| all.count() as u64 - 1) // minus the descriptor that reads this directory
 }
 
-/// Raises the soft limit, up to the hard limit, so that `more` additional files can be opened. Commands keep the original limit.
+/// Raises the soft limit of open files, at most to the hard limit, to allow `more` further files. Commands keep the original limit.
 pub fn raise(more: u64) {
     let needed = count_open().saturating_add(more);
     let original = getrlimit(Resource::Nofile);
@@ -50,7 +50,7 @@ pub fn keep(file: OwnedFd) -> OwnedFd {
     fcntl_dupfd_cloexec(&file, i32::try_from(limit).unwrap_or(i32::MAX)).unwrap_or(file) // on failure, keep the old number
 }
 
-/// Calls `open`, and prevents the file limit from being lowered during the call.
+/// Runs the closure `open`. Meanwhile no command can be spawned, because spawning temporarily lowers the limit of open files.
 pub fn opening<T>(open: impl FnOnce() -> T) -> T {
     let _together = OPENING.read().unwrap_or_else(PoisonError::into_inner);
     open()

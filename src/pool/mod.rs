@@ -144,7 +144,7 @@ impl Pool {
         self
     }
 
-    /// Makes the pool return results in submission order. At most 16 jobs per worker can be running or waiting for earlier results.
+    /// Makes the pool return results in submission order. The pool runs ahead of the oldest unfinished job by at most 16 jobs per worker.
     #[must_use]
     pub fn keep_order(self) -> Self {
         let window = self.workers.saturating_mul(const { NonZeroUsize::new(WINDOW_PER_WORKER).unwrap() });
@@ -158,8 +158,7 @@ impl Pool {
         self.open_at_most(window)
     }
 
-    /// Limits the number of open jobs. A job is open from its start until the caller reads its result. Does not affect the order of
-    /// results.
+    /// Limits the number of jobs that have started but whose results the caller has not read yet. Does not affect the order of results.
     #[must_use]
     pub fn open_at_most(mut self, jobs: NonZeroUsize) -> Self {
         self.window = Some(self.window.map_or(jobs, |window| window.min(jobs)));
@@ -261,7 +260,7 @@ where
         others.fold(first.and(all), Result::and)
     }
 
-    /// Adds a worker to `workers` for each of `numbers`, and waits until all workers have exited.
+    /// Spawns one worker per number in `numbers` into the set `workers`. Then waits until all workers in the set have exited.
     fn run_workers(
         self,
         runtime: &Runtime,
@@ -297,8 +296,8 @@ impl<J, R> WorkerContext<J, R> {
         }
     }
 
-    /// Returns the next job, and a permit that counts the job against the limit of unread results. The permit is acquired first. Otherwise
-    /// later jobs could hold all permits while their results wait for an older job that has none, which is a deadlock.
+    /// Returns the next job, with a permit from the semaphore that limits unread results. Taking the permit before the job avoids a
+    /// deadlock: later jobs could otherwise hold all permits, while their results wait for an older job that cannot get one.
     async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
         let permit = match &self.window {
             Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),

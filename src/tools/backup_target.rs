@@ -52,7 +52,7 @@ impl<'a> BackupTarget<'a> {
         written.map_err(|error| failed(&self.path, &error))
     }
 
-    /// Finishes writing the backup. `keys` is its number of keys. An empty backup replaces a non-empty backup file only if `force` is true.
+    /// Finishes a backup with the given number of `keys`. Unless `force` is true, an empty backup may not replace a non-empty one.
     pub(super) fn finish(self, keys: u64, force: bool) -> Result<(), Failure> {
         let Destination::File(file) = self.destination else { return Ok(()) };
         if keys == 0 && !force && may_have_keys(&self.path) {

@@ -156,7 +156,7 @@ fn term_increases_after_each_restart_in_quorum_mode() {
 #[test]
 fn configured_initial_term_never_lowers_stored_term() {
     let dir = tempfile::tempdir().unwrap();
-    // A new node starts no election until all its peers have confirmed that they are new too. Peer 1 never runs, so no election starts.
+    // A new node waits for all its peers to confirm that they are new too. Peer 1 never runs, so this node never starts an election.
     let elsewhere = tempfile::tempdir().unwrap();
     let peer = format!("1=127.0.0.1:{}", crate::common::cluster::reserve_port());
     let start_without_peer = |flags: &[&str]| {
@@ -229,7 +229,7 @@ fn incompatible_peer_handshake_is_rejected_with_reason() {
     assert!(strange.error().contains("02 is none of the peers of 1"), "{strange:?}");
     let differs = dial(&[&peer_headers[..], &["netbelt-from: 2", "netbelt-settings: nodes=1,2"]].concat()).expect(409);
     assert!(differs.error().contains("rule is highest here and unknown there"), "{differs:?}");
-    // If a `raft-node` connects by mistake, it logs that it was rejected. The `bully-elect` nodes keep their leader.
+    // Connect a `raft-node` to the `bully-elect` cluster. The `raft-node` must log its rejection, and the cluster must keep its leader.
     let dir = tempfile::tempdir().unwrap();
     let mut raft = node_in(dir.path(), "2");
     raft.args(["--peer", &format!("1={addr}")]);

@@ -44,7 +44,7 @@ impl UdpNode {
         self.handle.request(Raise(to)).await.unwrap();
     }
 
-    /// Waits until the node reports that the largest number it knows has increased, and returns this event.
+    /// Waits for the node's next `Raised` event, which reports that the node has learned a larger number.
     async fn next_event(&mut self) -> Raised {
         timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
     }

@@ -48,7 +48,7 @@ pub(crate) fn contact(id: [u8; 20], addr: SocketAddr) -> Vec<u8> {
     [&id[..], &v4.ip().octets(), &v4.port().to_be_bytes()].concat()
 }
 
-/// A mock node. A callback decides whether a query gets a response (`r`), an error (`e`) or nothing. The node stops on drop.
+/// A mock DHT node that stops when it is dropped. For each query, a callback chooses a response (`r`), an error (`e`) or no reply.
 pub(crate) struct Raw {
     pub(crate) addr: SocketAddr,
     /// The datagrams that the node has received.

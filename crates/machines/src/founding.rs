@@ -1,7 +1,7 @@
 //! Decides when a new node may take part in a cluster. This keeps a majority of wiped nodes from founding a second cluster.
 //!
-//! An *incarnation* is the random id of a data directory. Peers detect a wiped member because they remember a different incarnation under
-//! its name, and they reject that member. But wiped members could still vote for each other, and two wiped nodes out of three are a
+//! An *incarnation* is the random id of a data directory, so wiping a member changes its incarnation. The peers remember the old
+//! incarnation and reject the wiped member. But wiped members could still vote for each other, and two wiped nodes out of three are a
 //! majority.
 //!
 //! Therefore a node with an empty directory is *new*: it neither sends nor accepts protocol messages, so it casts no votes. A peer
@@ -28,18 +28,18 @@ pub struct Introduction {
     pub incarnation: u64,
     /// True if the sender has been admitted to the cluster, and so may have data.
     pub has_begun: bool,
-    /// The id of the receiver's data directory, as the sender remembers it.
+    /// The id that the sender has stored for the receiver's data directory, if any.
     pub knows: Option<u64>,
 }
 
-/// Tells a node with an empty data directory whether a peer recognises that directory.
+/// Whether a peer recognises the data directory of a new node. The new node must wait until all its peers do.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// The peer has stored the current id of this node's data directory.
     Vouched,
-    /// The peer is itself new and has no data. It has not yet stored the id of this node's data directory.
+    /// The peer has not stored the id of this node's data directory yet. The peer is new too, so it has no data.
     NotYet,
-    /// The peer already takes part in the cluster and so may have data. It does not know the current id of this node's data directory.
+    /// The peer has not stored the current id of this node's data directory. The peer is already in the cluster, so it may have data.
     HasData,
 }
 
@@ -47,7 +47,7 @@ pub enum Verdict {
 #[doc(hidden)]
 pub use Verdict as Word;
 
-/// Checks whether the sender of `introduction` knows `own`, the id of this node's data directory.
+/// Checks whether the sender of `introduction` has stored the id of this node's data directory. That id is passed in `own`.
 pub fn verdict(own: u64, introduction: &Introduction) -> Verdict {
     match (introduction.knows, introduction.has_begun) {
         (Some(known), _) if known == own => Verdict::Vouched,
@@ -59,8 +59,8 @@ crate::renamed!(word(own: u64, introduction: &Introduction) -> Verdict => verdic
 
 /// Returns true if this node accepts the sender of `introduction` as a peer. If so, the caller must store the sender's directory id.
 ///
-/// `has_begun` is true if this node already takes part in the cluster. `known` is the id of the peer's data directory, as this node has
-/// stored it. `is_awaited` is true if an operator has declared that the peer never had data.
+/// `has_begun` is true if this node already takes part in the cluster. `known` is the directory id that this node has stored for the peer.
+/// `is_awaited` is true if an operator has declared that the peer never had data.
 pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool {
     match known {
         _ if !has_begun || mutant!("wiped_node_taken") => true,
@@ -72,8 +72,8 @@ pub fn accepts_peer(has_begun: bool, known: Option<u64>, is_awaited: bool, intro
 }
 crate::renamed!(takes(has_begun: bool, known: Option<u64>, is_awaited: bool, introduction: &Introduction) -> bool => accepts_peer);
 
-/// Returns true if this new node may take part in the cluster, which requires a confirmation from every peer. `peers` has one pair of
-/// directory ids per peer: the id that this node has stored for the peer, and the id in the peer's confirmation. They must be equal.
+/// Returns true if this new node may take part in the cluster. Every peer must have confirmed this node, from the data directory that this
+/// node has on record for that peer. For each peer, `peers` holds the recorded directory id and the id in the confirmation.
 pub fn may_begin(peers: impl IntoIterator<Item = (Option<u64>, Option<u64>)>) -> bool {
     mutant!("wiped_node_votes") || peers.into_iter().all(|(known, vouched)| known.is_some() && known == vouched)
 }

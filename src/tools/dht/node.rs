@@ -31,14 +31,14 @@ pub(in crate::tools) struct BootstrapState {
     pub(in crate::tools) lost: BTreeSet<Family>,
     /// True once the node has been given at least one bootstrap address.
     pub(in crate::tools) has_addresses: bool,
-    /// Set only if no bootstrap node responded and this node used cached nodes instead. Holds the addresses of those bootstrap nodes.
+    /// Addresses of the bootstrap nodes, if none of them responded and this node joined through cached nodes instead. Otherwise `None`.
     pub(in crate::tools) bypassed_nodes: Option<Vec<Endpoint>>,
-    /// Error message for the latest bootstrap attempt. Empty before the first attempt.
+    /// Message to show if the latest attempt to bootstrap fails. Empty before the first attempt.
     pub(in crate::tools) error: String,
 }
 
 impl BootstrapState {
-    /// Returns true if the node has contacts, and has not lost all contacts of any address family.
+    /// Returns true if the node knows other nodes. Returns false if it has lost all its IPv4 contacts or all its IPv6 contacts.
     pub(in crate::tools) fn has_joined(&self) -> bool {
         !self.known.is_empty() && self.lost.is_empty()
     }
@@ -63,9 +63,8 @@ impl Dispatcher {
         Self(Arc::new(Shared { next: AtomicU64::new(0), waiting: Mutex::default(), bootstrap }))
     }
 
-    /// If `event` is the result of a search or a store, passes it to the task that awaits it and returns `None`. Otherwise returns the
-    /// event for the caller to handle. `Event::Alone` is returned only when the node has just lost its contacts, not when the event
-    /// repeats.
+    /// Passes the result of a search or store request to the task that awaits it. Returns the other events, which the caller must handle.
+    /// The state machine repeats `Event::Alone` after the node has lost its contacts, and these repetitions are dropped.
     pub(in crate::tools) fn dispatch(&self, event: Event) -> Option<Event> {
         let waiting = |id| self.0.waiting.lock().unwrap_or_else(PoisonError::into_inner).remove(&id);
         match event {
@@ -107,7 +106,7 @@ impl Dispatcher {
 }
 
 impl NodeHandle {
-    /// The caller must pass all events of the Kademlia state machine to `dispatcher`.
+    /// Creates the handle. Its requests complete only if the caller passes all events of the Kademlia state machine to `dispatcher`.
     pub(in crate::tools) const fn new(handle: Handle<Kademlia>, dispatcher: Dispatcher) -> Self {
         Self { handle, dispatcher }
     }
@@ -129,7 +128,7 @@ impl NodeHandle {
         receiver.await.map_err(|_| stopped_error())
     }
 
-    /// Stores `what` on each DHT node in `places`. Takes at most `timeout`.
+    /// Stores the data on each DHT node in `places`, and waits at most `timeout` for the responses.
     pub(in crate::tools) async fn store(
         &self,
         what: Store,

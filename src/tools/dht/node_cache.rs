@@ -13,7 +13,7 @@ use serde::{Deserialize, Serialize};
 
 use super::{files, owner};
 
-/// Maximum number of cached networks, and of cached nodes per network.
+/// The cache holds at most this number of networks, and at most this number of nodes for each network.
 const MAX_ENTRIES: usize = 16;
 /// Cached nodes expire after this time, because their addresses may have been reassigned.
 const LIFETIME: Duration = Duration::from_secs(7 * 24 * 3600);
@@ -32,7 +32,7 @@ pub(super) fn nodes(bootstrap: &[String]) -> Vec<SocketAddr> {
     network.into_iter().flat_map(|network| network.nodes).map(|(node, _)| node).collect()
 }
 
-/// Caches the node addresses in `new`, for the network that has the bootstrap nodes `bootstrap`.
+/// Adds the addresses in `new` to the cached nodes of a network. The list of bootstrap nodes identifies the network.
 pub(super) fn add(bootstrap: &[String], new: &[SocketAddr]) {
     let (mut all, bootstrap) = (read(), bootstrap.iter().cloned().collect());
     // Also keep the nodes from earlier runs, because this run may have found very few: some searches end after the first response.

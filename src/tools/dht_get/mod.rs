@@ -45,8 +45,8 @@ impl Tool for Args {
     }
 }
 
-/// Returns the item that the search has found, or an error that explains why there is none. `is_bare` is true if the user gave only an id,
-/// which is not enough to verify a mutable item.
+/// Returns the item that the search has found, or an error that explains why there is none. `is_bare` is true if the user gave only the
+/// item's id. A mutable item cannot be verified from its id alone.
 fn item_of(client: &Client, found: &Found, is_bare: bool) -> Result<Item, Failure> {
     if let Some(item) = &found.item {
         return Ok(item.clone());
@@ -171,7 +171,7 @@ impl Args {
     }
 }
 
-/// Formats a value for a terminal. Escapes control characters, and all non-ASCII bytes if the value is not UTF-8.
+/// Formats a value for a terminal by escaping control characters. If the value is not UTF-8, also escapes all non-ASCII bytes.
 fn for_terminal(bytes: &[u8]) -> String {
     match std::str::from_utf8(bytes) {
         Ok(text) => harmless(text.strip_suffix('\n').unwrap_or(text)).into_owned(),

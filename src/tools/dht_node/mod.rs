@@ -59,7 +59,7 @@ impl Tool for Args {
         };
         let mut machine = Kademlia::new(config);
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
-        // A failure to write the state file aborts the start-up. Skip the write if nothing has changed, so that a node can restart on a
+        // Write the state file only if the state has changed. A failed write aborts the start-up, and a node must be able to restart on a
         // full disk.
         let (old_state, state) = (state, State::of(&machine));
         if let Some(file) = file.as_mut().filter(|_| state != old_state) {

@@ -1,7 +1,7 @@
 //! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
 //!
-//! A node without data never generates an ID, because it may be a wiped node that is only briefly the leader. It could pass its new ID to a
-//! follower that has data but has not stored the real ID yet. The rest of the cluster would then reject both nodes.
+//! A node without data never generates an ID, because it may be a wiped node that is only briefly the leader. A follower that has data but
+//! has not stored the real ID yet could adopt the wrong ID from that leader. The rest of the cluster would then reject both nodes.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -27,7 +27,7 @@ pub(super) struct ClusterIdTask {
     pub(super) place: ServerAddress,
     /// The random ID to use if this node creates the cluster.
     pub(super) new_id: RandomId,
-    /// True if this node has never followed a leader. If it becomes the leader, it then assumes that no cluster ID exists yet.
+    /// True if this node has never followed a leader. Such a node assumes that no cluster ID exists yet when it becomes the leader.
     pub(super) is_first: bool,
     /// Notified when the role or the leader of the node changes.
     pub(super) role_changed: Arc<Notify>,
@@ -72,8 +72,8 @@ impl ClusterIdTask {
         let found = match seen.leader {
             None => return true,
             Some(_) if seen.is_leader && self.cluster.info().is_some() => return true,
-            // An earlier leader may have generated an ID that only a disconnected peer knows. So generate a new ID only if there was no
-            // earlier leader, or if all peers are connected.
+            // Generate a new ID only if there was no earlier leader, or if all peers are connected. Otherwise a disconnected peer may be
+            // the only node that knows the ID from an earlier leader.
             Some(_) if seen.is_leader => {
                 let hears_all = seen.all_peers_alive && self.roster.unnamed().is_empty();
                 Some(self.new_id).filter(|_| self.is_first || hears_all)

@@ -34,7 +34,7 @@ use crate::wire::Wire;
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
 /// Time limit for connecting, and again for the handshake.
 const HANDSHAKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// A connection is closed if the peer accepts no data for this time (`TCP_USER_TIMEOUT`).
+/// Time after which a connection is closed if the peer accepts no data (`TCP_USER_TIMEOUT`).
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
 /// Maximum total size of the received messages that the engine has not processed yet.
 const MAX_INBOX_BYTES: usize = 64 << 20;
@@ -43,11 +43,11 @@ const CHUNK: usize = 256 << 10;
 /// Range of the exponential backoff between attempts to connect to the same address.
 const RECONNECT_BACKOFF: std::ops::RangeInclusive<Duration> = Duration::from_millis(200)..=Duration::from_secs(10);
 
-/// Limit for detecting two processes that use the same key. Such processes keep replacing each other's connection, whereas a restarted peer
-/// replaces its connection once. Counts consecutive replacements of a connection that is younger than `SHORT_CONNECTION`.
+/// Two processes with the same key keep replacing each other's connection, whereas a restarted peer replaces its connection only once. A
+/// key counts as duplicated after this number of replacements in a row, each of a connection younger than `SHORT_CONNECTION`.
 const MAX_TAKEOVERS: u32 = 3;
 const SHORT_CONNECTION: Duration = Duration::from_secs(10);
-/// If two processes connect with the same key, the second process is rejected for this time.
+/// Time for which further connections with a key are rejected after two processes were found to use that key.
 const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 
 #[derive(Clone, Copy)]
@@ -56,7 +56,7 @@ struct Connection {
     /// True if the device with the smaller id opened the connection. If both devices connect at once, this connection is kept.
     is_preferred: bool,
     since: Instant,
-    /// Number of times in a row that the peer's connection was replaced within `SHORT_CONNECTION` of being opened.
+    /// Number of consecutive times that a new connection from this peer replaced one that was younger than `SHORT_CONNECTION`.
     takeovers: u32,
 }
 
@@ -127,8 +127,8 @@ impl Connections {
         Failure::new(kind, format!("no peer was reached in time: {}{advice}", tried.join("; ")))
     }
 
-    /// Connects to `addr` and reconnects forever. `is_named` is true if the user gave the address on the command line. It is false for an
-    /// address that `sync-peer pair` stored, which may be outdated.
+    /// Connects to `addr`, and reconnects forever. `is_named` is true if the user gave the address on the command line. Otherwise
+    /// `sync-peer pair` stored the address earlier, and it may be outdated.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
         let mut pause = *RECONNECT_BACKOFF.start();
         self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));

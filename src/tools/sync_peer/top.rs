@@ -189,7 +189,7 @@ fn titled(text: &str, lines: impl Iterator<Item = String>) -> Vec<String> {
     if lines.peek().is_none() { Vec::new() } else { [title(text)].into_iter().chain(lines).collect() }
 }
 
-/// Shortens the longest list repeatedly until all lists fit in `rows`. Removes a list if only its title would remain.
+/// Drops lines from the longest list until all lists together fit in `rows` lines. A list that would keep only its title is emptied.
 fn shorten(lists: &mut [Vec<String>], rows: usize) {
     while lists.iter().map(Vec::len).sum::<usize>() > rows
         && let Some(longest) = lists.iter_mut().max_by_key(|list| list.len())

@@ -10,7 +10,7 @@ use crate::cli::Failure;
 pub(super) struct Intake {
     pub(super) submitted: AtomicU64,
     pub(super) skipped: AtomicU64,
-    /// Number of jobs that `--resume` skipped and that had failed in the earlier run.
+    /// Number of jobs that failed in the earlier run and that `--resume` has skipped in this run.
     pub(super) skipped_failed: AtomicU64,
     failure: Mutex<Option<String>>,
 }

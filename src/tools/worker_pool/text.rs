@@ -40,7 +40,7 @@ impl TextFormat {
     }
 }
 
-/// Writes one output stream of a job, and adds tags and a final newline if enabled.
+/// Writes a job's stdout or stderr. Can prefix each line with a tag for the job, and can add a missing final newline.
 struct LineWriter<'a, W> {
     form: TextFormat,
     job: &'a [u8],
@@ -74,7 +74,7 @@ impl<W: Write> LineWriter<'_, W> {
     }
 }
 
-/// Returns the messages to print for a job that did not succeed or that left processes running.
+/// Returns the messages to print about a finished job. They report that the job did not succeed, or that it left processes running.
 pub(super) fn describe(job: &Finished, timeout: Option<Duration>, won: bool) -> Vec<String> {
     let mut all = Vec::new();
     let attempts = match job.attempts {

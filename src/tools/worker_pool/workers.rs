@@ -18,7 +18,7 @@ use crate::pool::size::Size;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Workers {
     Number(Concurrency),
-    /// A file that contains the number. The file is read again after each job.
+    /// A file that contains the number of concurrent jobs. The file is read again after each job.
     File(PathBuf),
 }
 
@@ -79,7 +79,7 @@ pub(super) fn processors() -> NonZeroUsize {
     available_parallelism().unwrap_or(NonZeroUsize::MIN)
 }
 
-/// Parses a number of jobs, and resolves it for this machine's processors.
+/// Parses a number of jobs. Converts a relative value, such as `200%`, using this machine's number of processors.
 pub(super) fn number(text: &str) -> Result<NonZeroUsize, String> {
     Concurrency::parse(text).map(|number| number.resolve(processors()))
 }

@@ -20,7 +20,7 @@ impl Cable {
         self.0.1.notify_all();
     }
 
-    /// Returns a new address that forwards connections to `to` through this cable.
+    /// Starts a proxy that forwards connections through this cable to the given address. Returns the proxy's own address.
     fn proxy_to(&self, to: SocketAddr) -> SocketAddr {
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
         let addr = listener.local_addr().unwrap();

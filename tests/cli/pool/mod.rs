@@ -48,7 +48,7 @@ fn events(result: &ProcessResult) -> Vec<Value> {
     result.stdout.lines().map(|line| serde_json::from_str(line).unwrap_or_else(|e| panic!("{e}: {line:?}"))).collect()
 }
 
-/// Returns the job events, sorted by job number, and the summary. Asserts that the only summary is the last event.
+/// Returns the job events, sorted by job number, and the summary event. Asserts that there is one summary and that it comes last.
 #[track_caller]
 fn jobs_and_summary(result: &ProcessResult) -> (Vec<Value>, Value) {
     let mut events = events(result);

@@ -161,7 +161,7 @@ fn sigtstp_is_ignored_if_shell_has_no_job_control() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// In a container, the session id and process group id are 0 if their leader is outside. The pool must not panic on these ids.
+/// A session or process group has the id 0 inside a container if its leader runs outside the container. The pool must not panic then.
 #[test]
 fn sigtstp_is_ignored_if_session_leader_is_outside_container() {
     let container = ["--pid", "--fork", "--mount-proc"];

@@ -34,7 +34,7 @@ fn peer_recovers_from_incomplete_record_in_event_log() {
     assert_eq!(second.process.out.event("cut")["event"], "cut");
     folder.agree_on(&[("a", "3"), ("b", "2")]);
 
-    // Cut off the end of peer 1's event log. Peer 0 has already received the last record, so it has an event that peer 1 has lost.
+    // Truncate the last record in peer 1's event log. Peer 0 has already received that event, so only peer 1 loses it.
     second.process.kill();
     let log = log_of(&b);
     log.set_len(log.metadata().unwrap().len() - 10).unwrap();

@@ -81,7 +81,7 @@ impl Bully {
                 Body::Answer => self.is_better(from),
                 Body::Willing => quorum || self.is_better(from),
                 Body::Claim { .. } => quorum && term > Term(0),
-                // These responses echo a send time from this node's clock, so that time cannot be in the future.
+                // `sent` is a copy of a send time from this node's own clock, so it cannot be in the future.
                 Body::Promise { sent } | Body::Following { sent } => quorum && term > Term(0) && sent <= now,
                 Body::Coordinator { .. } => term > Term(0) && !(quorum && is_leader_of_term),
                 Body::Released { .. } => term > Term(0),

@@ -1,9 +1,9 @@
 //! Splits a value that is too large for one DHT item into chunks. Each chunk is an immutable item, and an index lists the chunks.
 //!
-//! The index is stored in place of the value. It is a bencoded string, because some DHT implementations store no other type. It contains a
-//! magic prefix, the length of the value, the SHA-256 of the value, and the ids of the chunks. If there are too many chunks, their ids go
-//! into further immutable items (chunk lists), and the index contains the ids of these lists. The number of ids follows from the length.
-//! Each chunk and list is verified by its id, and the whole value by its digest.
+//! The index is stored in place of the value, as a bencoded string, because some DHT implementations store no other type. The index
+//! contains a magic prefix, the value's length, the value's SHA-256, and the chunk ids. If the chunk ids do not fit, they go into further
+//! immutable items (chunk lists), and the index holds the ids of these lists. The value's length determines how many ids there are. Each
+//! chunk and list is verified by its id, and the whole value by its digest.
 //!
 //! A small value that starts with the magic prefix is stored as a large value, so that it cannot be mistaken for an index.
 
@@ -29,10 +29,10 @@ const _: () = assert!(MAX_VALUE <= MAX_IDS_PER_INDEX * MAX_IDS_PER_LIST * MAX_ST
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stored {
-    /// The DHT items that hold the chunks of a large value and the lists of their ids, without duplicates. Empty if the value fits into one
-    /// item. The caller must store these items in order, and `value` last, so that a reader never finds an incomplete value.
+    /// The DHT items of a large value, without duplicates: its chunks and any lists of chunk ids. Empty if the value fits into one item.
+    /// The caller must store these items in order before it stores `value`, so that a reader never finds an incomplete value.
     pub parts: Vec<Item>,
-    /// The bencoded string to store under the value's name. It holds a small value directly, or the chunk index of a large value.
+    /// The bencoded string to store under the value's name. This is the value itself if it is small, and otherwise the index of its chunks.
     pub value: Bytes,
 }
 
@@ -108,7 +108,8 @@ impl Index {
         if self.chunk_count() > MAX_IDS_PER_INDEX { &self.ids } else { &[] }
     }
 
-    /// Returns the ids of the chunks in order, possibly with duplicates. `lists` holds the contents of the items in [`Index::lists`].
+    /// Returns the chunk ids in order, possibly with duplicates. The caller must fetch the items that [`Index::lists`] names, and pass
+    /// their contents in `lists`.
     pub fn chunks(&self, lists: &[Bytes]) -> Result<Vec<Id>, Damaged> {
         let chunks = match self.lists() {
             [] => self.ids.clone(),

@@ -11,10 +11,10 @@ const MAX_RESPONSE_BYTES: u64 = 1_472;
 /// In each second, at most this many source addresses get their own rate limit. All further addresses share one limit.
 const MAX_SOURCES: usize = 16_384;
 
-/// Limits the bytes that this node sends in responses per second. Responses to local addresses are exempt, because they cannot flood a
-/// third party.
+/// Limits the response bytes that this node sends per second. Local addresses are exempt, because responses to them cannot flood a third
+/// party.
 ///
-/// Responses cannot be limited to a small multiple of the query size, because a valid `get` of 88 bytes can return 1,439 bytes.
+/// A limit relative to the query size would not work, because a valid `get` of 88 bytes can need a response of 1,439 bytes.
 #[derive(Debug, Default)]
 pub(super) struct Budget {
     second: u64,
@@ -24,7 +24,7 @@ pub(super) struct Budget {
 }
 
 impl Budget {
-    /// Returns true if a response of `bytes` bytes may be sent to `to`. If so, counts the response as sent.
+    /// Returns true if the limits allow a response of this size to this address. If so, counts the response as sent.
     pub(super) fn allows(&mut self, now: Time, to: Endpoint, bytes: usize, limits: &Limits) -> bool {
         if to.is_local() {
             return true;
@@ -45,8 +45,8 @@ impl Budget {
     }
 }
 
-/// Limits pings to unverified addresses, which may belong to hosts outside the DHT. Each address has at most one ping in flight. Pings to
-/// public addresses are also limited per minute, both in total and per source.
+/// Limits pings to unverified addresses, which may belong to hosts outside the DHT. Each address has at most one ping in flight. Public
+/// addresses also have two limits per minute: one for each host, and one for all hosts together.
 #[derive(Debug, Default)]
 pub(super) struct Newcomers {
     in_flight: BTreeSet<Endpoint>,
@@ -60,7 +60,7 @@ impl Newcomers {
     const MAX_PER_SOURCE: u32 = 10;
     const MAX_IN_FLIGHT: usize = 4096;
 
-    /// Returns true if `at` may be pinged now. If so, the ping counts as in flight until [`Newcomers::on_end`].
+    /// Returns true if this address may be pinged now. If so, the ping counts as in flight until [`Newcomers::on_end`] is called.
     pub(super) fn allows(&mut self, now: Time, at: Endpoint) -> bool {
         if self.in_flight.len() >= Self::MAX_IN_FLIGHT || self.in_flight.contains(&at) {
             return false;

@@ -37,8 +37,8 @@ impl Distance {
     }
 }
 
-/// BEP 42 binds the id of a node to its IP address, so that an attacker cannot choose a position in the network. The first 21 bits are
-/// derived from the address and the last byte of the id. The other bits are arbitrary.
+/// BEP 42 binds the id of a node to its IP address, so that an attacker cannot choose a position in the network. The id's last byte and the
+/// address together determine the id's first 21 bits. The other bits are arbitrary.
 impl Id {
     /// Returns this id with the first 21 bits set as BEP 42 requires for `ip`.
     #[must_use]
@@ -48,12 +48,12 @@ impl Id {
         self
     }
 
-    /// Returns true if this id is valid for a node at `ip`. Local addresses allow any id, because many nodes share few addresses.
+    /// Returns true if this id is valid for a node at `ip`. Any id is valid at a local address, because many nodes reuse such addresses.
     pub fn fits(self, ip: IpAddr) -> bool {
         Endpoint::new(ip, 0).is_local() || self.for_address(ip) == self
     }
 
-    /// Returns the CRC-32C of the masked address and three bits of the last byte of the id.
+    /// Masks the address, combines it with the low three bits of the id's last byte, and returns the CRC-32C of the result.
     fn address_crc(self, ip: IpAddr) -> [u8; 4] {
         let salt = self.0[Self::LEN - 1] & 7;
         let crc = match ip.to_canonical() {

@@ -39,9 +39,9 @@ pub struct Kademlia {
     pub(super) pace: Pace,
     pub(super) budget: Budget,
     pub(super) newcomers: Newcomers,
-    /// Number of attempts to join the network. In each attempt, the node searches for its own id.
+    /// Number of times that this node has tried to join the network, which it does by searching for its own id.
     pub(super) joins: u64,
-    /// Addresses that timed out recently. Searches skip them, to avoid another timeout.
+    /// Addresses at which a query has recently timed out. Searches skip these addresses, to avoid another timeout.
     pub(super) unresponsive: Unresponsive,
     pub(super) counts: Counts,
 }
@@ -125,7 +125,7 @@ impl Kademlia {
         self.counts
     }
 
-    /// Returns the items stored after the first `writes` writes, as counted by [`Counts::writes`]. With 0, returns all items.
+    /// Returns the items that were written since the counter [`Counts::writes`] had the given value. With 0, returns all items.
     pub fn items_since(&self, writes: u64) -> impl Iterator<Item = &StoredItem> {
         self.networks.values().flat_map(move |network| network.items.changed_after(writes))
     }

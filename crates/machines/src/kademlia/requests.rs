@@ -16,7 +16,7 @@ use crate::protocol::{Effects, Time};
 
 /// Number of known nodes with which a search starts. The closest eight are not enough, because all of them may be offline.
 const INITIAL_CANDIDATES: usize = 3 * K;
-/// Maximum number of bytes that one more node adds to a response: an IPv6 node and the key `nodes6`.
+/// Maximum growth of a response, in bytes, when one node is added. The worst case is an IPv6 node that also needs the key `nodes6`.
 const NODE_BYTES: usize = 50;
 
 impl Kademlia {
@@ -89,7 +89,7 @@ impl Kademlia {
         Some((next, is_first && needs_other))
     }
 
-    /// Records that a query of a search timed out or failed. `sent_at` is set if a late response may still arrive.
+    /// Records that a search's query has failed or timed out. If a late response may still arrive, `sent_at` is the query's send time.
     pub(super) fn on_search_failure(&mut self, id: SearchId, next: LookupQuery, sent_at: Option<Time>) {
         let Some(searching) = self.searches.get_mut(&id).filter(|_| next.kind != QueryKind::Repeat) else { return };
         if !matches!(next.kind, QueryKind::Nodes(_)) {
@@ -144,7 +144,8 @@ impl Kademlia {
         self.advance_search(now, search, out);
     }
 
-    /// Reports a response or a timeout if the search has `trace` set. Follow-up queries for more nodes are not reported.
+    /// Emits a trace event for a query's response or timeout, if the search is traced. Skips follow-up queries that only ask for more
+    /// nodes.
     pub(super) fn emit_hop(
         &self,
         now: Time,
@@ -277,8 +278,8 @@ impl Kademlia {
     }
 }
 
-/// Checks each lookup for a Sybil attack, in which suspiciously many nodes are very close to the target. An affected lookup must also query
-/// the nodes that are farther away. Returns true if any lookup is affected.
+/// Checks each lookup for a Sybil attack: suspiciously many nodes very close to the target. Makes each such lookup also query the nodes
+/// that are farther away. Returns true if any lookup seems to be under attack.
 fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Option<&'a Network>) -> bool {
     let mut is_crowded = false;
     for (family, lookup) in &mut searching.lookups {
@@ -290,8 +291,8 @@ fn skip_crowds<'a>(searching: &mut SearchState, network: impl Fn(Family) -> Opti
     is_crowded
 }
 
-/// Returns whether the node list of a response may have been truncated to make space for an item or peers. Some programs omit all nodes
-/// when they return such data.
+/// Returns whether the sender may have left nodes out of its response. That happens when an item or a list of torrent peers takes up the
+/// space. Some DHT implementations list no nodes at all in such a response.
 fn node_list_state(message: &Message, reply: &Reply, family: Family) -> NodeListState {
     let has_data = reply.item.is_some() || !reply.peers.is_empty();
     let nodes = reply.nodes.iter().filter(|node| node.at.family() == family).count();

@@ -66,11 +66,11 @@ impl Kademlia {
         let mut response = Message::new(request.transaction.clone(), body);
         response.you_are = Some(to);
         let (bytes, limit) = if matches!(response.body, Body::Error(_)) {
-            // An error must not be longer than the query, or it could be used for an amplification attack.
+            // An error response that is longer than the query would allow an amplification attack, so limit it to the query's size.
             let limit = if request.size == 0 { request.encoded_len() } else { request.size.into() };
             (response.shrink_error(limit), limit.min(Message::MAX_BYTES))
         } else if request.client == Some(Message::OLD_CLIENT) {
-            // Old netbelt releases end a search when a response has no nodes, so keep as many nodes as the datagram allows.
+            // The query is from an old netbelt release, which ends its search if a response lists no nodes. So list as many nodes as fit.
             (response.fit(to.family()), to.family().room())
         } else {
             let has_item = matches!(response.body, Body::Reply(Reply { item: Some(_), .. }));
@@ -102,8 +102,8 @@ impl Kademlia {
         query: &Query,
         out: &mut Effects<Self>,
     ) -> Result<Reply, Refusal> {
-        // A response normally lists eight nodes, and other implementations have no space for more. If the query is from netbelt, list 16
-        // nodes, because half of them may be offline.
+        // Other DHT implementations have space for only the usual eight nodes per response. Send netbelt nodes a list of 16, because half
+        // of the listed nodes may be offline.
         let count = if is_netbelt { 2 * K } else { K };
         let nodes = |target| self.nodes_for(from, query, target, count);
         let mut reply = match &query.method {

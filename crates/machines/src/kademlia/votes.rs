@@ -5,9 +5,9 @@ use std::net::IpAddr;
 
 use super::endpoint::Endpoint;
 
-/// Number of recent reports of this node's public address that are counted.
+/// Other nodes report the public address that they see for this node. Only this number of the most recent reports count.
 const MAX_VOTERS: usize = 16;
-/// Minimum number of reports that must agree on this node's public address. They must also be a majority.
+/// A public address is adopted only if at least this number of reports name it, and these reports are a majority.
 const MIN_VOTES: usize = 5;
 
 #[derive(Debug, Default)]
@@ -18,7 +18,7 @@ pub(super) struct Votes {
 }
 
 impl Votes {
-    /// Records that `voter` reported `seen` as this node's public address. Returns the address if it has just won the majority.
+    /// Records a report from `voter` that this node's public address is `seen`. Returns that address if it has just won the majority.
     pub(super) fn vote(&mut self, voter: Endpoint, seen: Endpoint) -> Option<IpAddr> {
         if voter.is_local() || seen.is_local() {
             return None; // local addresses reveal nothing about the public address

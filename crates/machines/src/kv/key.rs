@@ -129,7 +129,7 @@ mod tests {
 
     use super::*;
 
-    /// Generates keys from only three byte values, so that many share a prefix. Zero is included because it also pads short keys.
+    /// Generates keys from only three byte values, so many keys share a prefix. Zero is one of them, because zeros pad short keys.
     fn bytes() -> impl Strategy<Value = Vec<u8>> {
         proptest::collection::vec(prop_oneof![Just(0), Just(b'a'), Just(0xff)], 0..20)
     }

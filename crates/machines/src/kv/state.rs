@@ -41,7 +41,7 @@ impl State {
                 (outcome, change)
             }
             Known::Answered(outcome) if operation.can_have(&outcome) => (outcome, None),
-            Known::Answered(_) => (Outcome::NameTaken, None), // a different operation reuses the request id and has the same checksum
+            Known::Answered(_) => (Outcome::NameTaken, None), // another operation used this request id, and the checksums collide
             Known::Failed => (self.fail_again(&operation), None),
             Known::Forgotten => (Outcome::Forgotten, None),
             Known::NameForgotten => (Outcome::NameForgotten, None),
@@ -77,7 +77,7 @@ impl State {
         self.store.check(key, condition.as_ref()).unwrap_or(Outcome::FailedEarlier)
     }
 
-    /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.
+    /// Undoes the latest change. `before` is the previous value of `key`, and `version` is the previous version of the store.
     pub fn take_back(&mut self, key: &Bytes, before: Option<Versioned>, version: u64) {
         self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
         self.store.take_back(key, before, version);
@@ -119,8 +119,8 @@ impl State {
         id
     }
 
-    /// Returns the next chunk of a snapshot, about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES) long. Returns `None` if the view `id` has
-    /// been read to the end or is closed.
+    /// Reads the next chunk from a view. A chunk has about [`CHUNK_BYTES`](crate::defaults::CHUNK_BYTES) bytes. Returns `None` if the view
+    /// has been read to the end or is closed.
     pub fn next_chunk(&mut self, id: ViewId) -> Option<Bytes> {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
@@ -145,7 +145,7 @@ impl State {
     }
 }
 
-/// Compares only the replicated data. Open views are local to a node.
+/// Compares only the replicated data. Views are ignored, because each node has its own.
 impl PartialEq for State {
     fn eq(&self, other: &Self) -> bool {
         self.store == other.store && self.sessions == other.sessions && self.cluster == other.cluster

@@ -1,8 +1,8 @@
 //! A view is a frozen image of the replicated state. It is read one chunk at a time while writes continue.
 //!
-//! Opening a view copies only the client sessions and the newest batch of names of evicted clients. Keys are copied on write: before a key
-//! changes, its old value is saved in each view whose reader has not reached this key yet. A view therefore never holds more data than the
-//! state had when the view was opened.
+//! Opening a view copies little data: the client sessions, and the names of the most recent batch of evicted clients. Keys are copied on
+//! write. Before a key changes, each view saves the old value, unless its reader has already passed that key. A view therefore never holds
+//! more data than the state had when the view was opened.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -22,7 +22,7 @@ pub struct ViewId(pub u64);
 
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// The first chunks of the view, until the reader takes them. They hold the header, client sessions and names of evicted clients.
+    /// The unread chunks that precede the keys. These chunks contain the header, the client sessions and the names of evicted clients.
     head: VecDeque<Bytes>,
     cursor: Cursor,
     /// Original values of the keys that changed after the view was opened, but before its reader reached them. `None` means that the key

@@ -67,7 +67,7 @@ impl Log {
         self.position(position.index) == Some(position)
     }
 
-    /// Clones the entries starting at index `from`, until their total size reaches `max_bytes`. The last entry may exceed the limit.
+    /// Clones consecutive entries, starting at the given index. Stops after the entry that brings the total size to `max_bytes` or more.
     pub fn from(&self, from: Index, max_bytes: usize) -> Vec<Entry> {
         let start = self.offset(from).map_or(usize::MAX, |place| place);
         let mut bytes = 0;
@@ -123,7 +123,7 @@ impl Log {
         Index(self.base.index.0 + place + 1)
     }
 
-    /// Returns the index of the last entry with this `term`. Also considers the last compacted entry.
+    /// Returns the index of the last entry with this `term`. The result can be the index of the last compacted entry.
     pub fn last_index_of(&self, term: Term) -> Option<Index> {
         let index = self.first_index_not_before(term.next()).prev();
         (self.position(index)?.term == term && index > Index(0)).then_some(index)

@@ -72,8 +72,8 @@ impl RaftKv {
         {
             request.stage = Stage::Proposed;
         }
-        // The new proposal may replace an older one with the same index, which was truncated from this node's log. The outcome of the older
-        // proposal is unknown, because another node may still commit it.
+        // An older proposal may have had the same index before it was truncated from this node's log. The outcome of that proposal is
+        // unknown, because another node may still commit it.
         if let Some((_, Origin::Local(id))) = self.proposed.insert(position.index, (position, origin)) {
             self.on_unknown_outcome(id, out);
         }

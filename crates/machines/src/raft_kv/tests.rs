@@ -13,7 +13,7 @@ use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Positi
 
 const BOOT_NONCE: u64 = 77;
 
-/// Returns n1 as the leader of term 2 in a cluster of three. The node was restarted in term 1.
+/// Creates node n1 of a three-node cluster from a disk that holds term 1, and makes it the leader of term 2.
 fn leader() -> RaftKv {
     let hard_state = HardState { current_term: Term(1), voted_for: None };
     let config = Config::new(NodeId::numbered(1), BOOT_NONCE, (1..=3).map(NodeId::numbered));
@@ -57,8 +57,8 @@ fn flush_and_count_entries(node: &mut RaftKv) -> usize {
     node.raft().log().len()
 }
 
-/// A forwarded write arrives a second time, after the leader has stepped down. The node must not reject the duplicate. The client would see
-/// a failure, although the original write can still be committed (simulation seed 974).
+/// A forwarded write arrives a second time, after the leader has stepped down. If the node rejected the duplicate, the client would see a
+/// failure although the original write can still be committed (simulation seed 974).
 #[test]
 fn node_ignores_duplicate_of_forwarded_write() {
     let mut node = leader();
@@ -182,7 +182,7 @@ fn first_leader_sets_permanent_cluster_id() {
     assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
 }
 
-/// The leader may append the log entry that upgrades the cluster only when all members support it. An older netbelt would crash on it.
+/// The leader must not append the entry that upgrades the cluster until all members support it. That entry would crash an older netbelt.
 #[test]
 fn cluster_upgrade_waits_until_all_members_are_ready() {
     let mut node = leader();
@@ -315,7 +315,7 @@ fn write_is_retried_only_if_it_has_client_session() {
     }
 }
 
-/// A follower that receives snapshot chunks, with the records that it has persisted.
+/// A follower to which a test sends snapshot chunks. `records` collects everything that the follower persists.
 struct LaggingFollower {
     node: RaftKv,
     records: Vec<Record>,

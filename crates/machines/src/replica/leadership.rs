@@ -46,8 +46,8 @@ impl Replica {
         self.complete_promotions(out);
     }
 
-    /// In `sync` mode, a leader must belong to the set of nodes that store each write (the in-sync set). Returns the set for a new leader
-    /// to announce: the previous set plus this node, or all nodes if no set exists yet. Returns `None` if no change is needed.
+    /// Returns the in-sync set (the nodes that must store each write) for a new leader to announce in `sync` mode. The leader must be in
+    /// the set, so it adds itself. If no set exists yet, the result contains all nodes. Returns `None` if no change is needed.
     fn first_in_sync_set(&self) -> Option<BTreeSet<NodeId>> {
         if self.config.replication != Replication::Sync {
             return None;
@@ -60,7 +60,7 @@ impl Replica {
         Some(others.into_iter().chain([self.config.id]).collect())
     }
 
-    /// Turns the leader into a follower and fails its pending writes. The next leader may still commit the writes that are in the log.
+    /// Turns the leader into a follower. Its pending writes get an error, but the next leader may still commit those already in the log.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         let role = std::mem::replace(&mut self.role, Role::follower(Reason::HeartbeatTimeout));
         let Role::Leader(leader) = role else {
@@ -96,8 +96,8 @@ impl Replica {
         }
     }
 
-    /// Accepts `from` as the leader and returns true. Rejects `from` and returns false if its term is stale, or if that term already has
-    /// another leader whose id the election rule prefers.
+    /// Accepts the node `from` as the leader, unless its term is stale or it loses a tie-break. If two leaders have the same term, the
+    /// election rule breaks the tie by their ids. Returns true if the node is accepted.
     pub(super) fn follow(
         &mut self,
         now: Time,
@@ -180,8 +180,8 @@ impl Replica {
                 peer.is_alive = false;
                 peer.leader = None;
                 out.emit(Event::PeerDown { peer: *id });
-                // If the leader is sending its whole state to this peer, abort that transfer. It starts again, if needed, when the peer
-                // returns.
+                // Abort any full copy of the state that is being sent to this peer. If the peer still needs a copy when it returns, the
+                // transfer starts again.
                 if let Role::Leader(leader) = &mut self.role
                     && let Some(progress) = leader.followers.get_mut(id)
                     && let Some(view) = progress.abandon_copy()
@@ -201,8 +201,8 @@ impl Replica {
         !is_new && !self.is_followed_by_a_majority(now) && !mutant!("replica_no_step_down")
     }
 
-    /// Returns true if a majority has acknowledged a recent message of this leader, sent within the last election timeout. These nodes
-    /// cannot have voted for another node yet. Only `Rule::Vote` needs a majority: with other rules, a leader always gets true.
+    /// Returns true if a majority has acknowledged messages that this leader sent within the last election timeout. That majority cannot
+    /// have voted for another node yet. Under rules other than `Rule::Vote`, no majority is needed, so every leader passes this check.
     pub(super) fn is_followed_by_a_majority(&self, now: Time) -> bool {
         let Role::Leader(leader) = &self.role else { return false };
         let follows =
@@ -210,8 +210,8 @@ impl Replica {
         self.config.rule != Rule::Vote || self.is_majority(leader.followers.values().filter(follows).count() + 1)
     }
 
-    /// Asks the leader to hand over to this follower, if the follower has caught up and the election rule prefers its id to the leader's.
-    /// Does nothing if leaders are elected by majority (`Rule::Vote`) or keep their role (`Config::sticky`).
+    /// Asks the leader to hand over, if this follower has caught up and the election rule ranks its id above the leader's id. Does nothing
+    /// if leaders are elected by majority (`Rule::Vote`), or if `Config::sticky` lets the current leader stay.
     fn request_leadership(&self, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &self.role else { return };
         let Some(leadership) = follower.leader else { return };

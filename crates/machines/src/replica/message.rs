@@ -20,10 +20,11 @@ pub struct Message {
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Heartbeat that a follower or candidate sends to all peers. Unless the election rule is `Rule::Vote`, a leader also sends this
-    /// message, in response to a heartbeat from a node that has no leader.
+    /// Heartbeat that a follower or candidate sends to all peers. A leader sends this message only to respond to the heartbeat of a node
+    /// that has no leader, and never under `Rule::Vote`.
     Alive {
-        /// Log position that ranks the sender in an election: its last entry with `Rule::Vote`, and otherwise its last client write.
+        /// Ranks the sender in an election. Under `Rule::Vote`, this is the position of its last log entry. Under the other election rules,
+        /// it is the position of its last client write.
         last: Position,
         /// The leader that the sender follows.
         leader: Option<NodeId>,
@@ -39,7 +40,7 @@ pub enum Body {
     Claim {
         /// Position of the sender's last entry.
         last: Position,
-        /// True if the leader has told the sender to take over. The receiver may then vote although it has a live leader.
+        /// True if the leader is handing over to the sender. The receiver may then grant its vote even if its leader is alive.
         transfer: bool,
     },
     /// Vote: the sender votes for the receiver. A node votes at most once per term, and stores the vote on disk first.
@@ -54,8 +55,8 @@ pub enum Body {
         sent: Time,
         matched: Offset,
     },
-    /// A follower rejects an append, because its log lacks the entry that precedes the new entries. The fields describe the follower's log,
-    /// so that the leader can find the last entry that both logs share.
+    /// Rejects an append, because the follower's log lacks the entry that precedes the new entries. The leader uses these fields to find
+    /// the last entry that its log and the follower's log share.
     Histories {
         /// Epoch (period of leadership) of the rejected append.
         epoch: Epoch,
@@ -63,7 +64,7 @@ pub enum Body {
         sent: Time,
         /// The first offset of each epoch (period of leadership) in the follower's log, oldest first.
         histories: Vec<(Epoch, Offset)>,
-        /// Offset of the last compacted entry. The follower cannot roll back beyond this offset.
+        /// Offset of the follower's last compacted entry. The follower can roll back only the entries after this offset.
         base: Offset,
         /// Offset of the follower's last entry.
         last: Offset,
@@ -72,7 +73,7 @@ pub enum Body {
     },
     /// One chunk of a full copy of the state, for a follower that cannot catch up from the leader's log.
     Chunk(Chunk),
-    /// Acknowledges a chunk: the follower has all chunks before `next` on its disk.
+    /// Acknowledges a chunk of a full copy. The follower has stored all chunks with a number below `next` on its disk.
     ChunkTaken {
         /// Send time of the newest message that the follower has received from the leader.
         sent: Time,
@@ -81,7 +82,7 @@ pub enum Body {
         /// Number of the next chunk that the follower expects.
         next: u64,
     },
-    /// Asks the leader to hand over to the sender, because the election rule prefers the sender or an operator has promoted it.
+    /// Asks the leader to hand over to the sender. Sent if the election rule prefers the sender, or if an operator promotes the sender.
     HandOver,
     /// Tells an up-to-date follower to become the leader.
     TakeOver,
@@ -117,8 +118,8 @@ pub struct Chunk {
     pub sent: Time,
     /// Summary of the log entries that the full copy replaces.
     pub base: Base,
-    /// For each epoch (period of leadership) that starts after `base`, the offset of its first entry, oldest first. The follower uses this
-    /// list to find where its log diverges from the leader's log.
+    /// The epochs (periods of leadership) that start after `base`, oldest first, each with the offset of its first entry. The follower uses
+    /// this list to find where its log diverges from the leader's log.
     pub later: Vec<(Epoch, Offset)>,
     /// Offset of the leader's last entry.
     pub last: Offset,
@@ -128,16 +129,17 @@ pub struct Chunk {
     pub done: bool,
 }
 
-/// A summary of the log entries that a snapshot has replaced. The remaining log starts right after them.
+/// A summary of the log entries that a snapshot has replaced. The remaining log starts right after these entries.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Hash)]
 pub struct Base {
     /// Position of the last replaced entry.
     pub at: Position,
     /// Size of the log up to `at`.
     pub bytes: u64,
-    /// For each epoch (period of leadership) up to `at`, the offset of its first entry, oldest first. A long list loses its oldest epochs.
+    /// The epochs (periods of leadership) up to `at`, oldest first, each with the offset of its first entry. If the list grows too long,
+    /// the oldest epochs are dropped.
     pub histories: Vec<(Epoch, Offset)>,
-    /// The nodes that had to store each write (the in-sync set) at position `at`. Empty if the log had not defined such a set.
+    /// The in-sync set at position `at`: the nodes that must store each write. Empty if no log entry had defined the set by then.
     pub in_sync: BTreeSet<NodeId>,
 }
 
@@ -148,14 +150,14 @@ pub struct RequestId(pub u64);
 pub enum Command {
     /// Starts a request. The node responds with [`Event::Answered`], at the latest after `timeout`.
     Ask { id: RequestId, ask: Ask, timeout: Duration },
-    /// Allows a rollback to proceed: the application has durably saved the writes that [`Event::Rejected`] listed.
+    /// Confirms that the application has durably saved the writes from [`Event::Rejected`]. The node may then roll these writes back.
     Saved {
         /// The `fork` field of the `Rejected` event.
         fork: Position,
     },
     /// Reports the name of a peer that was known only by its address until now.
     Introduced { peer: NodeId },
-    /// Reports that a configured peer address is a duplicate: it leads to this node or to a known peer. The cluster has one node fewer.
+    /// Reports that a configured peer address leads to this node or to a known peer. The node then counts one cluster member fewer.
     NoPeer,
 }
 
@@ -209,7 +211,7 @@ pub enum Answer {
         role: RoleName,
         /// Offset of the last entry that the node has applied.
         offset: Offset,
-        /// Time since the node last had all entries of the leader. Zero on the leader, `None` if the node has not caught up yet.
+        /// Time since this node was last up to date with the leader's log. Zero on the leader. `None` if the node has not caught up yet.
         lag: Option<Duration>,
     },
     /// The leadership was transferred to the node `to`.
@@ -217,7 +219,7 @@ pub enum Answer {
     /// This node is the leader.
     Promoted {
         term: Term,
-        /// Number of entries that a peer has and this node lacks. `None` if the number is unknown because some peers are unreachable.
+        /// Number of log entries that this node lacks although a peer has them. `None` if unknown, because some peers are unreachable.
         may_lose: Option<u64>,
         /// The unreachable peers, whose logs are unknown.
         unheard: BTreeSet<NodeId>,
@@ -241,7 +243,7 @@ pub enum RequestError {
     /// The request was rejected because this node is not the leader.
     #[error("Not the leader")]
     NotLeader { role: RoleName, leader: Option<NodeId> },
-    /// The write was rejected because the client required a term that is not the current term.
+    /// The write was rejected because the client made it conditional on a term other than the current term.
     #[error("{}", other_term(*asked, *current))]
     TermMoved {
         /// The term that the write requires.
@@ -255,7 +257,7 @@ pub enum RequestError {
     /// The transfer was rejected because the requested new leader is unreachable.
     #[error("{0} is not connected to this node, so it cannot become the leader")]
     Unheard(NodeId),
-    /// The write was rejected because too many followers lag behind (`async` mode with a lag timeout).
+    /// The write was rejected because too many followers lag behind. This happens only in `async` mode with `--lag-timeout`.
     #[error("only {close} followers are within --lag-timeout of the leader, and a write needs {needed}")]
     TooFewReplicas {
         /// Number of followers that lag behind the leader by less than `--lag-timeout`.
@@ -347,7 +349,7 @@ pub enum Event {
         /// Offset at which the state was hashed.
         at: Offset,
         own: StateHash,
-        /// The hash that is assumed to be correct: the leader's hash, or the majority's hash if this node is the leader.
+        /// The hash that is assumed to be correct. A follower uses the leader's hash, and a leader uses the hash of the majority.
         leader: StateHash,
     },
     /// No message has arrived from the peer for an election timeout.
@@ -363,7 +365,7 @@ pub struct Rejected {
     pub fork: Position,
     /// This node's writes after `fork`, oldest first.
     pub writes: Vec<RejectedWrite>,
-    /// True if `writes` lists every write. False if a snapshot has replaced some of them: only each key's final value is then known.
+    /// True if `writes` lists every write. False if some writes were compacted into a snapshot, which has only each key's final value.
     pub complete: bool,
 }
 
@@ -389,7 +391,7 @@ pub enum Reason {
     Promoted,
     /// Another leader has a higher term, or has the same term and an id that the election rule prefers.
     OtherLeader,
-    /// A node without a leader has reported a term that is higher than this leader's term.
+    /// This leader received a higher term from a node that follows no leader.
     HigherTerm,
     /// A peer has newer writes than this leader, and does not follow this leader.
     Behind,
@@ -421,7 +423,7 @@ pub enum Timer {
     Heartbeat,
     /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
-    /// Batches writes. The timer expires when the node has processed all queued inputs, and the leader then appends all pending writes.
+    /// Makes the leader append all pending writes as one batch. Expires as soon as the node has processed all queued inputs.
     Flush,
     /// Sends the new commit offset to the followers.
     Note,

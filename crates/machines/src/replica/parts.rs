@@ -28,9 +28,8 @@ pub(super) enum Work {
     Read { key: Bytes, after: Offset },
     /// Waits until another node is the leader.
     StepDown,
-    /// Waits until this node is the leader. `may_lose` is the number of log entries that the promotion may lose, because a peer has them
-    /// and this node does not. `is_certain` is true if that number is exact. It is exact if the old leader or a majority approves the
-    /// promotion.
+    /// Waits until this node is the leader. `may_lose` counts the log entries that a peer has and this node lacks, which the promotion may
+    /// lose. `is_certain` is true if the old leader or a majority approves the promotion, which makes that count exact.
     Promote { may_lose: u64, is_certain: bool },
     /// Waits until the followers have reported the hashes of their state at offset `at`.
     Verify { at: Option<Offset> },
@@ -52,7 +51,7 @@ pub(super) struct UndoList {
     entries: VecDeque<Undo>,
     /// Size of the old values in `entries`.
     bytes: u64,
-    /// Running total of the sizes of the old values. Unlike `bytes`, it does not decrease when `forget_oldest` drops a value.
+    /// Size of the old values in `entries`, plus the size of all old values that `forget_oldest` has dropped.
     total: u64,
 }
 
@@ -109,7 +108,7 @@ pub(super) struct OwnSnapshot {
     pub(super) at: Offset,
     /// Size of the log up to `at`.
     pub(super) bytes: u64,
-    /// Value of [`UndoList::total`] at the time when the latest snapshot was completed.
+    /// The value that the byte counter [`UndoList::total`] had when the latest snapshot was completed.
     pub(super) undo_total: u64,
     pub(super) in_progress: Option<SnapshotInProgress>,
 }
@@ -157,8 +156,8 @@ impl Hashing {
         self.running.is_some()
     }
 
-    /// Discards every state hash that covers log entries after `offset`, even an unfinished hash. For an unfinished hash, returns the view
-    /// of the store that it was reading. The caller must close that view.
+    /// Discards every state hash that covers log entries after `offset`. If one of them was still being computed, returns the store view
+    /// that the computation was reading. The caller must close that view.
     pub(super) fn discard_after(&mut self, offset: Offset) -> Option<ViewId> {
         self.own.take_if(|(at, _)| at.offset > offset);
         self.expected.take_if(|(at, _)| *at > offset);

@@ -123,7 +123,7 @@ impl Replica {
     pub(super) fn send_probe(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &self.role else { return };
         let next = leader.followers.get(&to).map_or(self.log.last().offset.next(), |progress| progress.next);
-        // If the previous entry is compacted, send `Position::ORIGIN` instead. The append then cannot check that the logs match.
+        // If the previous entry was compacted, send `Position::ORIGIN` as its position. The follower cannot then check that the logs match.
         let prev = self.log.position(next.prev()).unwrap_or(Position::ORIGIN);
         let append = Append {
             epoch: leader.epoch,
@@ -153,7 +153,7 @@ impl Replica {
         }
     }
 
-    /// Persists the commit offset if it has advanced. Call this only when another record is persisted too, to avoid an extra disk write.
+    /// Persists the commit offset if it has advanced. To avoid an extra disk write, call this only while persisting another record.
     pub(super) fn persist_commit(&mut self, out: &mut Effects<Self>) {
         if self.persisted_commit < self.commit {
             self.persisted_commit = self.commit;
@@ -197,7 +197,8 @@ impl Replica {
         self.continue_transfer(out);
     }
 
-    /// Handles a rejected append. Resends the entries after the last common entry, or sends the whole state if those are not available.
+    /// Handles a follower's rejection of an append. Resends the entries that follow the last entry that both logs share. If the leader
+    /// cannot do that, it sends a full copy of its state.
     pub(super) fn on_histories(
         &mut self,
         now: Time,
@@ -219,10 +220,11 @@ impl Replica {
             return;
         }
         match common.filter(|at| self.log.contains(*at)) {
-            // The follower rejects each append that was in flight separately. Ignore a rejection if the entries were already resent.
+            // If several appends were in flight, the follower rejects each of them. Ignore the rejection if the entries were already
+            // resent.
             Some(at) if matches!(progress.flow, Flow::Probe { sent: true }) && progress.next == at.offset.next() => {}
-            // A rejection below the offset that the follower has acknowledged (`matched`) may be stale. Act on at most one such rejection
-            // per resend interval, because each one causes many entries to be resent.
+            // This rejection may be stale, because the follower has already acknowledged a later offset (`matched`). Act on at most one
+            // such rejection per resend interval, because each one causes many entries to be resent.
             Some(at)
                 if at.offset < progress.matched
                     && progress.last_regression.is_some_and(|then| now.since(then) < self.config.resend) => {}
@@ -230,7 +232,7 @@ impl Replica {
                 if at.offset < progress.matched {
                     progress.last_regression = Some(now);
                 }
-                // The follower can have fewer entries than it acknowledged, if its disk was wiped or its log was truncated.
+                // A follower can lose entries that it has acknowledged, if its disk is wiped or its log is truncated.
                 progress.matched = progress.matched.min(at.offset);
                 progress.next = at.offset.next();
                 progress.flow = Flow::Probe { sent: false };

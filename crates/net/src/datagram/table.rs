@@ -31,8 +31,8 @@ fn read_table(socket: &UdpSocket) -> Option<String> {
     fs::read_to_string(table).ok()
 }
 
-/// Finds the row of the socket with `inode` in the text of `/proc/net/udp`, and returns its columns. The inode is in column 10 (proc(5)).
-/// The header line has more words than a row has columns, because `tx_queue rx_queue` is one column, and so is `tr tm->when`.
+/// Returns the columns of a socket's row in `/proc/net/udp`. The row is found by its inode, which is in column 10 (proc(5)). Do not count
+/// columns by the words of the header line: `tx_queue rx_queue` names a single column, and so does `tr tm->when`.
 fn row(table: &str, inode: u64) -> Option<Vec<&str>> {
     let rows = table.lines().skip(1).map(|line| line.split_ascii_whitespace().collect::<Vec<_>>());
     rows.into_iter().find(|row| row.get(9).is_some_and(|column| column.parse() == Ok(inode)))

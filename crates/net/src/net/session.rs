@@ -14,8 +14,8 @@ use netbelt_machines::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
 use netbelt_machines::wire::Wire;
 use netbelt_machines::wire::envelope::{self, EnvelopeError};
 
-/// Maximum size of a frame from a peer. The largest message is a Raft append of `MAX_APPEND_BYTES` plus one log entry. An entry holds up to
-/// two values (the new and the expected one). The remaining 256 KiB are for headers.
+/// Maximum size of a frame from a peer. The largest message is a Raft append, which can exceed `MAX_APPEND_BYTES` by one log entry. An
+/// entry holds up to two values: the new value and the expected value. The remaining 256 KiB are for headers.
 const MAX_FRAME_BYTES: usize = MAX_APPEND_BYTES + 2 * MAX_VALUE_BYTES + (256 << 10);
 /// Maximum size of an encrypted record, including its authentication tag of `TAG_BYTES` (Noise specification, revision 34, §3).
 const MAX_RECORD_BYTES: usize = 65_535;
@@ -34,7 +34,7 @@ pub enum Session {
 /// One direction of a Noise connection. The data is split into encrypted records of at most 64 KiB, each with a two-byte length prefix.
 pub struct Noise {
     state: Arc<StatelessTransportState>,
-    /// Record counter, which makes dropped, replayed or reordered records fail authentication.
+    /// Counts the encrypted records. If a record is dropped, replayed or reordered, the counters differ and authentication fails.
     nonce: u64,
     /// Buffer for framed messages before encryption or after decryption.
     plain: BytesMut,

@@ -1,9 +1,9 @@
 //! The tree of files that results from a set of events, regardless of their order.
 //!
-//! The *heads* of a path are those of its events that no other event replaces. Several heads are a conflict, which the head with the
-//! highest rank wins. A losing head with different content appears under another name, as a conflict copy. The copy has no event of its
-//! own: every peer derives the same copy by itself. Editing or deleting the copy replaces the losing event, which resolves the conflict on
-//! all peers.
+//! The *heads* of a path are those of its events that no other event replaces. If a path has several heads, they conflict, and the head
+//! with the highest rank wins. A losing head with different content appears under another name, as a conflict copy. The copy has no event
+//! of its own, because every peer derives the same copy by itself. Editing or deleting the copy replaces the losing event, which resolves
+//! the conflict on all peers.
 //!
 //! When a user changes a path, the new event replaces all heads of the path, because the user has seen them all. But only the winning
 //! version is removed, because that is the file that the user changed. The losing versions stay as conflict copies until a user deletes
@@ -42,8 +42,8 @@ pub struct Tree {
 /// The state of a path that has events, children or a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct PathState {
-    /// The events of this path that still matter, as indices into `Tree::records`. Each is either not yet replaced by another event, or
-    /// kept as a conflict copy.
+    /// Indices into `Tree::records` of this path's live events. An event is live until another event replaces it, and also while it is kept
+    /// as a conflict copy.
     pub(super) live_events: EventNumbers,
     /// Number of direct children in the tree.
     pub(super) children: u32,
@@ -62,10 +62,10 @@ pub(super) enum Occupant {
 /// Extra state for a path that is involved in a conflict. The path either has conflict copies, or is the name of a conflict copy.
 #[derive(Clone, Debug, Default)]
 pub(super) struct ConflictState {
-    /// Events that lost a conflict at another path, and that need this path as the name of their conflict copy.
+    /// Events from other paths that lost a conflict there, and whose conflict copies should be named with this path.
     pub(super) incoming_copies: BTreeSet<u32>,
-    /// Events that could not get this path, each with the path that its conflict copy got instead. Such an event either lost a conflict
-    /// here, or is in `incoming_copies` and had to take a longer name because this path is occupied.
+    /// Events that could not have this path, each with the path of its conflict copy. There are two cases: the event lost a conflict at
+    /// this path, or its conflict copy (see `incoming_copies`) found this path occupied and needed a longer name.
     pub(super) outgoing_copies: BTreeSet<(u32, RelPath)>,
     /// Events that lost a conflict at this path, and whose conflict copies a user has since edited or deleted.
     pub(super) resolved_events: BTreeSet<u32>,
@@ -79,8 +79,8 @@ impl Tree {
     /// Returns the events that the next change of `path` will replace, sorted by id. The result includes delete events.
     pub fn heads(&self, path: &RelPath) -> Vec<EventId> {
         let Some(place) = self.path_states.get(path) else { return Vec::new() };
-        // If a path has children, it is a directory even without an event of its own. A file with the same path then appears as a conflict
-        // copy. A change of the directory must not replace that file's event, so leave the event out.
+        // A path with children is always a directory, so a file at the same path appears as a conflict copy. Leave out that file's event,
+        // because a change to the directory must not replace it.
         let is_own = |number: &u32| {
             let record = &self.records[*number];
             record.status == EventStatus::Head

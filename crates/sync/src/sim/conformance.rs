@@ -31,7 +31,7 @@ pub(crate) enum Call {
     WriteInto(RelPath),
 }
 
-/// Generates paths from two names and three levels, so that calls often access the same path.
+/// Generates paths of one to three components, each `a` or `b`. With so few paths, random calls often access the same one.
 fn path() -> impl Strategy<Value = RelPath> {
     proptest::collection::vec(prop_oneof![Just("a"), Just("b")], 1..4)
         .prop_map(|names| RelPath::new(names.join("/").into_bytes()).unwrap())

@@ -13,7 +13,7 @@ use crate::merge::{RelPath, WallTime};
 pub struct Quirks {
     /// Names are case-insensitive: `a` and `A` are the same name.
     pub folds_case: bool,
-    /// Names are stored in decomposed Unicode form. Only `ä` is decomposed, which is enough for the tests.
+    /// The file system stores names in decomposed Unicode form. The simulation decomposes only `ä`, which is enough for the tests.
     pub normalises: bool,
     /// The file system cannot swap two names atomically.
     pub lacks_exchange: bool,
@@ -25,7 +25,7 @@ pub(super) struct State {
     pub(super) quirks: Quirks,
     pub(super) now: WallTime,
     pub(super) space: u64,
-    /// Injected errors. Each disk call by the sync engine at or below one of these paths fails with the error.
+    /// Injected errors by path. If the sync engine accesses such a path or anything below it, the call fails with that error.
     pub(super) errors: BTreeMap<RelPath, Errno>,
     /// If set, the simulation kills the sync engine after this number of further disk calls.
     pub(super) calls_left: Option<u64>,
@@ -41,7 +41,7 @@ pub(super) struct ScheduledSave {
     pub(super) calls_before: u64,
     pub(super) path: RelPath,
     pub(super) bytes: Vec<u8>,
-    /// True if the user overwrites the existing file. False if the user renames a new file over it.
+    /// True if the user writes into the existing file. False if the user writes a new file and renames it over the old one.
     pub(super) is_in_place: bool,
     /// The content that the user's write replaced, or `None` until that write has happened.
     pub(super) old_content: Option<Vec<u8>>,
@@ -104,7 +104,7 @@ impl State {
         }
     }
 
-    /// Performs the user's scheduled write to a file, if the write is due. Called before each disk call of the sync engine.
+    /// Simulates the user's write in `scheduled_save` once it is due. Runs before each disk call that the sync engine makes.
     pub(super) fn run_scheduled_save(&mut self) {
         let Some(mut save) = self.scheduled_save.take() else { return };
         if save.calls_before == 0 && save.old_content.is_none() {

@@ -27,7 +27,7 @@ const WINDOW: u64 = 8 << 20;
 const MAX_BUFFERED: usize = 4096;
 /// A download is flushed after this many bytes, so that the final flush does not block other work for long.
 const FLUSH_BYTES: u64 = 64 << 20;
-/// A background flush starts after this many bytes, while the download continues.
+/// During a download, a background flush starts each time that this number of further bytes has been written.
 const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 
 /// Error message for a path whose content cannot be fetched.
@@ -149,14 +149,14 @@ impl<F: FileSystem> Fetches<F> {
             peer.on_response(content);
         }
         self.in_flight.remove(&content);
-        // If the buffer is full and no path is waiting for this content, drop it. It is requested if a path needs it later.
+        // Drop the content if the buffer is full and no path is waiting for it. If a path needs the content later, it is requested then.
         if self.waiting.contains_key(&content) || self.buffered.len() < MAX_BUFFERED {
             self.buffered.insert(content, bytes);
             self.wake_waiting(shared, content);
         }
     }
 
-    /// Offers a complete temporary file to the other paths that need the same content. Returns false if no path needs the file.
+    /// Makes the finished temporary file `temp` available to other paths that wait for the same content. Returns false if none needs it.
     pub(super) fn hand_over(&mut self, shared: &mut Shared<F>, content: ContentId, temp: &RelPath) -> bool {
         if !self.waiting.contains_key(&content) || self.complete.contains_key(&content) {
             return false;
@@ -174,7 +174,7 @@ impl<F: FileSystem> Fetches<F> {
         }
     }
 
-    /// Removes the fetched data of a content, unless its download is still in progress.
+    /// Discards the buffered bytes and the temporary files for `content`. Keeps the files if the download is still in progress.
     pub(super) fn drop_fetched(&mut self, shared: &mut Shared<F>, content: ContentId) -> io::Result<()> {
         self.buffered.remove(&content);
         let whole = self.complete.remove(&content);
@@ -216,7 +216,7 @@ impl<F: FileSystem> Fetches<F> {
             None => Some(Manifest::default()),
         };
         let Some(manifest) = like.and_then(|like| like.patched(difference)) else {
-            // The peer sent a delta against a chunk list that this node has since removed, so request the full chunk list.
+            // The peer sent only the difference from an older chunk list, but this node has since removed that list. Request the full list.
             if let Some(assembly) = self.large.get_mut(&content) {
                 (assembly.basis, assembly.manifest_from) = (None, None);
             }
@@ -271,7 +271,7 @@ impl<F: FileSystem> Fetches<F> {
         assembly.unrequested.retain(|missing| *missing != chunk);
         let ranges = assembly.wanted.remove(&chunk).expect("it is wanted");
         if ranges.iter().any(|range| range.end - range.start != len) {
-            // The manifest has wrong lengths, so chunks may have been written at wrong offsets.
+            // The chunk list (manifest) gave a wrong length for this chunk, so other chunks may have been written at wrong offsets.
             shared.disk.remove_file(&assembly.temp)?;
             if let Some(peer) = assembly.manifest_from.and_then(|from| shared.peers.get_mut(&from)) {
                 peer.mark_lacking(content); // retry with another peer
@@ -293,8 +293,8 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Moves the requests for `content` that `peer` has not answered to other peers. If `content` is `None`, moves all such requests, for
-    /// example because the peer has disconnected.
+    /// Takes back the unanswered requests for `content` from `peer`, so that other peers get them. If `content` is `None`, takes back all
+    /// unanswered requests, for example because the peer has disconnected.
     pub(super) fn reassign_requests(&mut self, shared: &mut Shared<F>, peer: DeviceId, content: Option<ContentId>) {
         let is_selected = |other: &ContentId| content.is_none_or(|content| content == *other);
         let all =
@@ -325,7 +325,8 @@ impl<F: FileSystem> Fetches<F> {
                 shared.disk.set_len(to, 0)?;
                 shared.disk.set_len(to, stamp.size)?;
                 shared.copy_data(&file, 0..stamp.size, to, 0)?;
-                // If the source was indexed just after a write, it may have changed again with the same timestamp. Then hash the copy.
+                // A source file that was indexed just after a write can change again without a new timestamp. In that case, verify the
+                // copy's hash.
                 if is_same(&file) && (!is_racy || shared.has_content(temp, stamp.size, content)?) {
                     return Ok(true);
                 }
@@ -391,7 +392,7 @@ impl<F: FileSystem> Fetches<F> {
             self.copy_local_chunks(shared, assembly)?;
             return Ok(true);
         }
-        // Fail early if the file cannot fit, because a partial download would fill the disk and the user could not save files.
+        // Fail early if the disk has no space for the file. A partial download would fill the disk and keep the user from saving files.
         let needed: u64 = if assembly.in_flight.is_empty() {
             assembly.unrequested.iter().map(|chunk| assembly.len_of(*chunk)).sum()
         } else {
@@ -452,7 +453,8 @@ impl<F: FileSystem> Fetches<F> {
                 } else {
                     shared.copy_data(file, place.clone(), &assembly.file, range.start)?;
                 }
-                // If the source was indexed just after a write, it may have changed again with the same timestamp. Then hash the chunk.
+                // A source file that was indexed just after a write can change again without a new timestamp. If so, verify the chunk's
+                // hash.
                 if matches!(old, Some((_, _, true))) && !self.has_chunk(shared, &assembly.file, chunk, &range)? {
                     assembly.basis_ranges.clear();
                     assembly.unchecked.push((chunk, range)); // look for the chunk in the version store next
@@ -501,11 +503,11 @@ impl<F: FileSystem> Fetches<F> {
         Ok(())
     }
 
-    /// Requests all missing file contents again, because a peer may have obtained them in the meantime. Reports each path whose content no
-    /// peer has. `sought` lists the contents of the old versions that the user is restoring.
+    /// Requests all missing file contents again, because a peer may have obtained them in the meantime. If no peer has the content for a
+    /// path, reports that path. `sought` identifies the old file versions that the user is restoring.
     pub(super) fn retry_requests(&mut self, shared: &mut Shared<F>, sought: &BTreeSet<ContentId>) {
         let mut waiting = std::mem::take(&mut self.waiting);
-        // Stop waiting for a content if a newer version has replaced it, or if the user has saved the same content locally.
+        // A path stops waiting if a newer version has replaced the awaited content, or if the user has saved that content locally.
         waiting.retain(|content, paths| {
             paths.retain(|path| shared.lacks_content(path, *content) || sought.contains(content));
             !paths.is_empty()
@@ -514,7 +516,7 @@ impl<F: FileSystem> Fetches<F> {
             |content: &ContentId| !shared.peers.is_empty() && shared.peers.values().all(|peer| peer.lacks(content));
         let lacked: BTreeSet<_> = waiting.keys().filter(|content| is_lacked(content)).copied().collect();
         let before = std::mem::replace(&mut self.lacked_by_all, lacked);
-        // Report a content as unavailable only after two failed attempts, because the peers may still have been downloading it.
+        // Report a path only if all peers lacked its content twice in a row. The first time, they may still have been downloading it.
         let still = self.lacked_by_all.intersection(&before).filter_map(|content| waiting.get(content));
         let unavailable: BTreeSet<_> = still.flatten().filter(|path| !path.is_private()).cloned().collect();
         for path in unavailable.difference(&self.unavailable) {

@@ -1,14 +1,14 @@
-//! Tracks late writes. A late write happens when a program writes to an open file that the engine has already replaced or deleted.
+//! Tracks late writes. A program can keep a file open after the engine has replaced or deleted it. A write to such a file is late.
 
 use std::collections::BTreeSet;
 
 use crate::merge::{Change, ContentId};
 
-/// Unpublished writes to files that the engine had already replaced or deleted.
+/// Writes that programs made to files after the engine had replaced or deleted them, and that have not been published yet.
 #[derive(Default)]
 pub(super) struct LateWrites {
     /// Content ids of replaced files that must be checked, because a program may have written to them after they were replaced.
     pub(super) suspects: BTreeSet<ContentId>,
-    /// Changes that the check of `suspects` has found. They are ready to be published as events.
+    /// The late writes that were found in the files in `suspects`, ready to be published as events.
     pub(super) changes: Vec<Change>,
 }

@@ -14,7 +14,8 @@ const MIN_COMPRESSED_BATCH: usize = 2048;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Message {
-    /// Summary of the sender's events, sent on connecting or if events are missing. The receiver responds with the missing events.
+    /// Summarises which events the sender has. The receiver responds with the events that the sender lacks. Sent after connecting, and when
+    /// the sender finds that it lacks events.
     Known(Known),
     /// A batch of events, in the same format as in the event log on disk.
     Batch {
@@ -23,7 +24,7 @@ pub enum Message {
         /// True if the contents of the small files in this batch are sent next, without a request. [`Message::Followed`] marks their end.
         contents_follow: bool,
     },
-    /// After a `Batch`, a peer may send the contents of its small files without a request. This message marks the end of those contents.
+    /// Marks the end of the small files that a peer sends unrequested after a `Batch`.
     Followed,
     /// Requests the content of a small file, which fits into one message.
     GetContent(ContentId),
@@ -32,20 +33,20 @@ pub enum Message {
     /// Requests the manifest (the list of chunks) of a large file.
     GetManifest {
         content: ContentId,
-        /// An older version of the file that the requester has. If set, the response contains only the difference from that version's
-        /// manifest.
+        /// An older version of the file, which the requester already has. If set, the response contains only the difference between the
+        /// manifests of the two versions.
         like: Option<ContentId>,
     },
     /// The manifest (the list of chunks) of a large file.
     Manifest {
         content: ContentId,
-        /// The version on which `difference` is based. `None` means an empty manifest.
+        /// The version to whose manifest `difference` must be applied. If `None`, the difference is applied to an empty manifest.
         like: Option<ContentId>,
         difference: Difference,
     },
     /// Requests one chunk of a large file.
     GetChunk {
-        /// The content that contains the chunk. The receiver uses it to find the file.
+        /// Id of the whole file's content. The receiver uses this id to find the file that contains the chunk.
         content: ContentId,
         /// Byte offset of the chunk in the content.
         offset: u64,

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use super::timeline::{Arrow, Axis, Kind, MarkKind, Timeline, Words};
 
-/// Removes heartbeats that change no state, and their replies. If the time axis has one column per script step, also removes empty columns.
+/// Removes the heartbeats that change no state, together with their replies. If each column is a script step, also drops empty columns.
 pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let changes = changes(timeline);
     let is_idle = |arrow: &Arrow| {
@@ -13,7 +13,7 @@ pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     let words = std::mem::take(&mut timeline.words);
     let (idle, mut kept): (Vec<_>, Vec<_>) =
         timeline.arrows.drain(..).partition(|arrow| is_heartbeat(arrow, &words) && is_idle(arrow));
-    // A reply is sent at the moment when its heartbeat arrives, so match the two by that time. A set keeps this fast for long traces.
+    // To find a heartbeat's reply, look for a reply that was sent at the heartbeat's arrival time. A set keeps this fast for long traces.
     let arrivals: BTreeSet<_> =
         idle.iter().filter_map(|beat| Some((beat.to, beat.from, beat.ended?.to_bits()))).collect();
     let answers_idle = |arrow: &Arrow| arrow.reply && arrivals.contains(&(arrow.from, arrow.to, arrow.sent.to_bits()));
@@ -39,7 +39,7 @@ fn is_heartbeat(arrow: &Arrow, words: &Words) -> bool {
     }
 }
 
-/// Returns the node and the time (as `f64` bits) of every state change.
+/// Returns a `(node, time)` pair for every state change. The time is an `f64`, stored as its bits.
 fn changes(timeline: &Timeline) -> BTreeSet<(usize, u64)> {
     let marks = timeline.marks.iter().filter_map(|mark| match mark.what {
         MarkKind::Commit { node, .. }

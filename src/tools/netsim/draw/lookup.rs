@@ -177,7 +177,7 @@ fn legend(put: &mut impl FnMut(std::fmt::Arguments<'_>), hops: &[Hop], y: f64) {
     ));
 }
 
-/// Returns the interval between grid lines in milliseconds, so that at most ten intervals cover `end`.
+/// Returns the spacing of the grid lines on a time axis from 0 to `end`, which gets at most ten intervals. Both are in milliseconds.
 fn step(end: f64) -> f64 {
     let power = 10_f64.powf((end / 10.0).log10().floor());
     [1.0, 2.0, 5.0, 10.0].into_iter().map(|factor| factor * power).find(|step| end / step <= 10.0).unwrap_or(end)

@@ -48,7 +48,7 @@ fn leader_rejects_membership_change_before_its_first_commit() {
     assert!(node.remove(3).refusals().is_empty());
 }
 
-/// A new member must not be a voter at once. If it never started, the cluster would need a larger majority from the same live nodes.
+/// A new member starts as a learner. If it were a voter and never came up, the existing nodes would have to form a larger majority.
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
     let mut node = established_leader();
@@ -109,7 +109,7 @@ fn membership_change_is_undone_if_its_entry_is_overwritten() {
     assert!(effects.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
 }
 
-/// Thesis §4.2.2: the leader keeps replicating until its removal is committed, but does not count itself towards the majority.
+/// Thesis §4.2.2: a leader that removes itself keeps replicating until the removal is committed, but no longer counts towards the majority.
 #[test]
 fn leader_steps_down_after_its_removal_is_committed() {
     let mut node = established_leader();

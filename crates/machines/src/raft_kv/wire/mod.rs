@@ -1,4 +1,4 @@
-//! The binary encoding of the messages between key-value nodes. Raft messages keep their own encoding.
+//! The binary encoding of the messages between key-value nodes. Raft's own messages are encoded by the `raft` module.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
@@ -13,7 +13,7 @@ use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 pub const PROTOCOL: u32 = 2;
 
 mod tag {
-    //! The first byte of a message identifies its type. These are the values for the types that do not belong to Raft itself.
+    //! Type tags, which are the first byte of a message. The tags of Raft's own messages are not listed here.
     pub(super) const FORWARD: u8 = 7;
     pub(super) const FORWARDED: u8 = 8;
     pub(super) const ADMINISTER: u8 = 12;

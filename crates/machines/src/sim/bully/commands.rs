@@ -21,8 +21,8 @@ pub(super) const RESIGN: Kind = Kind::Own("resign");
 const MAX_START_DELAY: Duration = Duration::from_millis(50);
 /// Maximum time until a killed process has exited.
 const MAX_EXIT_DELAY: Duration = Duration::from_millis(5);
-/// Interval between checks whether a paused node has resumed. It is also the time that a running leader has to step down after its lease
-/// expires.
+/// Interval at which the simulation checks whether a paused node has resumed. A leader that is not paused must also step down within this
+/// time after its lease expires.
 const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 pub(super) struct Commands {
@@ -44,7 +44,7 @@ pub(super) struct Commands {
 pub(super) enum Guarantee {
     /// With leases: no two commands run at the same time, and fencing tokens increase.
     Fenced,
-    /// Without a quorum and without faults: no two commands run at the same time.
+    /// No two commands run at the same time. Checked for elections without a quorum, but only if no faults are injected.
     Exclusive,
     Nothing,
 }
@@ -55,9 +55,9 @@ struct Slot {
     /// Set while the command is scheduled but has not started: the leader's term and the planned start time.
     pending_start: Option<(Term, Time)>,
     running: Option<Running>,
-    /// Set from the command's exit until the node is notified of it. Holds the command's fencing token and the time of the notification.
+    /// An exit of the command that the node has not been notified of yet: the command's fencing token, and the time to notify the node.
     pending_exit: Option<(Term, Time)>,
-    /// Time by which the leader must step down because its lease has expired. Does not apply while the node is paused.
+    /// Time by which a leader with an expired lease must have stepped down. The deadline is not checked if the node is paused.
     step_down_deadline: Option<Time>,
 }
 

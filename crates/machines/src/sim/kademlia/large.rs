@@ -36,13 +36,13 @@ pub struct Setup {
     pub lookups: usize,
     /// Fraction of the nodes that stop after the items are stored and before the lookups.
     pub dead: f64,
-    /// Fraction of the nodes that stop responding before the lookups but keep sending queries.
+    /// Fraction of the nodes that become unresponsive before the lookups start. These nodes still send their own queries.
     pub silent: f64,
     /// Fraction of the nodes that are attackers and try to make the items unfindable. The attack starts before the items are stored.
     pub liars: f64,
     pub trips: RoundTrips,
-    /// The distribution of session lengths, and the duration of the churn period before the items are stored. During this period, a new
-    /// node replaces each node that leaves.
+    /// An optional period of churn before the items are stored, in which a new node replaces each node that leaves. Holds the distribution
+    /// of the nodes' session lengths, and the duration of the period.
     pub churn: Option<(Sessions, Duration)>,
     /// Duration of an idle period before the items are stored. The maintenance traffic is measured in this period.
     pub idle: Duration,
@@ -165,7 +165,7 @@ impl Network {
         while self.advance(end) {}
     }
 
-    /// Processes the next simulation event, or replaces a node that leaves with a new node. Returns false if neither is due by `end`.
+    /// Runs the next step, which is a simulation event or the replacement of a departing node. Returns false if no step is due by `end`.
     fn advance(&mut self, end: Time) -> bool {
         let leaves = self.leaving.peek().map(|Reverse((at, _))| *at).filter(|at| *at <= end);
         if self.swarm.advance(leaves.unwrap_or(end)) {
@@ -253,7 +253,7 @@ impl Network {
         }
     }
 
-    /// Searches for each item until the first copy arrives, and records the success rate and the latency.
+    /// Searches for each item, and ends each search at the first copy found. Records the success rate and the latency.
     fn get(&mut self, items: &[TestItem]) {
         let search =
             |test_item: &TestItem| Search::Item { target: test_item.item.target(), salt: Bytes::new(), first: true };

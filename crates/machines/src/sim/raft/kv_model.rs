@@ -14,7 +14,7 @@ pub(super) enum KvOperation {
     Get(Option<Option<Bytes>>),
 }
 
-/// A write by a simulated client. These clients never use conditions on versions.
+/// A write by a simulated client. Its precondition can refer to the key's value, but never to the key's version.
 #[derive(Clone, Debug)]
 pub(super) struct Write {
     /// The value to set. `None` deletes the key.
@@ -41,7 +41,7 @@ impl Write {
 #[derive(Clone, Debug)]
 pub(super) enum WriteResult {
     Set,
-    /// The key was deleted. Whether it existed is not checked, because `without_unseen_writes` may have removed the write that created it.
+    /// The key was deleted. The model ignores whether the key existed, because `without_unseen_writes` may drop the write that created it.
     Deleted,
     /// The condition failed. Contains the value that the key had.
     Refused(Option<Bytes>),
@@ -50,7 +50,7 @@ pub(super) enum WriteResult {
 }
 
 impl WriteResult {
-    /// Converts the store's response to a write. Returns `None` if the store rejected the request id, or if the request was not a write.
+    /// Converts the store's outcome into a `WriteResult`. Returns `None` if the request id was rejected, or if the request was not a write.
     pub(super) fn new(outcome: &Outcome) -> Option<Self> {
         match outcome {
             Outcome::Set { .. } => Some(Self::Set),
@@ -87,8 +87,8 @@ pub(super) fn check(key: &Bytes, spans: &[Span<KvOperation>]) -> Result<(), Stri
     }
 }
 
-/// Removes the unanswered writes whose values no client ever saw. This makes the linearizability check faster, and does not change its
-/// result because no operation depends on these values.
+/// Removes each write that got no response and whose value no client ever saw. This speeds up the linearizability check. The result of the
+/// check stays the same, because no operation depends on these values.
 fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> {
     let mut seen = BTreeSet::new();
     for span in spans {
@@ -105,8 +105,8 @@ fn without_unseen_writes(spans: &[Span<KvOperation>]) -> Vec<Span<KvOperation>> 
     }
     let matters = |span: &&Span<KvOperation>| match &span.operation {
         KvOperation::Write(Write { value: Some(value), .. }, None) => seen.contains(value),
-        // Leave out a retried write whose condition failed in an earlier attempt. Such a write changed nothing. The value that made it fail
-        // is unknown, so this function may have removed the write that stored that value.
+        // Leave out a retry whose condition failed in an earlier attempt. It changed nothing, and the model may be unable to explain its
+        // failure: the value that made it fail is unknown, so this function may have removed the write of that value.
         KvOperation::Write(_, Some(WriteResult::RefusedEarlier)) => false,
         KvOperation::Write(..) | KvOperation::Get(_) => true,
     };

@@ -130,7 +130,7 @@ impl Chains {
         self.values.get(value).copied()
     }
 
-    /// Returns the entries at `term` and `offset` that contain `write`. There can be several if the term had several leaders.
+    /// Returns the positions of the entries with this `term`, `offset` and `write`. A term with several leaders can have several matches.
     pub(super) fn of_write(&self, term: Term, offset: Offset, write: &Write) -> Vec<Position> {
         let from = Epoch { term, history: 0 };
         let to = Epoch { term, history: u64::MAX };

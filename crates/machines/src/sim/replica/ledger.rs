@@ -14,7 +14,7 @@ pub(super) struct Ledger {
     seen: BTreeSet<(Epoch, Offset)>,
     /// Writes that were rolled back and saved in a file.
     rejected: BTreeSet<(Epoch, Offset)>,
-    /// Rolled-back writes that were already compacted, so that the node could not save them individually.
+    /// Writes that were rolled back after they had been compacted into a snapshot. The node could not save these writes individually.
     compacted: BTreeSet<(Epoch, Offset)>,
 }
 
@@ -49,7 +49,7 @@ impl Ledger {
         self.compacted.insert((write.epoch, write.offset));
     }
 
-    /// Counts the lost writes. `last` is the last position of the log to check.
+    /// Counts the writes that are missing from the log that ends at position `last`.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
         let is_lost =
             |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
@@ -78,7 +78,7 @@ impl Ledger {
         }
     }
 
-    /// Returns an acknowledged write that is in the log that ends at `has`, but not in the log that ends at `has_not`.
+    /// Returns an acknowledged write that one log contains and another log lacks. The logs end at `has` and `has_not` respectively.
     pub(super) fn acknowledged_without(&self, chains: &Chains, has: Position, has_not: Position) -> Option<Position> {
         let all = self.acknowledged.keys().rev().map(|(epoch, offset)| Position { epoch: *epoch, offset: *offset });
         all.into_iter().find(|write| chains.holds(has, *write) && !chains.holds(has_not, *write))
@@ -99,8 +99,8 @@ impl Ledger {
         Ok(())
     }
 
-    /// Checks that the lost writes of each leader fall within a period shorter than `lag_timeout`. The period runs from the earliest
-    /// acknowledgement of such a write to the latest request for such a write.
+    /// Checks that each leader's lost writes span less than `lag_timeout`. The span starts when the first lost write was acknowledged, and
+    /// ends when the last lost write was requested.
     pub(super) fn check_lost_within(
         &self,
         lag_timeout: Duration,

@@ -3,7 +3,7 @@
 use crate::protocol::Time;
 use crate::sim::trace::{Trace, What};
 
-/// A trace and the clock for its timestamps. This clock advances only when a script advances the time on all nodes together.
+/// Holds a script's trace and the time for new trace entries. That time changes only when the script advances all nodes' clocks at once.
 pub(super) struct Recorder {
     pub(super) trace: Trace,
     pub(super) now: Time,

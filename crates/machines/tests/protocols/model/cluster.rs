@@ -72,7 +72,7 @@ pub(crate) struct Budget {
     pub(crate) changes: u8,
     /// Maximum number of leadership transfers.
     pub(crate) transfers: u8,
-    /// Maximum number of election timeouts with pre-vote enabled. Without pre-vote, each timeout raises the term, which is already limited.
+    /// Maximum number of election timeouts. Needed only with pre-vote, because otherwise each timeout raises the term, which is limited.
     pub(crate) pre_votes: u8,
 }
 
@@ -83,7 +83,7 @@ pub(crate) struct State {
     network: Vec<Arc<Envelope>>,
     /// How many more actions of each kind are allowed.
     pub(crate) remaining: Budget,
-    /// The longest sequence of entries that any node has reported as committed. Reports that still wait for a disk sync do not count.
+    /// The longest sequence of entries that any node has reported as committed. A report counts only once the node's disk has synced.
     pub(crate) committed: Arc<Vec<Applied>>,
     /// True if a node has reported entries that conflict with `committed`.
     pub(crate) has_conflict: bool,
@@ -137,7 +137,7 @@ impl Scope {
         }
     }
 
-    /// Returns true if the search has enough voters and terms to reach a state with two leaders in different terms.
+    /// Returns true if the model has enough voters and terms for two nodes to be leaders at once, in different terms.
     pub(crate) fn allows_two_leaders(&self) -> bool {
         self.voters > 2 && self.terms > self.nodes.iter().map(|node| node.term).max().unwrap_or(0) + 1
     }
@@ -195,8 +195,8 @@ impl State {
     }
 
     fn deliver(&mut self, envelope: &Envelope) {
-        // Vote requests arrive late, because a node ignores them shortly after contact with a leader. Ignored requests need not be
-        // modelled, because they are equivalent to lost requests.
+        // Deliver vote requests at a late time, because a node ignores them shortly after contact with a leader. The model need not cover
+        // ignored requests, because they are equivalent to lost requests.
         let now = if matches!(envelope.message.body, Body::RequestVote { .. }) { LATE } else { SOON };
         let from = name(envelope.from);
         self.apply(envelope.to, &NodeEvent::Received { now, from, message: envelope.message.clone() });

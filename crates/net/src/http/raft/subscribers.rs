@@ -21,7 +21,8 @@ pub struct Subscribers {
 }
 
 impl Subscribers {
-    /// Forwards a response to its pending request and a change to the watchers. Logs role changes and unreadable snapshots.
+    /// Handles one event. Responses go to their pending requests, and changes of the store wake the watchers. Role changes and unreadable
+    /// snapshots are logged.
     pub fn on_event(&self, event: Event) {
         match event {
             Event::Answered { id, answer } => self.requests.answer(id.0, answer),

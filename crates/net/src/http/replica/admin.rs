@@ -1,4 +1,4 @@
-//! Routes for operators and load balancers.
+//! Routes for operators and load balancers. The table lists each route with its response.
 //!
 //! | request | response |
 //! |---|---|
@@ -8,8 +8,8 @@
 //! | `POST /promote` `{"force":false}` | makes this node the leader: `{"success","term","mayLose"}`, or 409 if another node is ahead |
 //! | `POST /verify` | compares state hashes: `{"at","hash","same","complete","followers":[{"id","same"}],"silent":[..]}` |
 //!
-//! `complete` is true if all nodes responded. `same` is false if any hash differs, and true if all nodes responded with the same hash.
-//! Otherwise `same` is null.
+//! In the response to `/verify`, `complete` is true if all nodes responded. `same` is true if all nodes responded with the same hash, false
+//! if any hash differs, and null otherwise.
 
 use hyper::body::Incoming;
 use hyper::{Request, StatusCode};
@@ -132,7 +132,7 @@ pub(super) async fn verify(node: &ReplicaApi, request: &Request<Incoming>) -> Re
     }
 }
 
-/// Returns `Some(false)` if any node's hash differs, `Some(true)` if all nodes responded and match, and `None` otherwise.
+/// Returns whether all nodes have the same hash. Returns `None` if no hash differs but some nodes did not respond.
 fn verdict(mut answers: impl Iterator<Item = bool>, is_complete: bool) -> Option<bool> {
     if answers.any(|same| !same) { Some(false) } else { is_complete.then_some(true) }
 }

@@ -70,7 +70,7 @@ impl Api {
         match machine.request(command, SideEffect::DiskWrite, REQUEST_TIMEOUT).await {
             Ok(answered) => Ok(answered.is_ok()),
             Err(_) if machine.halted.get().is_some() => Err(Stopped),
-            // The request timed out, but the snapshot may still succeed. Return false, so that the caller tries again.
+            // The request timed out, so return false to make the caller try again. The snapshot may still be written in the meantime.
             Err(_) => machine.handle.inspect(|_| false).await,
         }
     }
@@ -94,7 +94,7 @@ impl AsyncHandler for Api {
         } else {
             origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
         };
-        // Only a read may be rejected for lack of memory for the response. A write has already taken effect when its response is built.
+        // If the response does not fit in the memory limit, a read is rejected. A write is not, because it has already taken effect.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = match checked {
             Ok(()) => route(node, request).await.unwrap_or_else(Refusal::into_reply),

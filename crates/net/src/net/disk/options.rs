@@ -5,17 +5,17 @@ pub struct Options {
     /// Size in bytes of new segments: a multiple of 8 between [`Options::MIN_SEGMENT_BYTES`] and [`Options::MAX_SEGMENT_BYTES`]. Existing
     /// segments keep their size.
     pub segment_bytes: u64,
-    /// An unpredictable number, generated at each start. It is part of every checksum, so a client cannot store a value that looks like a
-    /// valid frame.
+    /// An unpredictable number that is generated at each start and mixed into every checksum. It prevents a client from crafting a value
+    /// that looks like a valid log frame.
     pub salt: u64,
 }
 
 impl Options {
-    /// Small enough that even a slow disk preallocates a segment in a fraction of a second. Large enough that a log needs few files.
+    /// At this size, even a slow disk preallocates a segment in a fraction of a second, and a log still needs only a few files.
     pub const DEFAULT_SEGMENT_BYTES: u64 = 16 << 20;
-    /// Enough for the segment header and one frame with a few small records.
+    /// The smallest segment has space for its header and for one frame with a few small records.
     pub const MIN_SEGMENT_BYTES: u64 = 256;
-    /// Recovery holds one segment in memory. The limit of 1 GiB stops a damaged header from causing a larger allocation.
+    /// Recovery reads a whole segment into memory. This limit keeps a damaged size field from causing an allocation above 1 GiB.
     pub const MAX_SEGMENT_BYTES: u64 = 1 << 30;
 
     pub fn new(salt: u64) -> Options {

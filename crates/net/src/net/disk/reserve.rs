@@ -83,8 +83,8 @@ impl ReserveFile {
         (self.needs_size_check, self.is_released) = (true, false);
     }
 
-    /// Resizes the reserve file in the background, if needed after a new segment or a compaction. A failed resize is retried after the next
-    /// such event.
+    /// Resizes the reserve file in the background if its size is wrong. The size is checked only after a new segment or a compaction, so a
+    /// failed resize is not retried until then.
     pub(super) fn resize_if_needed(&mut self) {
         if !self.needs_size_check || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
             return;
@@ -106,8 +106,8 @@ impl ReserveFile {
         self.resizing = Background::start("log-reserve", work).ok();
     }
 
-    /// Returns the disk space to reserve, rounded up to whole log segments. It is 1.5 times the size of a snapshot, plus half a segment.
-    /// The extra half of a snapshot is for the writes that arrive while the snapshot is written (see
+    /// Returns the number of bytes to reserve: 1.5 times the snapshot size plus half a segment, rounded up to whole log segments. The
+    /// factor 1.5 leaves space for the client writes that arrive while the snapshot is being written (see
     /// [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
     fn target_bytes(&self) -> u64 {
         let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);

@@ -1,8 +1,8 @@
 //! Creates, opens and removes segment files. A segment gets its final name only when it is complete.
 //!
-//! A new segment is prepared as `next.tmp` in three steps, each followed by an fsync: fill with zeros, write the header, rename. A crash
-//! leaves either a complete segment or `next.tmp`, which the next start removes. The zeros are written to the disk, so that a later
-//! fdatasync flushes only data and no metadata (file size or extents).
+//! A new segment starts as `next.tmp`. That file is filled with zeros, gets its header and is renamed, with an fsync after each step. A
+//! crash therefore leaves a complete segment or a `next.tmp`, and the next start removes the latter. Writing the zeros in advance means
+//! that a later fdatasync flushes only data and no metadata (file size or extents).
 
 use std::fs::{self, File, OpenOptions};
 use std::io;
@@ -18,12 +18,12 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 
-/// Delay after writing each 256 KiB of zeros to a new segment, so that client writes do not wait long for the disk. With these delays,
-/// preallocating a segment takes 150 ms. That is still much less than the time that a snapshot needs to fill the segment.
+/// Delay after each 256 KiB of zeros while a segment is preallocated. The delay keeps client writes from waiting long for the disk.
+/// Preallocation then takes 150 ms per segment, which is still much faster than a snapshot can fill a segment.
 pub(super) const LOG_FILL_PAUSE: Duration = Duration::from_millis(2);
 /// An obsolete log segment is truncated in steps of this size.
 const LOG_REMOVE_PIECE: u64 = 1 << 20;
-/// Delay between two steps of truncating an obsolete log segment. Removing a whole segment takes 150 ms.
+/// Delay between the steps in which an obsolete log segment is truncated. With these delays, removing a segment takes 150 ms.
 const LOG_REMOVE_PAUSE: Duration = Duration::from_millis(10);
 /// Size of a segment's header; the first frame follows it.
 pub(super) const HEADER_BYTES: usize = 64;
@@ -66,7 +66,7 @@ pub(super) struct Segment {
 }
 
 impl Segment {
-    /// Creates segment `number` from the preallocated file `filled`. `chain` is the checksum of the previous segment's last frame.
+    /// Turns the preallocated file into the segment with this `number`. `chain` is the checksum of the previous segment's last frame.
     pub(super) fn create(
         dir: &Path,
         filled: File,
@@ -278,7 +278,7 @@ pub(super) fn list(dir: &Path) -> Result<Vec<u64>, Error> {
     Ok(numbers)
 }
 
-/// Returns true if the file has `extension`, optionally followed by digits that a newer version may add.
+/// Returns true if the file has this extension. Trailing digits, as in `.log2`, also match, because a newer netbelt may add them.
 pub(super) fn has_extension(file: &Path, extension: &str) -> bool {
     let found = file.extension().and_then(|found| found.to_str()).and_then(|found| found.strip_prefix(extension));
     found.is_some_and(|rest| rest.bytes().all(|byte| byte.is_ascii_digit()))

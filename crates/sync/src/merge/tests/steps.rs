@@ -33,8 +33,8 @@ fn entries(disk: &Files) -> BTreeMap<RelPath, Entry> {
     disk.iter().map(|(path, on_disk)| (path.clone(), on_disk.entry.clone())).collect()
 }
 
-/// Generates a random tree of files, links and directories. Names and contents come from small sets, so that two trees often differ by
-/// renames.
+/// Generates a random tree of files, links and directories. It uses few names and contents, so two trees often have the same file under
+/// different names.
 fn directory() -> impl Strategy<Value = BTreeMap<RelPath, Entry>> {
     let name = || proptest::sample::select(vec!["a", "b", "c", "d"]);
     let entry = prop_oneof![
@@ -119,8 +119,8 @@ proptest! {
     }
 }
 
-/// Plans the renaming of `count` files, whose old and new names come from `files`. Returns how many files the plan renames, and how many it
-/// writes anew.
+/// Plans the steps to rename `count` files. The closure `files` returns the old and the new name of each file. Returns the number of files
+/// that the plan renames, and the number that it writes from scratch.
 fn count_rename_steps(files: impl Fn(usize) -> (String, Option<String>), count: usize) -> (usize, usize) {
     let (mut have, mut want) = (BTreeMap::new(), BTreeMap::new());
     let add = |entries: &mut BTreeMap<_, _>, name: &str, entry: &Entry| {

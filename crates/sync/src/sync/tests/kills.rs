@@ -25,8 +25,8 @@ fn lost_a_conflict() -> Net {
     net
 }
 
-/// Regression: a peer logged received events although their predecessors were missing. After a kill at that moment, it could not start
-/// again.
+/// Regression: a peer wrote received events to its log although the preceding events were missing. If the peer was then killed, it could
+/// not restart.
 #[test]
 fn crashed_peer_can_restart_even_if_it_missed_events() {
     for calls in 0..20 {
@@ -101,7 +101,7 @@ fn conflict_copy_survives_if_file_is_edited_after_crash() {
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
 
-/// Regression: a peer renamed a conflict copy to the file's original path, and then back again. The peer was killed before it saved this in
+/// Regression: the engine moved a conflict copy to the file's original path and back again. It was killed before it recorded these moves in
 /// its index. After the restart, it wrongly published the conflict copy as deleted.
 #[test]
 fn renamed_conflict_copy_survives_crash() {
@@ -136,7 +136,7 @@ fn renamed_conflict_copy_survives_crash() {
     }
 }
 
-/// Makes a peer save its index now, so that it will not save again for `SAVE_INTERVAL`.
+/// Makes a peer save its index now. The peer's next save is then at least `SAVE_INTERVAL` away.
 fn force_index_save(net: &mut Net, peer: usize) {
     net.save(peer, "other", "text");
     net.peers[peer].told.clear();
@@ -176,8 +176,8 @@ fn crash_does_not_undo_deletion_by_another_peer() {
     }
 }
 
-/// Regression: a user deleted a directory while the engine was down after a kill. After the restart, the engine assumed that it had removed
-/// the directory itself. It therefore did not publish the deletion of the files inside.
+/// Regression: the engine was killed, and the user then deleted a directory. After the restart, the engine mistook this deletion for its
+/// own work. It therefore did not publish the deletion of the directory's files.
 #[test]
 fn peer_detects_directory_deletion_after_crash() {
     let mut net = Net::new(2);
@@ -196,7 +196,7 @@ fn peer_detects_directory_deletion_after_crash() {
     assert!(!net.agreed().contains_key("d/a"));
 }
 
-/// Regression: after a restart, the engine mistook the user's file for one that it had written itself.
+/// Regression: the user reverted a file while the engine was stopped. After the restart, the engine mistook that file for its own write.
 #[test]
 fn user_can_revert_file_while_peer_is_stopped() {
     let mut net = Net::new(2);
@@ -215,8 +215,8 @@ fn user_can_revert_file_while_peer_is_stopped() {
     assert!(all.values().any(|text| text == "old"), "{all:?}");
 }
 
-/// Regression: after two crashes with an edit between them, a peer mistook the older version of a file for the latest. It then never
-/// published the deletion of the latest version, so all peers waited for that version.
+/// Regression: a peer crashed twice, and the user edited a file in between. The peer mistook the older version for the latest one. It
+/// therefore never published the deletion of the latest version, and all peers kept waiting for that version's content.
 #[test]
 fn peer_publishes_deletion_after_repeated_crashes() {
     for number in 0..8 {
@@ -238,8 +238,8 @@ fn peer_publishes_deletion_after_repeated_crashes() {
     }
 }
 
-/// Regression: a large file lost a conflict, and the version store saved only the chunks that differed from the winning version. Crash
-/// recovery overlooked these chunks, and wrongly concluded that the user had overwritten the losing version.
+/// Regression: when a large file lost a conflict, the store of old versions saved only the chunks that differed from the winner. After a
+/// crash, the engine overlooked these chunks, and wrongly concluded that the user had overwritten the losing version.
 #[test]
 fn conflict_copy_of_large_file_survives_crash() {
     let mut net = Net::new(2);
@@ -279,8 +279,8 @@ fn peer_detects_deletion_of_large_file_after_crash() {
     assert_eq!(net.agreed().into_keys().collect::<Vec<_>>(), ["a"]);
 }
 
-/// A directory from another peer turns a local file into a conflict copy. The engine is killed before it saves its index, and the user then
-/// saves the copy again.
+/// Another peer creates a directory at the path of a local file, so the file becomes a conflict copy. The engine is killed before it saves
+/// its index. The user then saves the conflict copy again.
 #[test]
 fn user_can_save_conflict_copy_again_after_crash() {
     let mut net = Net::new(2);
@@ -395,8 +395,8 @@ fn published_change_survives_power_failure() {
     }
 }
 
-/// Regression: a peer had lost the list of a file's chunks. When another peer requested the list, it hashed the file again and then
-/// reported itself idle. That report made the other peer repeat the request, in an endless loop.
+/// Regression: peer 0 had lost the list of a file's chunks. When peer 1 requested the list, peer 0 hashed the file again and then reported
+/// that it was idle. That report made peer 1 repeat the request, in an endless loop.
 #[test]
 fn peers_do_not_loop_if_chunk_list_is_lost() {
     let mut net = Net::new(2);
@@ -437,8 +437,8 @@ fn power_failure_recovery_resumes_after_restart() {
     assert!(!net.peers[1].lost_power);
 }
 
-/// Regression: a user replaced a file with a directory, and the engine crashed in between. After the restart, the engine assumed that the
-/// directory came from another peer. It never published the file's deletion, so all peers kept waiting for the file's content.
+/// Regression: the user deleted a file, the engine crashed, and the user created a directory at the same path. The restarted engine assumed
+/// that the directory came from another peer. It never published the file's deletion, so all peers kept waiting for the file's content.
 #[test]
 fn user_can_replace_file_with_directory_after_crash() {
     let mut net = Net::new(2);
@@ -459,8 +459,8 @@ fn user_can_replace_file_with_directory_after_crash() {
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
 
-/// A user replaces a directory with a file while the engine is down. After the restart, the engine must publish the directory's files as
-/// deleted. Otherwise the other peer waits for their content forever.
+/// A user replaces a directory with a file while the engine is down. After the restart, the engine must publish the deletion of the
+/// directory's files. Otherwise the other peer waits forever for the contents of these files.
 #[test]
 fn user_can_replace_directory_with_file_after_crash() {
     let mut net = Net::new(2);

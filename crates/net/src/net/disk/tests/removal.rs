@@ -29,7 +29,7 @@ impl FiveSegments {
         FiveSegments { _root: root, dir, options, log, batches, places }
     }
 
-    /// Discards the log before batch number `batch` (1 or 2) of `segment`, and waits until the old segments are removed.
+    /// Discards the log before the first or second `batch` of `segment`. Waits until the old segments are removed.
     fn compact_to(&mut self, segment: u64, batch: usize) -> LogOffset {
         let place = self.places[self.number(segment, batch)];
         self.log.compact_to(place).unwrap();
@@ -37,7 +37,7 @@ impl FiveSegments {
         place
     }
 
-    /// Returns all records from the given batch of `segment` to the end of the log.
+    /// Returns the records of this `batch` of `segment`, and all later records in the log.
     fn from(&self, segment: u64, batch: usize) -> Records {
         flat(&self.batches[self.number(segment, batch)..])
     }
@@ -188,7 +188,7 @@ enum Action {
     Append(Records),
     /// Appends a batch. The next compaction discards all batches before this one.
     Mark(Records),
-    /// Discards all batches before the one that the latest `Mark` appended.
+    /// Compacts the log. The batch of the latest `Mark` action becomes the first batch.
     Compact,
     /// Waits for pending segment removals.
     Wait,
