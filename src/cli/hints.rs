@@ -48,7 +48,7 @@ fn tip(command: &Command, words: &[String], invalid_arg: &str) -> Option<String>
     (option? == "--listen ").then(|| format!("to listen there, write --listen {written}"))
 }
 
-/// Returns the option that this command needs before an address: `"--listen "`, `"--nodes "`, or `""` for a positional address.
+/// Returns the text that must precede an address on the command line: `"--listen "`, `"--nodes "`, or `""` for a positional address.
 fn address_option(command: &Command) -> Option<&'static str> {
     let has = |long| command.get_arguments().any(|argument| argument.get_long() == Some(long));
     if command.get_positionals().any(takes_address) {

@@ -182,7 +182,7 @@ const WIDTH: usize = 50;
 
 /// Draws latencies (in nanoseconds) as a histogram whose buckets grow roughly exponentially. Empty buckets at both ends are omitted.
 pub fn draw(latency: &Histogram<u64>) -> Vec<String> {
-    const EDGES: [u64; 4] = [10, 15, 20, 30]; // `EDGES` and `LAST` are the bucket boundaries within each power of ten
+    const EDGES: [u64; 4] = [10, 15, 20, 30]; // with `LAST`, the bucket boundaries from 10 to 100; they are scaled by powers of ten below
     const LAST: [u64; 2] = [50, 70];
     let edges: Vec<u64> =
         (0..9).flat_map(|power| EDGES.iter().chain(&LAST).map(move |edge| edge * 10u64.pow(power + 2))).collect();

@@ -262,8 +262,8 @@ fn interrupted_restore_can_be_rerun() {
     ctl(&node, &["snapshot", "--out", &file]).expect(0);
     let (other, _other_dir) = alone();
     let mut restore = Process::start(command(&other, &["restore", &file, "--timeout", "20s"]));
-    // Wait until `raft-ctl` has received a response to a write. It has at most `RESTORE_WRITERS` writes in flight, so it must have received
-    // a response once the node has more keys than that.
+    // Wait until `raft-ctl` has received a response to a write. `raft-ctl` has at most `RESTORE_WRITERS` writes in flight. So once the node
+    // has more keys than that, at least one response has arrived.
     crate::common::eventually("an answered write", || match other.get("/status").json()["keys"].as_u64() {
         Some(keys) if keys > RESTORE_WRITERS as u64 => Ok(()),
         keys => Err(format!("{keys:?} keys")),
@@ -319,7 +319,7 @@ fn offline_dump_equals_backup_from_running_node() {
     let piped = dump(&[], &data).output().unwrap();
     assert_eq!(piped.stdout, fs::read(&file).unwrap());
 
-    // `dump` also works on a copy of the directory that has no lock file.
+    // `dump` also works if the data directory has no lock file. Test this on a copy.
     let copy = dir.path().join("copy");
     assert!(Command::new("cp").args(["-r"]).arg(&data).arg(&copy).status().unwrap().success());
     fs::remove_file(copy.join("LOCK")).unwrap();

@@ -21,8 +21,8 @@ struct Page {
     varies: &'static [&'static str],
     /// Shell commands that run before the first command of the page.
     before: &'static str,
-    /// Shell commands that the documentation does not show, as pairs `(suffix, commands)`. They run after each documented command that ends
-    /// with `suffix`, for example to wait for a server. If this list is not empty, the real output may have extra lines.
+    /// Shell commands that the documentation omits, for example to wait for a server. In each pair `(suffix, commands)`, the commands run
+    /// after every documented command that ends with `suffix`. If this list is not empty, the real output may have extra lines.
     after: &'static [(&'static str, &'static str)],
 }
 
@@ -78,7 +78,7 @@ fn steps(page: &str) -> Vec<Step> {
 
 /// Patterns for output that varies between runs. Their capture groups are masked, and all other text must match the documentation.
 const VARIES: &[&str] = &[
-    // Random IDs, timestamps, process IDs, ephemeral ports, and the node that wins the first election.
+    // These patterns match random IDs, timestamps, process IDs, ephemeral ports, and the node that wins the first election.
     r"\b([0-9a-f]{64}|[0-9a-f]{40}|[0-9a-f]{16})\b",
     r"([0-9]{4}-[0-9]{2}-[0-9]{2}T[0-9:.]+Z)",
     r#""pid":([0-9]+)|process ([0-9]+)"#,
@@ -136,7 +136,7 @@ fn expected_lines(step: &Step, varies: &[Regex], printed: &BTreeSet<String>) -> 
 /// Compares the documented and the real output. Returns the missing lines and the unexpected lines. No line counts as unexpected if the
 /// documentation contains a `...` line.
 fn differences(steps: &[Step], printed: &str, varies: &[Regex]) -> (Vec<String>, Vec<String>) {
-    // Log lines start with a timestamp before the level, such as `INFO`. The documentation omits the timestamp.
+    // A real log line has a timestamp before its level (such as `INFO`). Remove the timestamp, because the documentation omits it.
     let is_logged = |line: &&str| line.starts_with(char::is_uppercase);
     let without_time = |line: &str| line.strip_prefix("# ").filter(is_logged).unwrap_or(line).to_owned();
     let printed: BTreeSet<_> = printed.lines().map(|line| without_time(&normalise(line, varies))).collect();
@@ -251,7 +251,7 @@ fn worker_pool_manual_matches_real_output() {
 
 #[test]
 fn udp_manual_matches_real_output() {
-    // The machine's load determines how many of the million packets arrive, and when.
+    // The manual sends a million packets. How many of them arrive, and when, depends on the machine's load.
     let varies = &[
         "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
         "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
@@ -360,7 +360,7 @@ fn raft_ctl_manual_matches_real_output() {
     ];
     let varies = &[
         TABLE,
-        // The counts and versions vary, because `raft-ctl bench` and the retry loops in `after` write more on a faster machine.
+        // The counts and versions vary, because `raft-ctl bench` and the retry loops above write more on a faster machine.
         "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
         "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
     ];
@@ -439,7 +439,7 @@ rm -r n2.raft n3.raft
             "until says 'voter.*voter.*voter' raft-ctl members; do sleep .1; done",
         ),
     ];
-    // These numbers depend on how much n1 wrote before it lost the other nodes.
+    // These numbers in the output vary. They depend on how many writes n1 accepted before the test killed n2 and n3.
     let varies = &[
         "([0-9]+) keys, version ([0-9]+)",
         "([0-9]+) bytes, all",

@@ -108,7 +108,7 @@ impl<const BUG: u8> Scenario for Rumours<BUG> {
         self.next_at
     }
 
-    /// Gives a random number to a random node. The number can exceed the largest number so far by up to 19.
+    /// Gives a random number to a random node. The new number is at most 19 above the largest number that was given out before.
     fn act(&mut self, world: &mut World<GossipNode<BUG>>) {
         let pause = draw_within(world.rng(), &(Duration::ZERO..=Duration::from_millis(400)));
         self.next_at = Some(world.now() + pause);

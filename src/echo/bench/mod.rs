@@ -29,7 +29,7 @@ use super::registry::Registry;
 use super::workers::Workers;
 use crate::net::tcp_info::TcpInfo;
 
-/// Maximum number of concurrent connection attempts in a benchmark. The value is below a server's listen backlog.
+/// Maximum number of concurrent connection attempts in a benchmark. It is small enough that they all fit into a server's listen backlog.
 const BENCH_CONNECTING: usize = 128;
 
 /// A running benchmark. Dropping it without [`Bench::stop`] leaves its threads running.
@@ -65,7 +65,7 @@ impl Bench {
         for number in 0..shared.load.connections {
             let client = Client { number, shared: Arc::clone(&shared) };
             let stop = stop.clone();
-            // Clients are assigned round-robin both to threads and to sets of result counters. So all clients on one thread share one set.
+            // Each client gets a thread and a set of result counters, both round-robin. So the clients of a thread share one set.
             workers.spawn(async move {
                 stop.run_until_cancelled_owned(client.run()).await;
             });
@@ -114,8 +114,8 @@ impl Bench {
         all
     }
 
-    /// Returns the total number of retransmits, and the mean RTT and congestion window of the open connections. Returns `None` if no TCP
-    /// connection is open.
+    /// Returns TCP statistics: the retransmits of all connections, including closed ones, and the mean RTT and mean congestion window of
+    /// the open connections. Returns `None` if no TCP connection is open.
     pub fn tcp_info(&self) -> Option<TcpInfo> {
         let open = self.shared.registry.open();
         let infos: Vec<_> = open.iter().filter_map(|watched| TcpInfo::of(watched.stream())).collect();

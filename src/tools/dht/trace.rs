@@ -51,7 +51,7 @@ fn nanoseconds(time: Duration) -> u64 {
     u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
-/// Formats the client version of a node. By convention, it has two letters and two version numbers.
+/// Formats the name and version of a node's DHT software. By convention, the four bytes are two letters and two version numbers.
 fn client([a, b, major, minor]: [u8; 4]) -> String {
     let name = [a, b].map(|byte| if byte.is_ascii_graphic() { char::from(byte) } else { '?' });
     format!("{}{} {major}.{minor}", name[0], name[1])

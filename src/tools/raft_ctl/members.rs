@@ -103,8 +103,8 @@ pub(super) async fn members(cluster: &Cluster, options: Options, output: &Output
     }
 }
 
-/// Makes the nodes accept member `id` although its data directory was copied or restored. Sends the request to each node separately,
-/// because Raft does not replicate this permission.
+/// Allows member `id` to reconnect with a copied or restored data directory, which the other nodes normally reject. Sends the request to
+/// each node separately, because Raft does not replicate this permission.
 async fn vouch(cluster: &Cluster, id: NodeId, output: &Output) -> Result<(), Failure> {
     for node in &cluster.nodes {
         let one = Cluster { nodes: vec![node.clone()], ..cluster.clone() };

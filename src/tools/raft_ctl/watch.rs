@@ -72,8 +72,8 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 }
 
 impl Watch<'_> {
-    /// Prints the change stream of one node, and moves to the next node when the stream fails. Fails if the first connection does not
-    /// succeed within the request timeout. Later reconnects are retried forever.
+    /// Prints the change stream of one node, and switches to the next node when the stream fails. Returns an error if no connection
+    /// succeeds within the request timeout. Once a connection has succeeded, reconnects are retried forever.
     async fn follow(&mut self) -> Result<(), Failure> {
         let (end, mut has_connected) = (Instant::now() + self.cluster.timeout, false);
         let mut pause = *RECONNECT.start();

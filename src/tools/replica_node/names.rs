@@ -75,8 +75,8 @@ impl NameDiscovery {
         }
     }
 
-    /// Sends one name request to each peer whose name is unknown. If `is_first` is true, fails if a peer has this node's ID or runs an
-    /// incompatible version. Later calls only log these errors, because they may be temporary.
+    /// Requests the name of each peer whose name is unknown. A peer may turn out to have this node's ID or an incompatible version. On the
+    /// first call (`is_first`), that is an error. Later calls only log the problem, because it may be temporary.
     async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
         for (addr, lookup) in self.roster.ask_names(&self.place).await {
             let refuse = |why: String| Failure::new(Kind::Peer, why);
@@ -110,7 +110,7 @@ impl NameDiscovery {
         Ok(())
     }
 
-    /// Registers a peer's name. The state machine is updated first, because it ignores messages from peers that it does not know.
+    /// Registers a peer's name, first with the state machine and then with the roster. The machine ignores messages from unknown peers.
     async fn introduce(&mut self, addr: &str, name: NodeId) {
         tracing::debug!("{addr} is {name}");
         let _ = self.handle.request(Command::Introduced { peer: name }).await; // fails only if the driver has stopped

@@ -165,13 +165,13 @@ pub(super) async fn send_quick_request(home: &Home, request: &Request) -> Result
 /// The options in which `run` and `once` differ.
 #[derive(Clone)]
 pub(super) struct Mode {
-    /// Time limit of `sync-peer once`, which exits when one peer is in sync. `None` for `sync-peer run`.
+    /// Time limit of `sync-peer once`. That command exits as soon as it is in sync with any peer. `None` for `sync-peer run`.
     pub(super) once: Option<Duration>,
     pub(super) stop: CancellationToken,
     pub(super) shows_progress: bool,
 }
 
-/// Synchronises one or more directories. Each of several directories gets its own thread, and a failure in one does not stop the others.
+/// Synchronises one or more directories. If there are several, each gets its own thread, and a failure in one does not stop the others.
 pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result<(), Failure> {
     let rates = Arc::new([RateLimiter::new(run.rate), RateLimiter::new(run.rate)]);
     if run.more.is_empty() {

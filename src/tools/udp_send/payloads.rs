@@ -67,7 +67,8 @@ impl Payloads {
         }
     }
 
-    /// Returns up to `at_most` payloads to send next. Generated payloads are numbered from `sent + 1`, and start with `stamp` if given.
+    /// Returns the next payloads, no more than `at_most`. Generated payloads are numbered from `sent + 1`. If a `stamp` is given, each
+    /// generated payload starts with it.
     pub(super) fn next(&mut self, sent: u64, at_most: usize, stamp: Option<Stamp>) -> Vec<&[u8]> {
         match self {
             Self::Same(bytes) => vec![bytes; at_most.min(UDP_SEND_BATCH)],

@@ -21,7 +21,7 @@ pub(super) fn hidden_bar(intake: &Arc<Intake>) -> ProgressBar {
     ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(style)
 }
 
-/// Sets the total number of jobs, for the progress bar and for `--halt` with a percentage.
+/// Sets the total number of jobs. The progress bar needs the total, and so does a `--halt` limit that is given as a percentage.
 pub(super) fn set_total(bar: &ProgressBar, total: u64, intake: &Arc<Intake>, work: &Arc<Work>) {
     let _ = work.total.set(total); // has no effect if the total is already set
     let (intake, work) = (Arc::clone(intake), Arc::clone(work));

@@ -60,8 +60,8 @@ pub(super) struct JobEvent {
 }
 
 impl JobEvent {
-    /// Creates the event for `job`. If `has_multiple_values` is true, the event also lists each input value separately. Long output is
-    /// replaced by the path of a temporary file, which the caller must not delete.
+    /// Creates the event for `job`. If `has_multiple_values` is true, the event also lists each input value separately. If the job's output
+    /// is long, the event holds the path of a temporary file instead of the output. The caller must not delete that file.
     pub(super) fn new(job: &Finished, printed: Option<&(Capture, Capture)>, has_multiple_values: bool) -> Self {
         let (stdout, stderr) = printed.map_or((None, None), |(stdout, stderr)| (Some(stdout), Some(stderr)));
         let (stdout, stderr) = (Stream::new(stdout), Stream::new(stderr));

@@ -54,7 +54,8 @@ impl Operation<Register> for Op {
     }
 }
 
-/// Runs a random operation, and returns it with a flag that is true if its outcome is known. Returns `None` if it certainly had no effect.
+/// Runs a random operation. Returns the operation, and a flag that is true if its outcome is known. Returns `None` if the operation
+/// certainly had no effect.
 fn run_random_operation(
     client: &mut Client,
     rng: &mut ChaCha8Rng,

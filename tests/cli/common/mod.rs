@@ -108,7 +108,7 @@ fn clean(mut command: Command) -> Command {
     children::adopt(command)
 }
 
-/// Wraps the command `inner` in the command `outer`. The result has the environment and working directory of `inner`.
+/// Appends the command line of `inner` to the arguments of `outer`. Also copies the environment and working directory of `inner`.
 pub(crate) fn inside(mut outer: Command, inner: &Command) -> Command {
     outer.arg(inner.get_program()).args(inner.get_args());
     for (variable, value) in inner.get_envs() {
@@ -223,7 +223,7 @@ pub(crate) fn within<T, E: Display>(time: Duration, what: &str, mut attempt: imp
     }
 }
 
-/// Counts how often any child has printed a line or closed its output. The condition variable signals each increase.
+/// A counter that increases whenever a child process prints a line or closes its output. The condition variable signals each increase.
 static OUTPUT_EVENTS: (Mutex<u64>, Condvar) = (Mutex::new(0), Condvar::new());
 
 fn notify_output() {

@@ -216,7 +216,7 @@ fn act() -> impl Strategy<Value = Action> {
     ]
 }
 
-/// Performs one client action. `on` selects the connection from `open`, modulo its length. Ignores write errors.
+/// Performs one client action on the connection with index `on % open.len()`. Ignores write errors.
 fn perform(act: Action, on: usize, server: &Server, open: &mut Vec<TcpStream>) {
     if let Action::Connect = act {
         open.push(dial(server.addr));

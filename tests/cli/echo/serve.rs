@@ -112,7 +112,7 @@ fn server_rejects_clients_while_at_connection_limit() {
         assert_echoes(&first, &hello);
         assert_echoes(&second, &hello);
         let mut third = dial(server.addr);
-        third.write_all(&hello).unwrap(); // the server closes without reading this; the client must get the rejection, not a TCP reset
+        third.write_all(&hello).unwrap(); // the server never reads this data, but the client must get the rejection, not a TCP reset
         assert_eq!(read_until_closed(&third).unwrap(), refusal);
         let reject = server.process.out.event("reject");
         assert_eq!(
@@ -294,7 +294,7 @@ fn greeting_arrives_even_if_server_closes_immediately() {
     let greeting = "Hello from server. ".repeat(5_000);
     let server = serving(&["--greet", &greeting, "--hangup"]);
     let mut eager = dial(server.addr);
-    let _ = eager.write_all(&[0; 50_000]); // closing with unread data can cause a TCP reset; the greeting must still arrive
+    let _ = eager.write_all(&[0; 50_000]); // the server never reads this, which can cause a TCP reset; the greeting must still arrive
     assert_eq!(read_text_until_closed(&eager), greeting);
     let end = server.process.out.event("disconnect");
     assert_eq!((&end["reason"], &end["bytes"]), (&"hangup".into(), &greeting.len().into()), "{end}");

@@ -83,7 +83,7 @@ fn server_replaces_socket_file_only_if_it_is_stale() {
     let _second = serving_at(&path, &[]);
     assert_eq!(round_trip(&path, b"taken over"), b"taken over");
 
-    // The server must not replace sockets of other programs either: a listener that never accepts, and a datagram socket.
+    // The server must not replace another program's socket. Test a listener that never accepts connections, and a datagram socket.
     let (busy, datagrams) = (dir.path().join("busy"), dir.path().join("datagrams"));
     let _busy = UnixListener::bind(&busy).unwrap();
     let _datagrams = UnixDatagram::bind(&datagrams).unwrap();

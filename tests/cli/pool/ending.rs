@@ -77,7 +77,7 @@ fn job_is_killed_if_it_ignores_sigterm() {
 #[test]
 fn child_of_job_is_killed_if_it_ignores_sigterm() {
     let dir = tempfile::tempdir().unwrap();
-    // The job's child does not hold the job's output pipes open, so only the process table shows the pool that the child is still alive.
+    // The job's child redirects its output. So the pool cannot detect the child by an open pipe, and must find it in the process table.
     let script = "(trap '' TERM; echo ready > up; exec sleep 1000 >/dev/null 2>&1) & echo $$ $! >> pids; wait";
     let arguments = ["--timeout", "3s", "--grace", "100ms", "--", "sh", "-c", script];
     run_pool_in(dir.path(), "a\n", &arguments).expect(1).expect_stderr(&["timed out after 3s"]);
@@ -246,7 +246,7 @@ fn race_between_jobs_fails_if_no_job_succeeds() {
 #[test]
 fn pool_stops_all_jobs_if_stdout_is_closed() {
     let dir = tempfile::tempdir().unwrap();
-    // Job 1 prints the only line of output, so no write to the closed stdout ever fails. The pool must still notice that it is closed.
+    // The test closes the pool's stdout after job 1 has printed the only line. No write fails, but the pool must still notice the close.
     let script =
         "case $1 in 1) until [ -s pids ]; do :; done; echo enough;; *) sleep 1000 & echo $$ $! >> pids; wait;; esac";
     for arguments in [&[][..], &["--json"]] {

@@ -148,7 +148,7 @@ fn new_file_is_sent_only_after_writer_closes_it() {
 /// data must not be lost.
 #[test]
 fn write_is_not_lost_if_peer_replaces_open_file() {
-    // Also test a large file. Normally only the changed chunks of a replaced large file are kept, which would lose the later write.
+    // Also test a large file. When it replaces one, `sync-peer` normally keeps only the changed chunks, and so would lose the write.
     for initial in ["begun\n".to_owned(), "begun\n".repeat(50_000)] {
         let folder = Folder::of(2);
         let (a, b) = (folder.dir(0).join("log"), folder.dir(1).join("log"));

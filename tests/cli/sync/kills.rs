@@ -54,7 +54,7 @@ fn short(text: &str) -> String {
     text.chars().take(12).collect()
 }
 
-/// Set `NETBELT_ROUNDS=500` for a long run, and `NETBELT_SEED` for a different random sequence.
+/// For a long run of this test, set `NETBELT_ROUNDS=500`. For a different random sequence, set `NETBELT_SEED`.
 #[test]
 fn repeated_kills_lose_no_saved_content() {
     let number = |name: &str, default: u64| {
@@ -98,7 +98,7 @@ fn repeated_kills_lose_no_saved_content() {
                 server.process.kill();
                 actions.push(format!("peer {peer} is killed"));
                 assert!(!server.process.err.text().contains("panicked"), "{}", server.process.err.text());
-                // In one of four cases, the killed peer is not restarted in this round.
+                // Restart the killed peer with a probability of 3/4. Otherwise it stays down in this round.
                 peers[peer] = (draw(4) > 0).then(|| start(&folder, peer, &addrs));
             }
             none => *none = Some(start(&folder, peer, &addrs)),

@@ -93,7 +93,7 @@ fn edit_of_hard_linked_file_is_synced_under_both_names() {
     folder.agree_on(&[("three", "2"), ("two", "3")]);
 }
 
-/// Two hard links share an inode. After their directory is renamed, both look like the new path of one file, which must cause no crash.
+/// After their directory is renamed, two hard links both look like the new path of the same inode. This must not crash `sync-peer`.
 #[test]
 fn rename_of_directory_with_hard_links_is_synced() {
     let folder = Folder::of(2);
@@ -139,7 +139,7 @@ fn reused_inode_is_not_mistaken_for_rename() {
     folder.agree("the second version", |tree| has(tree, "1.1"));
 }
 
-/// If git did not ignore `.sync`, the private key could be committed and shared, or removed by `git clean`.
+/// Git must ignore `.sync`, which holds the private key. Otherwise the key could be committed and shared, or removed by `git clean`.
 #[test]
 fn git_ignores_sync_state_directory() {
     let folder = Folder::of(1);
@@ -226,7 +226,7 @@ fn nested_state_directory_is_reported_as_not_synced() {
         .expect_stderr(&["music: a path in it cannot be synchronised", ".sync, which is never synchronised"]);
 }
 
-/// A peer replaces a symlink with a directory. It must send the directory before the file in it, or the file conflicts with the symlink.
+/// A symlink is replaced by a directory with one file. The peer must send the directory first, or the file conflicts with the symlink.
 #[test]
 fn replacing_symlink_with_directory_causes_no_conflict() {
     let folder = Folder::of(2);

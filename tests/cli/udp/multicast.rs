@@ -67,7 +67,7 @@ fn listener_can_join_ipv6_multicast_group() {
     let packets = events(&server.process, "packet");
     assert_eq!((&packets[0]["to"], &packets[0]["text"]), (&format!("239.255.7.11:{port}").into(), &"four".into()));
     if six.code == Some(3) || packets.len() == 1 {
-        // Most kernels cannot deliver IPv6 multicast on the loopback interface: it has no route, and adding one does not help.
+        // Most kernels cannot deliver IPv6 multicast on the loopback interface. A route is missing, and adding a route does not help.
         return eprintln!("SKIPPED: the loopback interface passes on no IPv6 groups here: {}", six.stderr);
     }
     six.expect(0);

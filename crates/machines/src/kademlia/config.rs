@@ -7,7 +7,7 @@ use super::id::Id;
 pub struct Config {
     /// Seed for all random choices of the node.
     pub seed: u64,
-    /// The networks (IPv4, IPv6) that the node joins, each with the id of the node. `None` selects a random id.
+    /// The networks (IPv4, IPv6) that the node joins, and the node's id in each of them. If an id is `None`, the node picks a random id.
     pub networks: Vec<(Family, Option<Id>)>,
     /// Addresses of nodes that were known before the last restart. They are queried first, and one response is enough to join.
     pub contacts: Vec<Endpoint>,
@@ -31,7 +31,7 @@ pub struct Limits {
     pub peers_per_torrent: usize,
     /// Maximum total size of the responses sent per second.
     pub reply_bytes: u64,
-    /// Bandwidth limit for responses to one source address, in full datagrams per second.
+    /// Bandwidth limit for the responses to one querying address. The unit is one datagram of maximum size per second.
     pub replies_per_source: u32,
 }
 

@@ -13,9 +13,9 @@ use crate::protocol::Time;
 
 /// A peer expires unless it announces itself again within this time. BitTorrent clients announce every 15 to 30 minutes.
 const PEER_LIFETIME: Duration = Duration::from_secs(45 * 60);
-/// Maximum number of peers of one torrent at one IP address. Several users may share an address.
+/// Maximum number of peers per torrent that may have the same IP address. It is above 1, because several users may share an address.
 const MAX_PORTS_PER_ADDRESS: usize = 16;
-/// Limit that lets the peer list fit into one datagram together with the rest of the response.
+/// Maximum number of peers in a response. With this many peers, the whole response still fits into one datagram.
 const MAX_PEERS_PER_RESPONSE: usize = 100;
 
 /// The announced peers of each torrent. When the store is full, it drops the torrent that is farthest from this node's id.
@@ -61,7 +61,7 @@ impl Peers {
         let torrent = torrent.or_insert_with(|| Torrent { info_hash, peers: BTreeMap::new() });
         let is_new = torrent.peers.insert(peer, now + PEER_LIFETIME).is_none();
         self.len += usize::from(is_new);
-        // If this IP address has too many peers, evict the oldest of them. If the torrent has too many peers, evict its oldest peer.
+        // Both the peers per IP address and the peers per torrent are limited. Evict the oldest peer of the group that exceeds its limit.
         let address = |peer: &Endpoint| peer.with_port(0);
         let ports = torrent.peers.keys().filter(|other| address(other) == address(&peer)).count();
         if ports > MAX_PORTS_PER_ADDRESS || torrent.peers.len() > self.limits.peers_per_torrent {

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 /// The timeout until the first round trip has been measured (RFC 6298, §2.1).
 const INITIAL_TIMEOUT: Duration = Duration::from_secs(1);
-/// Lower limit of the query timeout, because a busy computer can delay a response by this much.
+/// Lower limit of the query timeout. A busy computer can delay a response this long, so a shorter timeout could expire too early.
 const MIN_TIMEOUT: Duration = Duration::from_millis(100);
 /// Upper limit of the query timeout. Instead of waiting longer, a search can query other nodes.
 const MAX_TIMEOUT: Duration = Duration::from_secs(2);

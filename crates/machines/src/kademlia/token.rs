@@ -40,7 +40,8 @@ impl Tokens {
         }
     }
 
-    /// Returns the token that allows the node at `to` to store data under `target`. The token does not depend on that node's port or id.
+    /// Returns the token that a node needs to store data under `target`. Of the node's address `to`, only the IP address affects the token.
+    /// The node's port and id do not.
     pub(super) fn token(&self, to: Endpoint, target: Id) -> Bytes {
         Bytes::copy_from_slice(&token(&self.secrets[0], to, target))
     }

@@ -1,4 +1,4 @@
-//! Requests that change the replicated state, and their encoding in a log entry.
+//! Requests that change the replicated state, and their encoding in a log entry. Every encoded request starts with:
 //!
 //! | bytes | meaning |
 //! |---|---|
@@ -166,7 +166,7 @@ impl From<TryGetError> for DecodeError {
 }
 
 impl SessionRequest {
-    /// Creates a request without an id, so a retry would be applied again.
+    /// Creates a request without an id. The store cannot recognise a retry of such a request, and would apply the operation again.
     pub const fn once(operation: Operation) -> Self {
         Self { session: None, operation }
     }

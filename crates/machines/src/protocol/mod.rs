@@ -153,8 +153,8 @@ pub enum Input<P: Protocol> {
     /// A timer expired. Timers do not repeat.
     Elapsed(P::Timer),
     Requested(P::Command),
-    /// A disk write has completed. A state machine needs this input only to adapt its timeouts to the speed of the disk. Effects that
-    /// waited for the write are released automatically.
+    /// A disk write has completed. The driver itself releases the effects that waited for the write. A state machine therefore needs this
+    /// input only to adapt its timeouts to the speed of the disk.
     Synced {
         /// How long the write and its sync took.
         took: Duration,
@@ -176,8 +176,8 @@ pub enum Effect<P: Protocol> {
     CancelTimer(P::Timer),
     /// Report an event to the local application.
     Emit(P::Event),
-    /// Send this message only while a disk write is pending, without waiting for that write. If no write is pending, the message is
-    /// dropped: the regular messages are then not delayed, so this one is redundant.
+    /// If a disk write is pending, send this message immediately, without waiting for the write. Otherwise drop the message. It is then
+    /// redundant, because no write delays the regular messages.
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),

@@ -12,8 +12,8 @@ use super::record::Incomplete;
 use crate::defaults;
 use crate::node_id::NodeId;
 
-/// Maximum number of unacknowledged AppendEntries messages per follower. This is enough to keep a high-latency link busy. Even at full
-/// size, these messages fill only half of the send queue (`LINK_QUEUE_BYTES`).
+/// Maximum number of unacknowledged AppendEntries messages per follower. This is enough to keep a high-latency link busy. Even if each
+/// message has the maximum size, together they fill only half of the send queue (`LINK_QUEUE_BYTES`).
 const APPEND_WINDOW: usize = 16;
 /// Maximum unacknowledged bytes per follower. Resending this much after a broken connection takes one second at 64 Mbit/s.
 const APPEND_WINDOW_BYTES: usize = 8 << 20;
@@ -23,7 +23,7 @@ const RETAINED_BYTES: usize = 4 << 20;
 /// entries that a follower still needs. The limit is needed because, between two snapshots, the log can grow as large as the application's
 /// data.
 const LOG_MEMORY_BYTES: usize = 64 << 20;
-/// Maximum number of entries applied in one step. This takes a few milliseconds, much less than a heartbeat interval.
+/// Maximum number of entries applied in one step. Applying this many takes a few milliseconds, much less than a heartbeat interval.
 const APPLY_BATCH: u64 = 4096;
 
 /// The settings of a node, fixed at start-up.
@@ -33,7 +33,7 @@ pub struct Config {
     /// A random number that is chosen at each start of the node. It lets the node recognise late responses to requests from before a
     /// restart.
     pub boot_nonce: u64,
-    /// The initial members of the cluster. Must be the same on all these members, and empty on a node that joins later.
+    /// The initial members of the cluster. Every initial member must use the same list. A node that joins later must use an empty list.
     pub initial: Configuration,
     /// A follower starts an election if it receives nothing from a leader for a random time in this range (Raft §5.2).
     pub election_timeout: RangeInclusive<Duration>,
@@ -42,12 +42,12 @@ pub struct Config {
     /// Run a pre-vote before each election (thesis §9.6).
     pub pre_vote: bool,
     /// Enables two rules: a leader steps down if no majority responds (thesis §6.2), and a follower does not vote while it is in contact
-    /// with a leader (thesis §4.2.3). The second rule alone could leave the cluster unavailable.
+    /// with a leader (thesis §4.2.3). They share one setting, because the second rule alone could leave the cluster unavailable.
     pub check_quorum: bool,
     /// Size at which an AppendEntries message or a disk record counts as full. A single entry may exceed this size.
     pub max_append_bytes: usize,
     pub window: Window,
-    /// Bytes of entries that stay in memory after a snapshot has replaced them, for followers that lag slightly.
+    /// Bytes of log entries to keep in memory although a snapshot covers them, so that a slightly lagging follower needs no snapshot.
     pub retained_bytes: usize,
     /// Memory limit for the log. Above the limit, the node removes applied entries from memory without waiting for a snapshot. It keeps the
     /// entries that a reachable follower still needs. A follower that needs a removed entry receives a snapshot.
@@ -59,7 +59,7 @@ pub struct Config {
     /// Maximum delay before a new commit index is written to disk. After a restart, the node can apply entries up to that index without
     /// contacting a majority. With zero, the commit index is never written.
     pub note_commit: Duration,
-    /// Disk stall timeout. A leader steps down if a write takes this long, provided that the other nodes can form a majority.
+    /// A leader steps down if one of its disk writes takes this long, but only if the other nodes can form a majority without it.
     pub disk_patience: Duration,
 }
 

@@ -61,7 +61,7 @@ pub enum Body {
     },
     /// A snapshot chunk for a follower that needs entries which the leader has compacted (Raft §7, InstallSnapshot RPC).
     InstallSnapshot(InstallSnapshot),
-    /// The response to a chunk of a snapshot ([`Body::InstallSnapshot`]), except to the final chunk, which is answered with `Appended`.
+    /// Acknowledges a snapshot chunk ([`Body::InstallSnapshot`]). The final chunk is acknowledged with `Appended` instead.
     Installing {
         /// The last entry that the snapshot replaces; identifies the snapshot.
         last: Position,
@@ -119,8 +119,8 @@ pub enum AppendOutcome {
     Conflict {
         /// The `prev` of the rejected append.
         prev: Position,
-        /// Index from which the leader should resend (Raft §5.3). If the follower has a conflicting entry, this is the index of its first
-        /// entry of the same term. If the follower's log is too short, this is the index after its last entry.
+        /// Index from which the leader should resend (Raft §5.3). If the follower's entry at `prev` has another term, this is where that
+        /// term starts in the follower's log. If the follower's log is too short, this is the index after its last entry.
         first: Index,
         /// Term of the follower's entry at the index of `prev`. `None` if the follower's log is too short.
         term: Option<Term>,
@@ -145,7 +145,7 @@ pub enum Command {
         /// The node that should become the leader. With `None`, the current leader chooses one.
         to: Option<NodeId>,
     },
-    /// Begin a snapshot of the applied state. The application must then send each `SnapshotChunk`, and finally `EndSnapshot`.
+    /// Begin a snapshot of the applied state. The application must then pass the data in `SnapshotChunk` commands, and send `EndSnapshot`.
     BeginSnapshot,
     /// Persist the next chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
@@ -176,7 +176,7 @@ pub enum Event {
     Dropped { tickets: Vec<Ticket> },
     /// The request was rejected and had no effect.
     Refused { ticket: Ticket, why: Refusal },
-    /// Ends a leadership transfer: this node has stopped being the leader. The cause may be the transfer or something else.
+    /// The result of a leadership transfer: this node is not the leader any more. It may have stepped down for an unrelated reason.
     SteppedDown { ticket: Ticket },
     /// The latest configuration in the log changed.
     ConfigurationChanged(Configuration),
@@ -229,7 +229,7 @@ pub enum Timer {
     Flush,
     /// Applies the next batch of committed entries.
     Apply,
-    /// Removes from the log the next batch of old entries, which a snapshot has made unnecessary.
+    /// Removes another batch of old entries from the log. Only entries that a snapshot covers are removed.
     Compact,
     /// Persists the commit index.
     Note,

@@ -17,7 +17,7 @@ use crate::raft::{Index, Position, Raft, Term, Ticket};
 /// Statistics since the node started, for operators.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Counters {
-    /// Writes that this node has proposed, including those that followers forwarded to it.
+    /// Number of writes that this node has proposed to Raft, including the writes that followers forwarded to this node.
     pub proposals: u64,
     /// Read requests that this node received.
     pub reads: u64,
@@ -32,7 +32,7 @@ pub struct RaftKv {
     pub(super) state: State,
     pub(super) changes: Changes,
     pub(super) requests: BTreeMap<RequestId, Request>,
-    /// The sender of each request that waits for a result from Raft. Once a write is in the log, `proposed` tracks it instead.
+    /// Maps each request that waits for a result from Raft to its sender. A write moves to the field `proposed` once it is in the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
     pub(super) next_ticket: u64,
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
@@ -77,7 +77,7 @@ pub(super) enum Work {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Stage {
-    /// The request waits for a leader. If `after` is set, only a leader with a later term is accepted.
+    /// The request waits until a leader is known. If `after` holds a term, the request waits for a leader of a later term.
     Waiting { after: Option<Term> },
     /// Submitted to Raft, but not appended to the log.
     InRaft,
@@ -100,8 +100,8 @@ pub(super) enum Origin {
     },
 }
 
-/// Tracks which members are ready for an upgrade of a cluster that an older netbelt version created (see `cluster_init`). The members
-/// report their readiness to the leader of `term`.
+/// A cluster that an older netbelt version created is upgraded only when all members support the upgrade (see `cluster_init`). This struct
+/// lists the members that have reported their support to the leader of `term`.
 #[derive(Debug, Default)]
 pub(super) struct UpgradeReadiness {
     pub(super) term: Term,
@@ -110,8 +110,8 @@ pub(super) struct UpgradeReadiness {
 }
 
 impl RaftKv {
-    /// Creates a node from a recovered Raft log and the state in the log's snapshot. Entries after the snapshot are applied once they are
-    /// committed. Called by [`Recovery`](super::recovery::Recovery).
+    /// Creates a node from a recovered Raft log. `state` is the content of the log's snapshot. The node applies the later entries once they
+    /// are committed. Called by [`Recovery`](super::recovery::Recovery).
     pub(super) fn new(raft: Raft, state: State, snapshots: Snapshots) -> Self {
         Self {
             forwards: ForwardsSeen::since(raft.hard_state().current_term),

@@ -13,8 +13,8 @@ use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 
 /// Rebuilds a node by replaying its records, oldest first.
 ///
-/// The records can contain several snapshots, but only one is loaded into memory, by default the first. The first is usually the latest
-/// complete snapshot, because a node deletes all older records when it completes a snapshot. A later snapshot is usually incomplete,
+/// The records can contain several snapshots, but only one is loaded into memory. By default this is the first snapshot, which is usually
+/// the latest complete one, because a node deletes all older records when it completes a snapshot. A later snapshot usually exists only
 /// because the node stopped while writing it.
 #[derive(Debug)]
 pub struct Recovery {
@@ -54,7 +54,7 @@ impl Recovery {
         }
     }
 
-    /// Starts a second pass over the records. `snapshot` is the number of the snapshot to restore, as returned by [`Recovery::lacks`].
+    /// Starts a recovery that restores the snapshot with the given number. Used for a second pass after [`Recovery::lacks`].
     pub fn keeping(initial: raft::Configuration, snapshot: usize) -> Self {
         Self { snapshot_to_restore: snapshot, ..Self::new(initial) }
     }
@@ -86,8 +86,8 @@ impl Recovery {
         Ok(())
     }
 
-    /// Call this after the last record, to check that the latest complete snapshot was restored. If it was not, returns the number of that
-    /// snapshot. The caller must then replay all records again with `Recovery::keeping`.
+    /// Returns the number of the latest complete snapshot, unless this recovery has restored that snapshot. Call this after the last
+    /// record. If it returns a number, the caller must replay all records again with `Recovery::keeping`.
     pub fn lacks(&self) -> Option<usize> {
         self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }

@@ -46,8 +46,8 @@ impl Replica {
         }
     }
 
-    /// Returns the highest offset that all nodes of the in-sync set have stored. If the set has changed, the nodes of the old set also
-    /// count until all nodes of the new set have stored the change.
+    /// Returns the highest offset that all nodes of the in-sync set have stored. A change of the set is a log entry. Until all nodes of the
+    /// new set have stored that entry, the nodes of the old set count as well.
     fn offset_on_in_sync_set(&self, now: Time) -> Offset {
         let (since, nodes) = self.log.in_sync();
         if nodes.len() < self.config.min_in_sync() {

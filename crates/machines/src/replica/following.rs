@@ -88,9 +88,9 @@ impl Replica {
         self.send(to, body, out);
     }
 
-    /// Starts to roll back the entries after `fork`, the last entry that this log shares with the leader's log. The writes in the discarded
-    /// entries are first saved to a file. If some of these entries are already compacted, nothing is saved yet. [`Replica::end_copy`] then
-    /// saves the affected values when a full copy of the leader's state has arrived.
+    /// Starts to roll back the entries after `fork`, the last entry that this log shares with the leader's log. Normally the application
+    /// first saves the discarded writes to a file. If some of the entries are already compacted, saving is postponed until a full copy of
+    /// the leader's state has arrived. [`Replica::end_copy`] then saves the affected values.
     pub(super) fn diverge(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let complete = fork.offset >= self.log.base().at.offset;
         let writes: Vec<_> = self.log.after(fork.offset).filter_map(|entry| self.rejected_write(entry)).collect();
@@ -106,9 +106,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete }));
     }
 
-    /// Warns the leader that a rollback would discard this node's writes, so that a leader without writes of its own can step down. Returns
-    /// true if this node must postpone the rollback until the leader responds. Older netbelt versions never respond, so the wait ends after
-    /// one election timeout. With `Rule::Vote`, sends no warning and returns false.
+    /// Warns the leader that a rollback would discard this node's writes. A leader that has no writes of its own can then step down.
+    /// Returns true if the rollback must wait for the leader's response. The wait lasts at most one election timeout, because older netbelt
+    /// versions never respond. With `Rule::Vote`, this function sends no warning and returns false.
     fn object_to_rollback(&mut self, out: &mut Effects<Self>) -> bool {
         let (timeout, position) = (self.config.timeout(), self.election_position());
         let Role::Follower(follower) = &mut self.role else { return false };

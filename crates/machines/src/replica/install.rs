@@ -84,7 +84,7 @@ impl Replica {
         if next <= install.chunk.number || install.chunk.done {
             return; // stale acknowledgement
         }
-        // Skip the chunks that the follower already has from an earlier copy of the same state.
+        // Skip the chunks that the follower has already received during an earlier transfer of the same state.
         while install.chunk.number < next && !install.chunk.done {
             install.chunk.number += 1;
             match self.state.next_chunk(install.view) {
@@ -110,8 +110,8 @@ impl Replica {
         self.send_chunk(now, to, out);
     }
 
-    /// Returns the offset up to which the log may be compacted while followers are receiving a full copy of the state. After its copy, a
-    /// follower catches up from the entries beyond this offset. Without these entries, it would need a second copy.
+    /// Returns the highest offset up to which the log may be compacted while followers receive a full copy of the state. Each of these
+    /// followers needs the later entries to catch up once its copy is complete. Without them, it would need a second copy.
     pub(super) fn needed_by_copies(&self) -> Option<Offset> {
         let Role::Leader(leader) = &self.role else { return None };
         let recovering = leader.followers.values().filter(|progress| progress.is_recovering);
@@ -122,12 +122,12 @@ impl Replica {
         needed.min()
     }
 
-    /// Aborts all transfers of the full state to followers if the log has grown too large. During a transfer, the leader must keep the
-    /// entries that the follower will need afterwards. Their memory is limited to the size of the state plus four times `Config::backlog`.
+    /// Aborts all transfers of the full state to followers if the log uses too much memory. The log grows during a transfer, because the
+    /// leader keeps the entries that the follower needs afterwards. The limit is the size of the state plus four times `Config::backlog`.
     pub(super) fn abandon_slow_copies(&mut self) {
         let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        // Uncommitted entries do not count towards the memory limit, because aborting the transfer would not free them. In `sync` mode,
-        // they may even be unable to commit until the follower has its copy.
+        // Uncommitted entries do not count towards the memory limit, because aborting a transfer would not free them. In `sync` mode, these
+        // entries may even be unable to commit until the follower has received the full state.
         let log = self.log_memory() - self.undo.bytes();
         let is_copying = |role: &Role| matches!(role, Role::Leader(leader) if leader.followers.values().any(|progress| progress.is_recovering));
         if log <= limit || !is_copying(&self.role) || log - self.memory_after(self.commit) <= limit {
@@ -156,8 +156,8 @@ impl Replica {
         }
         let histories: Vec<_> = base.histories.iter().chain(&later).copied().collect();
         let common = self.log.common(&histories, last).unwrap_or(Position::ORIGIN);
-        // Normally a copy that is older than this node's state is ignored. But if the logs diverge at an entry that this node has
-        // compacted, the node cannot roll back, so it must accept even such a copy.
+        // A follower normally ignores a full copy that is older than its own state. But it must accept such a copy if its log diverges from
+        // the leader's log at an entry that is already compacted, because a rollback is then impossible.
         let is_fork_compacted = common.offset < last && common.offset < self.log.base().at.offset;
         if self.log.had(base.at) && self.applied >= base.at.offset && !differs && !is_fork_compacted {
             follower.incoming.take_if(|incoming| incoming.base == base);
@@ -191,7 +191,7 @@ impl Replica {
         let next = match &self.role {
             Role::Follower(follower) => {
                 let same = follower.incoming.as_ref().filter(|incoming| incoming.base.at == at);
-                // If the chunk numbers have a gap, this node has lost chunks and must request the copy again from chunk 0.
+                // If this chunk is later than the expected one, this node has lost chunks. It then requests all chunks again, from chunk 0.
                 same.map_or(0, |incoming| incoming.next_chunk).min(if number > expected { 0 } else { u64::MAX })
             }
             Role::Candidate(_) | Role::Leader(_) => 0,
@@ -203,7 +203,7 @@ impl Replica {
         self.send(to, Body::ChunkTaken { sent: self.leader_send_time(), at, next }, out);
     }
 
-    /// Handles the first chunk of a full copy. If this node has entries that the leader lacks, starts to roll them back instead.
+    /// Starts to receive a full copy of the leader's state. If this node has entries that the leader lacks, starts a rollback instead.
     fn begin_copy(
         &mut self,
         now: Time,
@@ -213,8 +213,8 @@ impl Replica {
         data: Bytes,
         out: &mut Effects<Self>,
     ) {
-        // If this node has the entry that was the leader's last when the chunk was sent, the logs have not diverged. Any later entries on
-        // this node were sent after the chunk, but arrived first.
+        // `last` is where the leader's log ended when the leader sent this chunk. If both logs agree up to `last`, they have not diverged.
+        // This node may have later entries, but the leader sent those after the chunk, and they overtook it.
         let has_no_diverged_entries = common.offset == last || self.log.last().offset <= common.offset;
         let kept = |follower: &Follower| follower.resync_fork.is_some_and(|kept| kept.offset <= common.offset);
         let is_kept = matches!(&self.role, Role::Follower(follower) if kept(follower));
@@ -261,9 +261,9 @@ impl Replica {
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));
     }
 
-    /// Returns this node's keys and values that `other` lacks, as writes to be saved. A value also counts as lacking if only its version
-    /// differs, because the leader may still overwrite that value. Each write gets the position of this node's snapshot, because its
-    /// original log position is unknown.
+    /// Returns a write for each key of this node that is missing or different in `other`, so that the application can save these writes. A
+    /// different version alone counts too, because the leader may still overwrite that value. The original log positions are unknown, so
+    /// each write gets the position of this node's snapshot.
     fn values_without(&self, other: &State) -> Vec<RejectedWrite> {
         let position = self.log.base().at;
         let own = self.store().with_prefix(&[], None);
@@ -286,7 +286,7 @@ impl Replica {
         out: &mut Effects<Self>,
     ) {
         let at = base.at;
-        // Keep this node's log entries that are newer than the copy, up to the point where they diverge from the leader's log.
+        // Keep the log entries that follow the received state, but only up to the last entry that this log shares with the leader's log.
         let fork = if let Role::Follower(follower) = &self.role { follower.resync_fork } else { None };
         let is_common = |entry: &&Entry| fork.is_none_or(|fork| entry.position.offset <= fork.offset);
         let tail: Vec<_> = match self.log.contains(at) {

@@ -258,7 +258,7 @@ fn take_entries(from: &mut Bytes) -> Result<Vec<Entry>, WireError> {
     Ok(entries)
 }
 
-/// Reads a request and validates it, so that every write in the log can be applied.
+/// Reads a client's write request. Rejects a malformed request, because a node must be able to apply every write in its log.
 fn take_request(from: &mut Bytes) -> Result<Bytes, WireError> {
     let request = take_sized(from)?;
     SessionRequest::decode(request.clone()).map_err(|_| WireError::Bad("request"))?;

@@ -23,7 +23,7 @@ use super::trace::{Keep, Moment};
 use super::world::{Occurrence, Spawn, World};
 use crate::protocol::{Protocol, Time};
 
-/// A node may take this many steps per second of virtual time before a livelock is reported. Busy nodes need less than a fifth of this.
+/// A livelock is reported if a node takes more steps than this per second of virtual time. Busy nodes take under a fifth as many.
 const MAX_STEPS_PER_SECOND: u64 = 20_000;
 
 /// The type that identifies a node in scenario `S`.
@@ -175,7 +175,7 @@ pub struct Violation {
     pub trace: Vec<Moment>,
 }
 
-/// A seeded simulation. Every [`Scenario`] implements this trait, and so can code that is not a `Protocol` state machine.
+/// A simulation that a seed determines. Every [`Scenario`] implements this trait. Code without a `Protocol` machine can implement it too.
 pub trait Experiment: 'static {
     /// Statistics of one simulation. They are summed over all seeds.
     type Figures: Default + AddAssign + fmt::Display + Serialize + Send + 'static;

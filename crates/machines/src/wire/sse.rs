@@ -10,8 +10,8 @@ use thiserror::Error;
 /// The header in which a reconnecting client sends the last event id that it received.
 pub const LAST_EVENT_ID: &str = "last-event-id";
 
-/// Event id that marks a stream as impossible to resume, because events that the client missed are no longer available. A browser
-/// reconnects automatically and sends this id back. The server then responds with 204, which stops further reconnects.
+/// The server sends this event id if a stream cannot be resumed, because the events that the client missed are not available any more. A
+/// browser reconnects automatically and sends the id back. The server then responds with 204, which stops further reconnects.
 pub const GONE: &str = "gone";
 
 /// Appends an event with `data` encoded as single-line JSON.
@@ -24,7 +24,7 @@ pub fn put(out: &mut BytesMut, id: Option<u64>, event: &str, data: &impl Seriali
     out.put_slice(b"\n\n");
 }
 
-/// Appends an id without an event. A client that reconnects resumes after this id.
+/// Appends a message that has only an `id` field to `out`. A client that reconnects later resumes the stream after this id.
 pub fn put_id(out: &mut BytesMut, id: impl Display) {
     out.put_slice(format!("id: {id}\n\n").as_bytes());
 }

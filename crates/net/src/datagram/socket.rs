@@ -28,7 +28,7 @@ pub fn listen(addr: SocketAddr, options: &Listen) -> Result<UdpSocket, Error> {
     let socket = Socket::new(Domain::for_address(addr), Type::DGRAM, Some(Protocol::UDP));
     let socket = socket.map_err(setup("create a socket"))?;
     let wildcard_v6 = addr.ip() == IpAddr::V6(Ipv6Addr::UNSPECIFIED);
-    // Set the options before binding, so that they apply to the first datagram.
+    // Set the options before binding, so that they are already in effect when the first datagram arrives.
     let prepared = || -> io::Result<()> {
         if wildcard_v6 {
             socket.set_only_v6(false)?;
@@ -80,8 +80,8 @@ fn join(socket: &Socket, group: &Group) -> Result<(), Error> {
     joined.map_err(|reason| Error::Join { group: group.clone(), reason })
 }
 
-/// Returns the usable size of the receive buffer in bytes. The kernel reserves twice as much, to allow for its overhead of about 700 bytes
-/// per small datagram.
+/// Returns the usable size of the receive buffer in bytes. This is half of the size that the kernel reserves. The other half is for the
+/// kernel's overhead, which is about 700 bytes per small datagram.
 pub fn granted_buffer(socket: &UdpSocket) -> io::Result<usize> {
     Ok(SockRef::from(socket).recv_buffer_size()? / 2)
 }

@@ -30,7 +30,7 @@ pub enum End {
 
 /// The data that this side presents in a handshake.
 pub struct Introduction<'a> {
-    /// Protocol name and version, which both sides send first. This text must have the same length in every version of the protocol.
+    /// Protocol name and version. Each side sends this text before anything else. Its length must be the same in every version.
     pub protocol: &'a str,
     pub key: &'a SigningKey,
     /// Application data for the peer, sent encrypted.
@@ -70,8 +70,8 @@ pub struct CompletedHandshake<T> {
 #[deprecated = "renamed to `CompletedHandshake`"]
 pub type Shaken<T> = CompletedHandshake<T>;
 
-/// Performs the handshake. `admit` receives the peer's key and application data (`hello`), and may reject the peer with a reason. If this
-/// side is the responder, it sends that reason to the peer.
+/// Performs the handshake. The callback `admit` receives the peer's key and application data (`hello`), and may return a reason to reject
+/// the peer. Only the responder of the handshake sends such a reason to its peer.
 pub async fn shake_hands<T>(
     stream: &mut (impl AsyncRead + AsyncWrite + Unpin),
     end: End,
@@ -98,7 +98,7 @@ pub async fn shake_hands<T>(
         write(stream, &mut state, &[]).await?;
         check_protocol(stream, own.protocol, &mut peer_protocol).await?;
         let theirs = read(stream, &mut state).await?;
-        // Check the peer first, so that a rejected peer never learns this device's id.
+        // Check the peer before sending this device's id, so that a rejected peer never learns the id.
         let admitted = verify_introduction(&state, &theirs)
             .and_then(|(key, hello)| admit(&key, hello).map_err(HandshakeError::Unwanted))?;
         write(stream, &mut state, &introduction).await?;

@@ -57,10 +57,10 @@ pub async fn connect_to(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
     Ok(stream)
 }
 
-/// Connects from the local address `from` to the first reachable address in `to`. Port 0 in `from` selects a free port.
+/// Connects to the first reachable address in the list `to`. `from` is the local address, in which port 0 selects a free port.
 ///
 /// # Errors
-/// If all addresses fail, or none has the same IP version as `from`. The last error is returned.
+/// If all addresses fail, returns the last error. Also fails if no address has the IP version of the local address.
 pub async fn connect_from(from: SocketAddr, to: &[SocketAddr]) -> io::Result<TcpStream> {
     let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is of IPv4, the other of IPv6");
     for to in to.iter().filter(|to| to.is_ipv4() == from.is_ipv4()) {
@@ -106,8 +106,8 @@ pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError 
     }
 }
 
-/// Listens on the first usable address in `addrs`, or returns the last error. `listen` is the address text for error messages. A socket on
-/// `[::]` also accepts IPv4.
+/// Listens on the first usable address in `addrs`. If none is usable, returns the last error, which shows the text `listen` as the address.
+/// A socket on `[::]` also accepts IPv4.
 pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError> {
     bind_first(listen, addrs, bind_to)
 }
@@ -160,7 +160,7 @@ impl<L: Listen> Acceptor<L> {
                     return accepted;
                 }
                 Err(error) if is_exhaustion(&error) => {
-                    // Wait until open connections close and free resources. New clients stay in the backlog.
+                    // Pause until open connections close and free their resources. Meanwhile, new clients wait in the listen backlog.
                     if !std::mem::replace(&mut self.has_logged_exhaustion, true) {
                         tracing::error!("cannot accept connections until others close: {error}");
                     }
@@ -180,8 +180,8 @@ fn is_exhaustion(error: &io::Error) -> bool {
     exhausted.iter().any(|errno| error.raw_os_error() == Some(errno.raw_os_error()))
 }
 
-/// Returns `wanted`, or fewer connections if the open-file limit is too low. Connections may use all but `RESERVED_FILES` descriptors, or a
-/// quarter of the limit if that is more.
+/// Returns the maximum number of connections: `wanted`, or fewer if the open-file limit is too low. `RESERVED_FILES` descriptors are kept
+/// for other uses, but connections always get at least a quarter of the limit.
 pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));

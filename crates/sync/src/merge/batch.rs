@@ -22,7 +22,7 @@ pub const MAX_BATCH: usize = 16 * 1024 * 1024;
 /// The target size of a batch of events, in bytes. Batches are sent whole, so a larger batch would delay the small edits queued behind it.
 const TARGET_BATCH_BYTES: usize = 1024 * 1024;
 
-/// The maximum number of earlier events that one event can replace. Any further versions remain as conflicts, so no data is lost.
+/// Maximum number of earlier events that one event can replace. Versions beyond this limit remain as conflicts, so no data is lost.
 pub const MAX_REPLACES: usize = 1000;
 
 /// Consecutive events of one author, with the author's signature.
@@ -83,7 +83,7 @@ impl Batch {
         Self { events: write_events(author, after, time, changes, &mut Vec::new()), signature: [0; 64] }
     }
 
-    /// Returns how many of the first `changes` fit into one batch of about 1 MiB. The batch always takes at least one change.
+    /// Returns how many changes from the start of `changes` fit into one batch of about 1 MiB. The result is at least 1.
     pub fn fits(changes: &[Change]) -> usize {
         let lengths = changes.iter().map(|change| {
             let from = change.moved_from.as_ref().map_or(0, |from| from.as_bytes().len());
@@ -216,9 +216,9 @@ pub fn batches(log: &[u8]) -> impl Iterator<Item = Result<(Range<usize>, Batch),
     })
 }
 
-/// Decides whether an invalid batch comes from an interrupted write or from corruption. The write counts as interrupted if the invalid line
-/// is the last line of the log, or if it contains zero bytes. Zeros indicate a block that a power failure left unwritten, so no data after
-/// that block was synced.
+/// Decides whether a batch is invalid because of an interrupted write or because of corruption. An invalid line indicates an interrupted
+/// write if it is the last line of the log or contains zero bytes. Zeros come from a block that a power failure left unwritten, which means
+/// that no later data was synced.
 fn classify_error(log: &[u8], from: usize, first: usize, bad: BadBatch) -> BadLog {
     let mut lines = log[from..].split_inclusive(|byte| *byte == b'\n');
     let at = from + lines.by_ref().take(bad.line - 1).map(<[u8]>::len).sum::<usize>();

@@ -12,11 +12,11 @@ use crate::merge::{ContentId, Entry, RelPath};
 
 /// Maximum number of files that are copied before other work can run.
 const FILES_PER_STEP: usize = 2000;
-/// Number of bytes that are copied before other work can run. Does not apply to reflinks.
+/// Maximum number of bytes that are copied before other work can run. Copies that are made with reflinks do not count.
 const BYTES_PER_STEP: u64 = 64 << 20;
 /// Maximum size of a file that is copied without a reflink. Copying a larger file would block other work for too long.
 const MAX_FULL_COPY_SIZE: u64 = 1 << 30;
-/// After this many failed copies without any success, the file system is assumed not to support reflinks.
+/// If this many attempts to copy a file fail and none succeeds, the file system is assumed not to support reflinks.
 const MAX_FAILURES: usize = 10;
 
 /// Moves the backup copies of changed and deleted files to the version store. Returns their content ids.
@@ -30,7 +30,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
             Ok(bytes) => {
                 shared.copies.contents.remove(&content);
                 shared.copies.retired_bytes += bytes;
-                shared.has_to_forget = true; // an earlier `sync-peer forget` may require erasing the content that was just stored
+                shared.has_to_forget = true; // if the user ran `sync-peer forget` earlier, the content just stored may need erasing
                 stored.push(content);
             }
             Err(error) => {
@@ -45,7 +45,7 @@ pub(super) fn retire<F: FileSystem>(shared: &mut Shared<F>) -> Vec<ContentId> {
 fn retire_one<F: FileSystem>(shared: &mut Shared<F>, content: ContentId) -> io::Result<u64> {
     let path = copy_of(content);
     let Some(stat) = shared.disk.find(&path)? else { return Ok(0) };
-    // If this version is already stored, restart its retention period and remove the duplicate.
+    // If the version store already has this content, restart its retention period there and delete the backup copy.
     if shared.store.renew(&shared.disk, content)? {
         shared.disk.remove_file(&path)?;
     } else {
@@ -102,7 +102,7 @@ pub(super) fn copy_some<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<boo
     Ok(true)
 }
 
-/// Returns the next files that need a backup copy. The flag is true if these are the last such files.
+/// Returns the next group of files that need a backup copy, and a flag that is true if no further files need one.
 fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, ContentId, u64)>, bool) {
     let (mut files, mut new, mut bytes) = (Vec::new(), BTreeSet::new(), 0);
     let takes_space = shared.copies.policy == Copies::Always;
@@ -121,7 +121,7 @@ fn files_without_copy<F: FileSystem>(shared: &Shared<F>) -> (Vec<(RelPath, Conte
     (files, true)
 }
 
-/// Returns true if a copy of this size fits. Copies may use at most half of the space that was free before the first copy.
+/// Returns true if a backup copy of `size` bytes fits on the disk. Half of the space that was free before the first copy must stay free.
 fn has_space<F: FileSystem>(shared: &mut Shared<F>, size: u64) -> io::Result<bool> {
     let space = shared.disk.space()?;
     let reserve = *shared.copies.reserve.get_or_insert(space / 2);

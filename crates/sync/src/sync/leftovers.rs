@@ -6,7 +6,7 @@ use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
-/// Returns the state to record in the index if the scanned entry is the result of a crash. Returns `None` if it is a change by the user.
+/// If a crash produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user changed the file.
 pub(super) fn crash_leftover<F: FileSystem>(
     shared: &Shared<F>,
     path: &RelPath,
@@ -15,8 +15,8 @@ pub(super) fn crash_leftover<F: FileSystem>(
     stamp: &Stamp,
 ) -> Option<OnDisk> {
     let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
-    // A file that equals a version in the history may not be a change by the user. The engine may have installed that version just before
-    // it crashed, or a power failure may have reverted the file to that version.
+    // If the file equals a version in the history, the user may not have changed it. The engine may have installed that version just before
+    // a crash, or a power failure may have reverted the file to that version.
     if (shared.lost_power || known.is_none())
         && let Some(had) = shared.recovery.old_paths.get(path)
         && let Some(event) = shared.history.find(path, entry)

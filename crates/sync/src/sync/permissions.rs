@@ -9,9 +9,9 @@ use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Change, Entry, Event, RelPath};
 
-/// Finds files for which a `chmod` conflicts with an edit, and returns changes that merge the two. Considers only conflicts in which this
-/// device made the `chmod` or the edit. Call this only after all later changes of these files have arrived, because a merge could otherwise
-/// bring back a deleted file.
+/// Returns changes that resolve each conflict between a `chmod` and an edit of the same file. Skips a conflict unless this device made the
+/// `chmod` or the edit. Call this only after all later changes of these files have arrived. Otherwise, resolving a conflict could bring
+/// back a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
     paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
@@ -37,7 +37,7 @@ fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Chan
     Some([change(path, Some(combined)), change(copy, None)])
 }
 
-/// If the event `other` changed only a file's permissions, returns the file with the content from `edit` and those permissions.
+/// Returns a file with the content of event `edit` and the permissions of event `other`. Returns `None` unless `other` is just a `chmod`.
 fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Event) -> Option<Entry> {
     let (Some(Entry::File { content, size, mode, mtime }), Some(after)) = (&edit.change.entry, &other.change.entry)
     else {
@@ -48,8 +48,8 @@ fn with_permissions<F: FileSystem>(shared: &Shared<F>, edit: &Event, other: &Eve
         let before = &event.change.entry;
         matches!(before, Some(before @ Entry::File { mode: old, .. }) if before.is_alike(after) && old == mode && old != new_mode)
     };
-    // The file may have been saved several times since the version to which the `chmod` was applied. Search backwards from `edit` for that
-    // version. Return `None` if one of these saves resolved a conflict, because the versions that lost must remain conflict copies.
+    // The `chmod` applies to an older version, and the file may have been saved several times since then. Search backwards from `edit` for
+    // that version. Return `None` if one of the saves resolved a conflict, because the losing versions must remain conflict copies.
     let mut replaced = edit.change.replaces.clone();
     loop {
         let versions: Vec<_> = replaced.iter().filter_map(|id| shared.history.get(id)).collect();

@@ -103,8 +103,8 @@ impl<F: FileSystem> Scanner<F> {
         self.classify(shared, path, entry, stamp, Some(from));
     }
 
-    /// Records in the index an entry that is not a user's change, and sends no event to peers. Also queues the path, so that any changes
-    /// from peers are applied to it.
+    /// Stores a scanned entry in the index without reporting it to peers, because the user did not make this change. Also queues the path,
+    /// so that the engine applies any changes from peers to it.
     fn index_without_publishing(
         &mut self,
         shared: &mut Shared<F>,
@@ -125,7 +125,8 @@ impl<F: FileSystem> Scanner<F> {
         shared.todo.wanted.insert(path.clone());
     }
 
-    /// Clears the error of a path that is readable again. If a remote change of the path is pending, retries that change instead.
+    /// Clears the recorded error of a path that is readable again. If a peer's change still has to be applied to the path, keeps the error
+    /// and retries that change.
     fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
             shared.path_errors.remove(path);
@@ -180,8 +181,7 @@ impl<F: FileSystem> Scanner<F> {
                     if stat.kind == Kind::Directory && !shared.rules.is_ignored(&path, true) {
                         shared.todo.listings.insert(path.clone());
                     }
-                    // If a program is still writing the file, a later check is already scheduled. Skip the file, because checking it here
-                    // would postpone that later check.
+                    // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
                     if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
                         self.check_existing(shared, &path, stat, check)?;
                     }
@@ -349,8 +349,8 @@ impl<F: FileSystem> Scanner<F> {
                 before.mode != stamp.mode && !matches!(entry, Entry::Symlink { .. })
                     || before.mtime != stamp.mtime && matches!(entry, Entry::File { .. })
             });
-            // The content is unchanged. If the permissions and mtime are unchanged too, update the index and publish nothing. Do the same
-            // if a peer's change is about to replace or delete the file.
+            // The content is unchanged. Only update the index, and publish nothing, in two cases: the permissions and mtime are unchanged
+            // too, or a peer's change is about to replace or delete the file.
             if !is_touched || wanted.is_none_or(|wanted| !wanted.is_alike(&entry)) {
                 let on_disk = OnDisk {
                     entry: if is_touched { entry } else { known.on_disk.entry.clone() },
@@ -368,16 +368,16 @@ impl<F: FileSystem> Scanner<F> {
                 );
                 return;
             }
-            // During crash recovery, a changed mode or mtime is not published in two cases: a power failure may have caused the change, or
-            // the new values match the latest published version.
+            // The permissions or the mtime have changed. During crash recovery, do not publish this change if a power failure may have
+            // caused it, or if the file equals its latest published version.
             if shared.is_recovering && (shared.lost_power || wanted == Some(&entry)) {
                 let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
                 self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
         } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
-            // The user overwrote a version that is still current on the peers. Fall through and publish the change. Otherwise, the
-            // overwritten version would remain and cause a conflict.
+            // The user overwrote a version that is still current on the peers, so the code below must publish the change. Without that
+            // event, the overwritten version would stay current and cause a conflict.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
             let on_disk = OnDisk { entry, base: tree.heads(path) };
@@ -398,8 +398,8 @@ impl<F: FileSystem> Scanner<F> {
         }
         let is_apart = shared.may_have_lost_writes();
         if !entry.is_directory() {
-            // If a file replaced a directory, treat the directory's children as deleted. After a power failure, download them again
-            // instead, because they may have been lost.
+            // If this file replaced a directory, the paths below that directory are missing. Normally they count as deleted. But a power
+            // failure may have lost them, so in that case download them again.
             let below = shared.with_all_below(path).split_off(1);
             if is_apart {
                 for below in below {
@@ -412,7 +412,7 @@ impl<F: FileSystem> Scanner<F> {
             }
         }
         if is_apart {
-            // After a power failure, the disk or the index may lack recent writes. It is then unknown which version the user edited.
+            // A power failure may have lost recent writes to the file or the index, so the version that the user edited is unknown.
             shared.index.remove(path);
             shared.recovery.unknown_base.insert(path.clone());
         }
@@ -428,13 +428,13 @@ impl<F: FileSystem> Scanner<F> {
         if self.is_below_unlisted(path) {
             return;
         }
-        // The file may exist under a different spelling of its name, so scan the parent directory.
+        // If `stat` succeeds, the file may exist under another spelling of its name. List its directory to find that spelling.
         if !check.is_second && shared.disk.stat(path).is_ok() {
             shared.todo.listings.extend(path.parent());
         }
         let tree = shared.history.tree();
         let Some(known) = shared.index.get(path) else {
-            // The path was created and removed before it was published, so drop the unpublished changes at and below it.
+            // The path is missing and not in the index, so it was never published. Drop the queued creations at and below it.
             let created = shared.todo.unpublished.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
             let created: Vec<_> =
                 created.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
@@ -449,7 +449,7 @@ impl<F: FileSystem> Scanner<F> {
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
         let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
-            // This path is not published as deleted, but the user may have deleted paths below it. So check each of those separately.
+            // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
                 shared.todo.checks.entry(below).or_insert(check);
             }
@@ -515,7 +515,7 @@ impl<F: FileSystem> Scanner<F> {
         if self.missing.is_empty() {
             return Ok(());
         }
-        // Wait while more files are disappearing, so that the whole deletion is evaluated at once.
+        // While files keep disappearing, wait for a limited time, so that related deletions are evaluated together.
         let (now, since) = (shared.clock.now, *self.missing_since.get_or_insert(shared.clock.now));
         let window = if self.missing.len() >= MANY_MISSING { MASS_DELETE_WINDOW } else { DELETE_WINDOW };
         if now < since + window
@@ -587,7 +587,7 @@ impl<F: FileSystem> Scanner<F> {
 impl<F: FileSystem> Engine<F> {
     /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
     pub fn touch(&mut self, path: RelPath, is_closed: bool) {
-        // If the ignore file was saved, reload its rules first, so that they apply to files that are created right afterwards.
+        // If `path` is a saved ignore file, request a reload of the rules now, so that they apply to files created right after the save.
         self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path);
         let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
         self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
@@ -603,7 +603,8 @@ impl<F: FileSystem> Engine<F> {
         self.shared.todo.scan(self.shared.clock.now, directory);
     }
 
-    /// Notifies the engine that, at or before the time `by`, a program closed `path` after writing or renamed a file to `path`.
+    /// Notifies the engine that a program has finished writing `path`: the program closed the file, or renamed another file to `path`. The
+    /// argument `by` is the latest time at which this can have happened.
     pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
         self.shared.has_new_rules |= IgnoreRules::are_at(&path);
         let now = self.shared.clock.now;
@@ -634,7 +635,7 @@ impl<F: FileSystem> Engine<F> {
             return Ok(true);
         }
         let now = self.shared.clock.now;
-        // Forget the error of a file in `.sync` once a retry has run and a whole backoff period has passed without a new error.
+        // Forget an error of a file in `.sync` if the operation was retried and has not failed again for a whole backoff period.
         self.shared
             .path_errors
             .retain(|path, path_error| !path.is_private() || path_error.retry_at > now || !path_error.is_retrying);
@@ -655,7 +656,7 @@ impl<F: FileSystem> Engine<F> {
         if is_own_due {
             self.installer.retry_unstored(&mut self.shared);
             self.report_available();
-            // Request missing events again, because received events are dropped while the event log cannot be written.
+            // Ask the peers to resend missing events. The engine drops received events whenever it cannot write its event log.
             let known = self.shared.history.known();
             self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
         }

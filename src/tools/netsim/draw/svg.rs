@@ -17,7 +17,7 @@ pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>
     for arrow in &window.arrows {
         picture.arrow(arrow);
     }
-    // Draw text after the arrows, so that arrows that cross a lane do not cover it.
+    // Draw all text after the arrows. Otherwise, an arrow that crosses a node's lane could cover the text there.
     for band in &window.bands {
         picture.band_label(band);
     }
@@ -96,7 +96,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Labels the horizontal axis with the lines of the script, each at its first step. Skips labels that would overlap.
+    /// Labels the horizontal axis with the script's lines, each at the step where that line starts. Skips labels that would overlap.
     fn step_axis(&mut self) {
         let (top, bottom) = (self.top - 8.0, self.bottom() + 10.0);
         let mut free = f64::MIN;
@@ -219,7 +219,7 @@ impl Picture<'_> {
         self.window.marks.iter().any(|mark| mark.at == at && mark.what == MarkKind::Start { node })
     }
 
-    /// Draws the log of `node` at each point where it changes or entries are committed. If two drawings would overlap, keeps the later one.
+    /// Draws the log of `node` each time the log changes or entries are committed. If two drawings would overlap, keeps the later one.
     fn logs(&mut self, node: usize) {
         let mut changes: Vec<_> = self.window.logs.iter().filter(|log| log.node == node).cloned().collect();
         for (at, ..) in self.window.commits.iter().filter(|(at, of, _)| *of == node && *at >= self.window.from) {
@@ -327,7 +327,7 @@ impl Picture<'_> {
         }
     }
 
-    /// Labels an arrow with its entry indices, or with yes or no. Called after all arrows are drawn.
+    /// Labels an arrow with the indices of the log entries that it carries, or with "yes" or "no". Called after all arrows are drawn.
     fn arrow_label(&mut self, arrow: &Arrow) {
         let (Some(_), None) = (arrow.ended, arrow.lost) else { return };
         let label = match (arrow.entries, arrow.answer) {
@@ -459,7 +459,7 @@ impl Picture<'_> {
         ));
     }
 
-    /// Draws a commit symbol at the bottom of a node's role bar. The index goes below the symbol, or beside it if log entries are drawn.
+    /// Draws a commit symbol at the bottom of a node's role bar. The commit index is written below it, or beside it if logs are drawn.
     fn commit(&mut self, x: f64, node: usize, index: u64, label: &str) {
         let y = self.y(node) + BAND + if self.window.logs.is_empty() { 0.0 } else { 11.0 };
         let (text_x, text_y, anchor) =
@@ -509,7 +509,7 @@ fn box_width(entry: &LogEntry) -> f64 {
     (14.0 + 8.0 * box_text(&entry.text).chars().count() as f64).max(28.0)
 }
 
-/// Returns the smallest step of at least `least` that is 1, 2 or 5 times a power of ten.
+/// Rounds `least` up to a step size that is 1, 2 or 5 times a power of ten.
 fn nice_step(least: f64) -> f64 {
     let power = 10f64.powf(least.log10().floor());
     [1.0, 2.0, 5.0, 10.0].into_iter().map(|factor| factor * power).find(|step| *step >= least).unwrap_or(power * 10.0)

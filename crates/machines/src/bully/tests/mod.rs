@@ -67,8 +67,8 @@ proptest! {
     }
 }
 
-/// Regression test. With this seed, a watchdog stops the child process of a paused leader. The leader must step down when it resumes, even
-/// though queued acknowledgements renew its lease.
+/// Regression test. With this seed, a leader is paused and a watchdog stops its child process. When the leader resumes, queued
+/// acknowledgements renew its lease. The leader must step down nevertheless.
 #[test]
 fn leader_steps_down_if_its_child_process_was_killed() {
     storm(11191521022525922757, 5, false, Rule::Highest).unwrap();

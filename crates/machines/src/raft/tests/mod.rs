@@ -34,12 +34,12 @@ impl TestNode {
         Self::start(Raft::recover(config, records).unwrap())
     }
 
-    /// Starts a follower in `term`, in a cluster of three. Its log has one entry for each element of `terms`.
+    /// Starts a follower in `term`, in a cluster of three. `terms` gives the term of each entry in its log.
     fn with_log(term: u64, terms: &[u64]) -> Self {
         Self::with(3, vec![hard_state_record(term, None), Record::Append(entries(1, terms))])
     }
 
-    /// Returns the leader of `term` in a cluster of three. Its log has one entry for each element of `terms`, plus the leader's no-op.
+    /// Returns the leader of `term` in a cluster of three. `terms` gives the term of each entry in its log before the leader's no-op.
     fn leader(term: u64, terms: &[u64]) -> Self {
         let mut node = Self::with_log(term - 1, terms);
         node.elect();

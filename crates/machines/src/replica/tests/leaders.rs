@@ -198,7 +198,7 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
 }
 
-/// A leader that steps down sends `TakeOver` to its successor. Two simultaneous recipients could both become leaders of the same term.
+/// A leader that steps down must send `TakeOver` to one follower at a time. Otherwise, two followers could lead in the same term.
 #[test]
 fn leader_asks_only_one_follower_at_a_time_to_take_over() {
     let mut bench = leader(config(3));

@@ -16,7 +16,7 @@ use crate::sim::world::World;
 const MAX_NODES: usize = 15;
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
 
-/// The fault kind under which the statistics count the simulated operator's requests.
+/// The statistics count each request of the simulated operator as a fault of this kind.
 pub(super) const MEMBERS: Kind = Kind::Own("members");
 
 /// Sends administrative requests at random intervals.

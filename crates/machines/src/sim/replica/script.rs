@@ -37,8 +37,8 @@ pub struct ReplicaScript {
     put_results: BTreeMap<usize, String>,
     get_results: BTreeMap<usize, String>,
     late: Vec<Late>,
-    /// The safety guarantees to check: those that hold for the configuration of every node. None is checked once the script has wiped a
-    /// disk, because a wiped node forgets its votes.
+    /// The safety guarantees that the configurations of all nodes provide. These guarantees are checked until the script wipes a disk.
+    /// After that they may not hold, because a wiped node forgets its votes.
     guarantees: Option<Guarantees>,
     is_wiped: bool,
     /// Number of calls of `on_settled`. The checker uses this count as its clock.
@@ -66,13 +66,13 @@ pub enum Setting {
     Rule(Rule),
     /// The replication mode, which determines when a write is acknowledged.
     Replication(Replication),
-    /// Number of followers that must store each write. In `async` mode, the number that must lag by less than `LagTimeout` instead.
+    /// Number of followers that must store each write. In `async` mode, it is the number whose lag must be below `LagTimeout`.
     MinReplicas(usize),
     /// Maximum lag of a follower, in milliseconds.
     LagTimeout(u64),
-    /// If true, the current leader stays the leader when a node with a preferred id returns.
+    /// If true, the current leader stays the leader even if a node that would win an election by its id comes back.
     Sticky(bool),
-    /// Writes are saved in a file before a node rolls them back. If true, this happens only when the script runs `save`.
+    /// If true, a rollback waits until the script runs `save`. If false, the discarded writes are saved to a file automatically.
     SavesByHand(bool),
 }
 
@@ -91,7 +91,7 @@ pub struct Settings {
 pub struct Application {
     saves_by_hand: bool,
     waiting: Vec<Rejected>,
-    /// Rollbacks whose writes are saved, but for which the node has not received `Command::Saved` yet. Each is given by its `fork`.
+    /// The `fork` position of each rollback whose discarded writes are saved, until the node is notified with `Command::Saved`.
     saved: Vec<Position>,
 }
 
@@ -109,7 +109,7 @@ pub enum Own {
     Verify(usize),
     /// Makes a node write a snapshot.
     Snapshot(usize),
-    /// Saves the writes that a node must roll back in a file, so that the rollback can proceed.
+    /// Lets a node's pending rollback proceed, by saving the discarded writes to a file.
     Save(usize),
     /// Advances the time and delivers all messages that are sent meanwhile.
     Run(Duration),
@@ -311,8 +311,8 @@ impl Scripted for ReplicaScript {
         (machine.expect("such settings work, and the records are its own"), application)
     }
 
-    /// Returns the output of the `state` command. In the output, the field `lacks` lists the acknowledged writes that the node does not
-    /// have. The field `rejected` lists the writes that the node has rolled back and saved.
+    /// Returns the output of the `state` command. Its field `lacks` lists the acknowledged writes that the node does not have. Its field
+    /// `rejected` lists the writes that the node saved to a file because of a rollback.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         let asleep;
         let up = nodes.up(node);
@@ -528,7 +528,7 @@ impl ReplicaScript {
         Ok(())
     }
 
-    /// Saves the writes that a node rolls back in its simulated file. Skips the writes that the file already contains.
+    /// Adds the writes that a rollback discards to the node's simulated file. Skips the writes that the file already contains.
     fn save_rejected(&mut self, node: usize, rejected: &Rejected) {
         let file = self.rejected.entry(node).or_default();
         for write in &rejected.writes {
@@ -558,7 +558,7 @@ fn save(nodes: &mut Nodes<ReplicaScript>, node: usize) -> Result<Answer, String>
     Ok(Answer::Done)
 }
 
-/// Describes a lost write, and where it survives: on the disk of a stopped node, or in a node's file of rolled-back writes.
+/// Describes a lost write. Also names any stopped node that has the write on disk, and any node that saved it during a rollback.
 fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }: &Acknowledged) -> LostWrite {
     let script = &nodes.own;
     let has_rejected = |(_, writes): &(&usize, &Vec<(Position, String)>)| writes.iter().any(|(at, _)| at == entry);

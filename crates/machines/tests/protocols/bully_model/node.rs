@@ -71,7 +71,7 @@ impl ModelNode {
         self.step(Input::Started, outputs);
     }
 
-    /// Makes the next record durable, and releases the outputs that waited for it.
+    /// Makes the oldest unsynced record durable. Moves the outputs that were waiting for this record to `outputs`.
     pub(crate) fn sync(&mut self, outputs: &mut Vec<Output>) {
         let mut waiting = std::mem::take(&mut self.waiting).into_iter().peekable();
         if let Some(Waiting::Record(vote)) = waiting.next() {

@@ -225,8 +225,8 @@ impl Cluster {
             "stabilize" => self.stabilize(&numbers(&case.words)),
             "tick-heartbeat" => self.node(one()).fire(Timer::Heartbeat),
             "tick-election" => {
-                // Advance the clock by one election timeout. A leader sends a heartbeat before and after the jump. A follower's election
-                // timer is not fired, because only the `campaign` command should start an election.
+                // Advance the clock by one election timeout. A leader sends one heartbeat before the clock advances and one afterwards. Do
+                // not fire a follower's election timer, because only the `campaign` command should start an election.
                 let node = self.node(one());
                 let is_leader = node.is_leader();
                 if is_leader {
@@ -238,7 +238,7 @@ impl Cluster {
                 }
             }
             "compact" => {
-                // Take a snapshot to compact the log. The snapshot covers all applied entries, and so at least those that etcd compacts.
+                // Compact the log by taking a snapshot. It covers all applied entries, which include all entries that etcd compacts here.
                 let node = self.node(one());
                 assert!(node.raft.last_applied().0 >= case.words[1].parse().expect("an index"), "{}", case.location);
                 node.step(Input::Requested(Command::BeginSnapshot));
@@ -276,7 +276,7 @@ impl Cluster {
             let raft = Raft::recover(config, [begin, Record::SnapshotEnd]).expect("a configuration that works");
             let mut node = TestNode { raft, now: Time::ZERO, ready: Vec::new(), sent_commit: base };
             if voters.len() > 1 {
-                node.step(Input::Started); // a single voter is not started, because it would elect itself before the `campaign` command
+                node.step(Input::Started); // skipped for a sole voter, which would elect itself before the `campaign` command
                 node.ready.clear();
             }
             self.nodes.push(node);

@@ -64,7 +64,7 @@ fn vote(case: &Case) -> String {
     result.to_owned()
 }
 
-/// Returns whether the vote is won, or `None` if it is still undecided. An empty set of voters always wins.
+/// Returns whether a majority of `voters` voted yes, or `None` if that is still undecided. Without any voters, the result is true.
 fn vote_result(voters: &[&str], votes: &BTreeMap<&str, &str>) -> Option<bool> {
     let count = |vote| voters.iter().filter(|voter| votes.get(**voter).copied() == vote).count();
     let needed = if voters.is_empty() { 0 } else { majority(voters.len()) };

@@ -29,11 +29,11 @@ pub struct Dialler {
     pub members: Arc<Members>,
 }
 
-/// Connects to peer `to` at `addr`. Returns `None` if the connection must not be used, but the caller has no error to report. This happens
-/// while either node's data directory is still new. It also happens if the peer's identity has changed, which is logged here.
+/// Connects to the peer with the id `to` at `addr`. In two cases, returns `None` instead of an error: the data directory of either node is
+/// still new, or the peer's identity has changed. This function logs the second case itself.
 ///
 /// # Errors
-/// Fails if no node responds, if the responding node is not `to`, or if it rejects this node.
+/// Fails if no node responds, or if the responding node has another id or rejects this node.
 pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
     let known = from.members.known_peers();
     let call = RaftCall { from, handshake: Handshake::new(known, to), to };

@@ -68,7 +68,7 @@ pub struct Status {
     incarnation: RandomId,
     members: Vec<Member>,
     health: String,
-    /// Problems that need an operator's attention although the node can serve requests.
+    /// Problems that need an operator's attention, but do not stop the node from serving requests.
     warnings: Vec<String>,
     keys: usize,
     /// The version of the key-value store.
@@ -167,7 +167,8 @@ impl NodeInfo {
             let (id, addr) = (member.id.as_str(), &member.addr);
             match (refusals.get(id), turned_away.get(id)) {
                 (Some(why), _) => Some(format!("{id} at {addr} refuses this node: {why}")),
-                // This node rejected a connection under the member's name. If the member is connected, that was another process: ignore it.
+                // This node rejected a process that used the member's name. If the member is connected, the rejected process was a
+                // different one, so no warning is needed.
                 (None, Some(why)) if member.is_disconnected() => Some(format!("{id} at {addr} is refused: {why}")),
                 (None, _) if member.is_disconnected() => Some(format!("{id} at {addr} is not connected")),
                 (None, _) => None,
@@ -199,7 +200,7 @@ impl NodeInfo {
     }
 }
 
-/// Returns the first keys and values of the store, and true if the store has more.
+/// Returns the first keys of the store with their values, and a flag that is true if the store has further keys.
 fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
     let page = machine.store().list(b"", None, MAX_LIST_LIMIT);
     let mut bytes = 0;

@@ -61,7 +61,7 @@ pub struct NodeInfo {
     pub reserve: Reserve,
     /// The files with the writes that this node rolled back.
     pub rejected: RejectedFiles,
-    /// The error that currently prevents the node from saving the writes that it must roll back, if any.
+    /// Before a rollback, the node saves the discarded writes to a file. This is the error while saving them fails.
     pub not_saved: watch::Receiver<Option<String>>,
 }
 
@@ -99,7 +99,7 @@ pub(super) struct Status {
     lag_timeout_ms: Option<u64>,
     heartbeat_ms: u64,
     election_timeout_ms: [u64; 2],
-    /// With `sync` replication, the nodes that must have a write before it is acknowledged.
+    /// The nodes that must store a write before the leader acknowledges it. Set only with `sync` replication.
     #[serde(skip_serializing_if = "Option::is_none")]
     in_sync: Option<Vec<String>>,
     peers: Vec<PeerStatus>,
@@ -109,7 +109,7 @@ pub(super) struct Status {
     /// A split-brain warning. Set if this node became the leader without a vote and is not connected to a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
-    /// Problems that need an operator's attention although the node can serve requests.
+    /// Problems that need an operator's attention, but do not stop the node from serving requests.
     warnings: Vec<String>,
 }
 

@@ -13,7 +13,7 @@ use super::options::Options;
 use super::reserve::{Reserve, ReserveFile};
 use super::segment::{self, Filling, Removing, Segment};
 
-/// Records that become durable atomically.
+/// A group of records that the log writes atomically: either all of them become durable, or none.
 ///
 /// Reuse a batch to avoid allocations: [`Log::append`] empties the batch and keeps its buffer.
 #[derive(Debug)]
@@ -35,7 +35,7 @@ impl Batch {
         self.push_with(|buffer| buffer.put_slice(record));
     }
 
-    /// Adds a record that `encode` appends directly to the buffer, which avoids a copy.
+    /// Adds a record without copying it: the callback `encode` appends the record's bytes directly to the batch's buffer.
     ///
     /// # Panics
     ///
@@ -46,7 +46,7 @@ impl Batch {
         encode(&mut self.frame);
         let start = at + Batch::RECORD_OVERHEAD;
         assert!(self.frame.len() >= start, "an encoder may only add bytes to the batch");
-        // Saturating is safe: `append` rejects such a batch, because it is larger than any segment.
+        // A length above `u32::MAX` can safely be clamped. The batch is then larger than any segment, so `append` rejects it.
         let len = u32::try_from(self.frame.len() - start).unwrap_or(u32::MAX);
         self.frame[at..start].copy_from_slice(&len.to_le_bytes());
     }
@@ -95,7 +95,7 @@ pub struct Log {
 }
 
 impl Log {
-    /// Starts to reserve enough disk space to write a snapshot on a full disk. `reserve` gives the snapshot's size.
+    /// Starts to reserve disk space, so that a snapshot can still be written once the disk is full. `reserve` gives the snapshot's size.
     pub fn keep(&mut self, reserve: Reserve) {
         let mut keeper = ReserveFile::new(&self.dir, self.options.segment_bytes, reserve);
         keeper.resize_if_needed();
@@ -146,7 +146,8 @@ impl Log {
             self.first = at;
             if let Some(keeper) = &mut self.reserve_file {
                 if keeper.is_released() {
-                    // Wait until the old segments are removed, so that their space is reserved for snapshots before new segments use it.
+                    // A snapshot has used the reserved space. Wait until the old segments are removed, so that their space refills the
+                    // reserve before new segments can use it.
                     self.removing.finish();
                 }
                 keeper.on_compaction();
@@ -171,8 +172,8 @@ impl Log {
         self.appender.append(&self.segment, frame, self.offset)?;
         self.chain = crc;
         self.offset += size;
-        // Preallocation is slow, so start on the next segment early. A new log waits until its first segment is half full. If the thread
-        // cannot be spawned, `rotate` preallocates the segment itself.
+        // Preallocating a segment is slow, so a background thread prepares the next one early. In a new log, this starts only when the
+        // first segment is half full. If the thread cannot be spawned, `rotate` preallocates the segment itself.
         if self.filling.is_none() && (self.segment.number > 1 || self.offset > self.segment.size / 2) {
             self.filling = Filling::start(&self.dir, self.options.segment_bytes).ok();
         }

@@ -31,9 +31,9 @@ impl Log {
     ///
     /// # Errors
     ///
-    /// [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and [`Error::SegmentBytes`] leave the
-    /// segments unchanged, even if they occur during iteration. An existing log can normally be opened on a full disk. It fails with
-    /// [`Error::NoSpace`] only if its last segment file is too short and must be extended.
+    /// The segments stay unchanged after [`Error::Corrupt`], [`Error::NewerFormat`], [`Error::NewerFile`], [`Error::UnknownFile`] and
+    /// [`Error::SegmentBytes`], even if the error occurs during iteration. On a full disk, opening an existing log fails with
+    /// [`Error::NoSpace`] only if the last segment file is too short and must be extended.
     pub fn open(dir: &Path, options: Options) -> Result<Recovery, Error> {
         if !Options::is_valid_segment_size(options.segment_bytes) {
             return Err(Error::SegmentBytes { given: options.segment_bytes });
@@ -131,7 +131,8 @@ impl Recovery {
         })
     }
 
-    /// Checks any unread records and returns the log, ready for appending. Also returns the incomplete last write, if one was discarded.
+    /// Checks the records that the caller has not iterated over, and returns the log, ready for appending. If the log ended with an
+    /// incomplete write, also returns the location of that discarded write.
     ///
     /// All recovered records are durable when this returns, so the caller may act on them.
     ///

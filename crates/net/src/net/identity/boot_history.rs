@@ -75,8 +75,8 @@ struct HistoryFile {
 }
 
 impl BootHistory {
-    /// Records in `dir` that the node has started again. `fresh` is the random id of this start. If the disk is full, returns any existing
-    /// history unchanged, so that the node can still serve reads.
+    /// Records in `dir` that the node has started again, and returns the history. `fresh` is the random id of this start. If the disk is
+    /// full and a history already exists, returns that history without this start, so that the node can still serve reads.
     pub fn begin(dir: &Path, fresh: RandomId) -> Result<Self, DataDirError> {
         let file = dir.join(STARTS);
         let damaged = |why: String| DataDirError::Damaged { path: file.clone(), why };
@@ -125,19 +125,20 @@ impl BootHistory {
         self.ids.get(back).map(|id| Boot { number, id: *id })
     }
 
-    /// Returns true if `number` is lower than the sequence number of every start in this history.
+    /// Returns true if the boot with sequence number `number` is older than all boots in this history.
     pub fn is_before_oldest(&self, number: u64) -> bool {
         number + self.ids.len() as u64 <= self.number
     }
     netbelt_machines::renamed!(is_before_told(self: &Self, number: u64) -> bool => Self::is_before_oldest);
 
-    /// Returns true if `start` is in this history. Returns false for an old boot whose id has been deleted.
+    /// Returns true if this history contains the given boot. Old boots whose ids have been deleted do not count.
     pub fn contains(&self, start: Boot) -> bool {
         self.of(start.number) == Some(start)
     }
 
-    /// Deletes the ids of all starts older than `number`, but only if this at least halves the history. The caller must ensure that no
-    /// member still needs these ids. The latest `MAX_BOOTS` ids are always kept for peers that run an older netbelt version.
+    /// Deletes the ids of the boots before boot `number`, unless this would remove less than half of the history. The caller must ensure
+    /// that no member still needs these ids. The latest `MAX_BOOTS` ids are always kept, because peers that run an older netbelt version
+    /// need them.
     ///
     /// # Errors
     /// If the write fails. The history is then unchanged.
@@ -193,7 +194,7 @@ mod tests {
         assert!((11..=13).zip(1..).all(|(mark, number)| original.contains(start(number, mark))));
         assert!(!original.contains(start(4, 14)) && !original.contains(start(0, 0)));
         for mark in 23..33 {
-            // However often the copy restarts, its history never contains the original's latest boot.
+            // The node in the copied directory may restart any number of times. Its history never gains the original node's latest boot.
             let copied = BootHistory::begin(copy.path(), RandomId(mark)).unwrap();
             assert!(copied.contains(start(2, 12)) && !copied.contains(original.latest()), "{copied}");
             assert!(!original.contains(copied.latest()));

@@ -55,8 +55,8 @@ fn recovery_detects_every_flipped_bit() {
             assert_eq!(cut.expect(&context).offset, offset as u64, "{context}");
             continue;
         }
-        // The reported offset depends on where the flipped bit is: the start of its frame, the start of the segment's unused space, or a
-        // field of the segment header.
+        // If the flipped bit is in a frame, the error must report the start of that frame. If the bit is in the segment's unused space, the
+        // error must report the start of that space. In the segment header, the error reports the offset of a header field.
         let (named, offset) = error_position(&small.dir, small.options).expect(&context);
         let in_segment = |place: &&BatchPosition| place.segment == segment;
         let blamed =

@@ -568,8 +568,8 @@ proptest! {
         }
         match open(&small.dir, small.options) {
             Ok((_, recovered)) => {
-                // The log opened despite the damage, so normally at most its last batch is lost. Earlier batches may be lost too, but only
-                // if the damage extends from them into the header of the last batch.
+                // A damaged log that still opens may have lost its last batch. It may have lost earlier batches too, but only if the damage
+                // starts in those batches and reaches the header of the last batch.
                 let whole = small.intact_batches(&files[&small.file(3)]);
                 prop_assert_eq!(segment, 3);
                 prop_assert_eq!(recovered.records, flat(&small.batches[..whole]));

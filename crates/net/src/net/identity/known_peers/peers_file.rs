@@ -5,9 +5,9 @@
 //!                                       "n3":{"incarnation":"70..","start":{"number":1,"mark":"b2.."},"removed":true}}}
 //! ```
 //!
-//! At the first start of a cluster, a node waits for its peers ([`founding`]), and already stores those that connect. It sets
-//! `"begun":true` when the wait ends. `awaited` lists the peers that may still connect with an empty data directory. Format 1 has no
-//! `start` fields.
+//! At the first start of a cluster, a node waits for its peers ([`founding`]). During this wait, the node stores each peer that connects.
+//! When the wait ends, the node sets `"begun":true`. The field `awaited` lists the peers that may still connect with an empty data
+//! directory. A file in format 1 has no `start` fields.
 //!
 //! [`founding`]: netbelt_machines::founding
 
@@ -31,7 +31,7 @@ pub(super) struct PeersFile {
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) begun: bool,
     pub(super) peers: BTreeMap<String, Peer>,
-    /// Peers that may still connect with an empty directory, because the operator confirmed that they have no data.
+    /// Peers that are still allowed to connect with an empty data directory, because the operator confirmed that they have no data.
     #[serde(default, skip_serializing_if = "BTreeSet::is_empty")]
     pub(super) awaited: BTreeSet<String>,
 }
@@ -39,12 +39,13 @@ pub(super) struct PeersFile {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Peer {
     pub(super) incarnation: RandomId,
-    /// The peer's latest known start. `None` if the entry is from an older version, or if the peer may return with a copied directory.
+    /// The peer's latest known boot. `None` if an older netbelt version wrote this entry. Also `None` if the operator has allowed the peer
+    /// to reconnect from a copy of its data directory.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) start: Option<Boot>,
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) removed: bool,
-    /// True if the peer has connected, but this node does not know it as a member yet.
+    /// True if the peer has connected, but this node has not yet learnt that the peer is a member of the cluster.
     #[serde(rename = "unseated", default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) met_early: bool,
 }
