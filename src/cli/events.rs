@@ -16,7 +16,7 @@ use crate::threads;
 
 /// Maximum number of events that are queued for a slow reader.
 const QUEUE: usize = 64 << 10;
-/// Number of output lines per write. They usually fit into 4,096 bytes, which is the most that a pipe writes atomically.
+/// Number of output lines per write. This many lines usually fit into 4,096 bytes, the largest write to a pipe that is atomic.
 const BATCH_SIZE: usize = 16;
 /// Maximum time that an event is delayed in order to batch it with later events.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
@@ -46,7 +46,7 @@ impl Events {
         let (queue, items) = sync_channel(QUEUE);
         threads::spawn("events", move || {
             let mut text = String::new();
-            // If the queue is empty, the thread sleeps briefly before it blocks, so that events accumulate. Waking the thread for each
+            // If the queue is empty, sleep briefly to let events accumulate, and only then wait on the queue. Waking this thread for each
             // event would cost more than writing the event.
             let next = || {
                 items.try_recv().or_else(|_| {

@@ -137,8 +137,8 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
             let output = output.clone();
-            // Spawn the tool as a task, because that is faster. Directly inside `block_on`, tokio would check for I/O events each time
-            // before it polls the tool's future.
+            // Run the tool as a spawned task, because that is faster. If `block_on` ran the tool's future directly, tokio would check for
+            // I/O events before every poll of that future.
             let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
             runtime.shutdown_background(); // does not wait for a pending DNS lookup
             result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
@@ -159,8 +159,8 @@ fn parse<T: Tool>() -> Result<T, clap::Error> {
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
-/// Raises the limit of open files to the maximum. With the usual soft limit of 1024, which exists only for programs that use `select`, a
-/// thousand idle clients could use up all of a server's sockets.
+/// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists only for programs that use `select`. With that limit,
+/// a thousand idle clients could use up all of a server's sockets.
 fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
@@ -170,7 +170,7 @@ fn raise_file_limit() {
     }
 }
 
-/// Adds the tool's own tip for an unknown option. It replaces clap's tip, which suggests passing the option as a value.
+/// If the tool has a tip for an unknown option, puts that tip into the error. It replaces clap's advice to pass the option as a value.
 fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
     use clap::error::{ContextKind, ContextValue, ErrorKind};
     if let (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) =
@@ -182,8 +182,8 @@ fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
     error
 }
 
-/// Prints a clap error and returns the exit code. Help and version go to stdout and count as success. Usage errors go to stderr, and with
-/// `--json` also to stdout.
+/// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors; these go to stdout and count as
+/// success. Usage errors go to stderr. With `--json`, they go to stdout as well.
 fn usage(error: &clap::Error) -> ExitCode {
     drop(print_usage(error)); // a closed pipe is not reported
     if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {

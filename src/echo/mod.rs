@@ -1,4 +1,4 @@
-//! A TCP echo server, its client and a load generator, written as plain async code.
+//! A TCP echo server, its client and a load generator, written as plain async code. The modules are:
 //!
 //! - [`server`]: accepts connections, distributes them to the workers, and drains them at shutdown;
 //! - `connection`: echoes complete frames on one connection, and stops reading while the client does not read;

@@ -15,7 +15,7 @@ use tokio::net::tcp::OwnedWriteHalf;
 use tokio::sync::Notify;
 use tokio::time::Instant;
 
-/// The state of a connection that is shared between the connection's task and the `Registry`.
+/// Per-connection state that both the connection's task and the `Registry` access.
 #[derive(Debug)]
 pub struct Watched {
     number: u64,

@@ -49,8 +49,8 @@ impl<R: BufRead> Lines<R> {
         Self { from, separator, is_skipping: false }
     }
 
-    /// Passes the buffered bytes before the next separator to `sink`. Returns whether the separator was found, or `None` at the end of the
-    /// stream.
+    /// Calls `sink` with the buffered bytes up to the next separator. Returns whether the buffer contained a separator. Returns `None` at
+    /// the end of the stream.
     fn read_chunk(&mut self, mut sink: impl FnMut(&[u8])) -> io::Result<Option<bool>> {
         let chunk = loop {
             match self.from.fill_buf() {

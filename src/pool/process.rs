@@ -4,12 +4,12 @@
 //! group, and to processes that left the group (`setsid`) but carry the job's mark ([`super::family`]). Processes that survive the grace
 //! period get SIGKILL, even if the command itself has exited.
 //!
-//! A command that exits by itself may leave background processes running, as with `xargs` and `parallel`. If these keep the pipes open, the
-//! pool reads their output until the grace period or the job's timeout expires. The job then finishes with the command's exit status and
-//! [`Outcome::left_behind`] set, and does not count as timed out. The background processes keep running, but their output is not read.
+//! A command that exits by itself may leave background processes running, as with `xargs` and `parallel`. If those processes keep the pipes
+//! open, the pool reads on until the grace period or the job's timeout expires. The job then finishes with the command's exit status, and
+//! does not count as timed out. [`Outcome::left_behind`] is set. The background processes keep running, but their output is not read.
 //!
-//! The kernel suspends a background process group that reads from the terminal. Such a job would never finish, so the pool terminates it. A
-//! job that is allowed to use the terminal runs in the pool's own process group, so it also receives Ctrl-C and Ctrl-Z.
+//! If a job reads from the terminal in the background, the kernel suspends it. The job would never finish, so the pool terminates it. A job
+//! that is allowed to use the terminal runs in the pool's own process group, so it also receives Ctrl-C and Ctrl-Z.
 
 use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
@@ -40,7 +40,7 @@ use super::groups::{Groups, Pause};
 use super::{family, files};
 use crate::defaults::GROUP_PAUSE;
 
-/// Maximum interval between checks whether a process group has exited. The interval grows, because each check reads all of `/proc`.
+/// The pool polls for the exit of a process group at growing intervals, because each poll reads all of `/proc`. This is the maximum.
 const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
 /// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
 /// job.
@@ -112,7 +112,7 @@ pub enum End {
 pub enum Error {
     #[error("cannot run {}: {}", program.display(), reason(program, error))]
     Start { program: OsString, error: io::Error },
-    /// The process was spawned, but was killed because its exit could not be monitored.
+    /// The pool spawned the process but could not monitor it for its exit, and therefore killed it.
     #[error("cannot watch {}: {error}", program.display())]
     Watch { program: OsString, error: io::Error },
 }
@@ -224,7 +224,7 @@ pub struct Running {
     mark: String,
     groups: Arc<Groups>,
     pauses: watch::Receiver<Pause>,
-    /// The pool's total pause time (Ctrl-Z) at the last update of `deadline`. Any further pause time extends the deadline.
+    /// Total time that the pool had been paused by Ctrl-Z when `deadline` was last updated. Later pauses extend the deadline.
     paused: Duration,
     /// A pidfd that becomes readable when the command exits. `None` after the exit.
     pidfd: Option<AsyncFd<OwnedFd>>,
@@ -251,7 +251,7 @@ struct Stream {
 enum Stage {
     /// The command is running. At the deadline, it gets SIGTERM.
     Running,
-    /// The command has exited, but its pipes may still be open. At the deadline, the pool stops reading them.
+    /// The command has exited, but its pipes may still be open. At the deadline, the pool stops reading the pipes.
     Exited,
     /// SIGTERM was sent. At the deadline, SIGKILL follows.
     Terminated(End),
@@ -359,7 +359,7 @@ impl Running {
         }
     }
 
-    /// Reaps the command and returns its exit status. Until then, the kernel cannot reuse the command's PID or process group ID.
+    /// Reaps the command and returns its exit status. After this call, the kernel may reuse the command's PID and process group ID.
     fn reap(&mut self) -> Option<ExitStatus> {
         self.groups.forget(self.group);
         // Do not wait for a command that is still running, because that could block for ever.
@@ -438,8 +438,8 @@ impl Running {
     }
 
     fn signal(&self, signal: Signal) {
-        // A command that uses the terminal shares the pool's process group, so signalling the group would hit the pool too. Signal only the
-        // command's process in that case. Its descendants are signalled separately, by `has_family`.
+        // Normally the whole process group is signalled. But a command that uses the terminal is in the pool's own group, so only the
+        // command's process is signalled. The method `has_family` signals the descendants of such a command.
         let send = if self.has_terminal { kill_process } else { kill_process_group };
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());

@@ -1,17 +1,17 @@
 //! Divides the process limit (`ulimit -u`) between the pool's threads and its jobs.
 //!
-//! Threads also count towards the limit, and a job fails if it cannot fork. The pool therefore leaves each job as many processes as the job
-//! would have under `xargs`, which uses only one process itself.
+//! A job fails if it cannot fork, and the pool's threads count towards the same limit. `xargs` takes only one process from the limit for
+//! itself. The pool aims to leave each job as many processes as `xargs` would.
 
 use std::fs;
 use std::num::NonZeroUsize;
 
 use rustix::process::{Resource, getrlimit, getuid};
 
-/// Number of processes reserved for each job. The pool starts more than one worker thread only if the process limit leaves room for that.
+/// Number of processes reserved for each job. The pool starts additional worker threads only if this reserve stays intact.
 const PROCESSES_PER_JOB: usize = 8;
-/// Number of processes that the user's other programs may need. The pool ignores a process limit that exceeds this number plus the
-/// processes reserved for all jobs.
+/// Number of processes that the user's other programs may need. If the process limit covers these processes and the reserve of every job,
+/// the pool ignores the limit.
 const MARGIN: usize = 4096;
 
 /// The numbers of jobs and worker threads that fit into the process limit.
@@ -22,8 +22,8 @@ pub struct Share {
 }
 
 impl Share {
-    /// Returns how many jobs (at most `workers`) and threads fit into the limit, or `None` if the limit is too high to matter. `helpers` is
-    /// the number of non-worker threads that this process has yet to start.
+    /// Returns how many jobs and threads fit into the process limit, or `None` if the limit is too high to matter. The number of jobs is at
+    /// most `workers`. `helpers` is the number of threads, other than workers, that this process will start later.
     pub fn of(workers: NonZeroUsize, helpers: usize) -> Option<Self> {
         let limit = usize::try_from(getrlimit(Resource::Nproc).current?).ok()?;
         if getuid().is_root() || limit > workers.get() * PROCESSES_PER_JOB + MARGIN {
@@ -40,7 +40,7 @@ impl Share {
     fn divide(workers: NonZeroUsize, capacity: usize, fixed: usize) -> Self {
         let per_job = (capacity.saturating_sub(1) / workers).min(PROCESSES_PER_JOB);
         let capacity = capacity.saturating_sub(fixed + 1);
-        // With fewer than two processes per job, do not reduce the number of jobs. Each job instead waits until its process can start.
+        // If the limit leaves fewer than two processes per job, keep all workers. Each job then waits until its process can start.
         let jobs = if per_job < 2 {
             workers
         } else {

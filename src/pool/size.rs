@@ -8,7 +8,7 @@ use tokio::sync::watch;
 #[derive(Clone, Debug)]
 pub struct Size(Arc<watch::Sender<usize>>);
 
-/// Special value of the pool size that signals a shutdown. It activates all workers, so that they can exit. This value is never replaced.
+/// Special pool size that signals a shutdown. It activates all workers, so that they can exit. Once set, the size never changes again.
 const ALL: usize = usize::MAX;
 
 impl Size {
@@ -27,8 +27,8 @@ impl Size {
     }
 }
 
-/// Blocks a worker whose number is above the current pool size. When any worker exits, dropping its gate wakes all blocked workers, so that
-/// they can exit too.
+/// Blocks a worker while its number is above the pool size. Each worker drops its gate when it exits. The drop wakes all blocked workers,
+/// so that they can exit too.
 pub(super) struct WorkerGate {
     worker: usize,
     size: watch::Receiver<usize>,

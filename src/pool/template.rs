@@ -18,7 +18,7 @@ pub struct Template(Form);
 enum Form {
     /// A program and its arguments, run without a shell.
     Words(Vec<Vec<Piece>>),
-    /// A shell script, with the quoting context of each piece. The job's values become the script's first parameters.
+    /// A shell script, split into pieces with their quoting contexts. The job's values are passed as the first positional parameters.
     Script(Vec<(Piece, Context)>),
     /// No template. Each job is itself a shell script.
     Jobs,
@@ -123,7 +123,7 @@ impl Template {
         !matches!(self.0, Form::Words(_))
     }
 
-    /// Returns a job's script with the placeholders replaced by the values, as GNU parallel logs it. Returns `None` if no shell is used.
+    /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
     pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
         let text = |(piece, _): &(Piece, Context)| match piece {
             Piece::Text(text) => String::from_utf8_lossy(text).into_owned(),

@@ -14,8 +14,8 @@ use source::{File, load_module_tree};
 /// The directories of the crates, relative to the repository's root.
 const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
 
-/// Maps source paths to true if their code must be pure: no I/O, clocks, system randomness or unordered maps. If several paths match a
-/// file, the longest one applies.
+/// Source paths, each with a flag that is true if the code there must be pure. Pure code uses no I/O, clocks, system randomness or
+/// unordered maps. If several paths match a file, the longest path applies.
 const PURE: &[(&str, bool)] = &[
     ("crates/machines/src", true),
     ("crates/machines/src/mutants.rs", false),
@@ -73,7 +73,7 @@ fn files(dir: &Path, extension: &str) -> Vec<PathBuf> {
     found
 }
 
-/// Returns the library files, except `lib.rs`, of one crate in [`CRATES`]. `with_tests` includes `#[cfg(test)]` code.
+/// Returns the library files of one crate in [`CRATES`], without `lib.rs`. Keeps `#[cfg(test)]` code only if `with_tests` is true.
 fn library_of(folder: &str, with_tests: bool) -> Vec<File> {
     let mut files = load_module_tree(&root().join(folder).join("src/lib.rs"), &[], with_tests);
     files.remove(0);

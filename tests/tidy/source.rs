@@ -27,7 +27,7 @@ pub(crate) struct PathRef {
     pub(crate) path: Vec<String>,
     /// The local name, if the path comes from a `use`.
     pub(crate) alias: Option<String>,
-    /// True for a `pub use`, which does not imply that the file itself uses the item.
+    /// True if the path is in a `pub use`. A file may re-export an item without using it.
     pub(crate) is_reexport: bool,
 }
 
@@ -210,8 +210,8 @@ impl File {
             used.iter().filter_map(|(_, named)| Some((named.alias.clone()?, named.path.clone()))).collect();
         let mut names = Vec::new();
         for (inner, mut named) in used.into_iter().chain(code) {
-            // If the path starts with an imported name, replace that name with its full path. Do not do this in the import itself: `use
-            // std;` would expand to itself.
+            // If the path starts with an imported name, replace that name with its full path. Skip the `use` declaration that imports the
+            // name, because a declaration such as `use std;` would be expanded with itself.
             if let Some(path) = aliases.get(&named.path[0])
                 && named.alias.as_ref() != Some(&named.path[0])
             {

@@ -10,16 +10,16 @@ pub const HEARTBEAT: Duration = Duration::from_millis(50);
 pub const ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_millis(150)..=Duration::from_millis(300);
 /// Maximum payload of one AppendEntries message. Large enough to amortise the framing, and small enough not to delay the next heartbeat.
 pub const MAX_APPEND_BYTES: usize = 1 << 20;
-/// Default number of bytes of Raft log entries between two snapshots. At the highest write rate, a node writes this much in a few seconds.
-/// A restarted node replays it quickly.
+/// Default size of the Raft log entries that a node writes between two snapshots. At the highest write rate, this takes a few seconds. A
+/// restarted node can replay this much log quickly.
 pub const SNAPSHOT_EVERY: u64 = 64 << 20;
-/// Smallest allowed number of bytes between two snapshots, because each snapshot costs several disk writes.
+/// Minimum size of the Raft log entries between two snapshots. There is a minimum because each snapshot costs several disk writes.
 pub const MIN_SNAPSHOT_EVERY: u64 = 4 << 10;
-/// Delay between two chunks while a snapshot is written, so that client writes can continue. It limits snapshots to 64 MiB/s, which is a
-/// light load but still more than twice the highest client write rate.
+/// Delay between two chunks while a snapshot is written, so that client writes can continue. The delay limits a snapshot to 64 MiB/s. This
+/// rate is a light load, yet it is more than twice the highest rate at which clients can write.
 pub const SNAPSHOT_PAUSE: Duration = Duration::from_millis(4);
-/// Maximum number of backups that a node sends concurrently. Each backup keeps the old version of every value that is overwritten while it
-/// runs, so it may need as much memory as the whole store.
+/// Maximum number of backups that a node sends concurrently. If a value is overwritten during a backup, the old value stays in memory. One
+/// backup may therefore need as much memory as the whole store.
 pub const MAX_BACKUPS: usize = 2;
 /// A disk counts as stalled if a write takes longer than this. The value is 100 times the latency of a slow disk, but short enough that a
 /// leader with a stalled disk is replaced within a few seconds.
@@ -34,15 +34,15 @@ pub const BULLY_GRACE: Duration = Duration::from_millis(500);
 
 /// Heartbeat interval of replica-node.
 pub const REPLICA_HEARTBEAT: Duration = Duration::from_secs(2);
-/// A replica-node follower considers its leader dead after this time without a message. It is three heartbeat intervals, plus up to 25 %
-/// jitter so that the followers do not all time out at once.
+/// A replica-node follower considers its leader dead after this time without a message. The timeout is three heartbeat intervals. Up to 25
+/// % of jitter is added, so that the followers do not all time out at once.
 pub const REPLICA_ELECTION_TIMEOUT: RangeInclusive<Duration> = Duration::from_secs(6)..=Duration::from_millis(7500);
 /// Bytes of log that replica-node keeps for followers that reconnect. This holds about 250,000 writes of 256 bytes.
 pub const REPLICA_BACKLOG: u64 = 128 << 20;
 /// Default number of writes after which replica-node followers compare a hash of their data with the leader's hash.
 pub const REPLICA_HASH_EVERY: u64 = 10_000;
-/// Default for the `lag` parameter of `GET /replica`: the maximum replication lag, in bytes, at which a load balancer still uses a
-/// follower. The value equals a few thousand writes, and is a common choice among Patroni users.
+/// Default for the `lag` parameter of `GET /replica`. A load balancer uses a follower only if it lags by at most this many bytes. The value
+/// equals a few thousand writes, and is a common choice among Patroni users.
 pub const REPLICA_LAG: u64 = 1 << 20;
 
 pub const MAX_KEY_BYTES: usize = 1024;
@@ -99,7 +99,7 @@ pub const DRAIN: Duration = Duration::from_secs(5);
 pub const ECHO_MAX_CONNECTIONS: usize = 10_000;
 /// Read buffer size of an echo connection. Large messages need few system calls, and the buffer still fits into a core's cache.
 pub const ECHO_READ: usize = 128 << 10;
-/// Maximum bytes that an echo server buffers over all connections: incomplete frames, and echoes that the clients have not read yet.
+/// Maximum total size of an echo server's buffers. They hold incomplete frames, and echoes that the clients have not read yet.
 pub const MAX_HELD: usize = 256 << 20;
 
 /// Datagrams received per system call. Enough to amortise the call, and few enough to stay in the processor cache.
@@ -113,8 +113,8 @@ pub const UDP_RCVBUF: usize = 4 << 20;
 /// Default limit on replies per second to one source. This is plenty for interactive use, but too little for a reflection attack.
 pub const UDP_REPLY_RATE: u32 = 100;
 
-/// Number of finished jobs per worker that worker-pool may buffer while it prints results in input order. The buffer bounds memory use, and
-/// is large enough that one slow job rarely blocks the other workers.
+/// To print results in input order, worker-pool buffers jobs that finish early. This is the maximum number of such jobs per worker. It
+/// bounds memory use, but is large enough that one slow job rarely blocks the other workers.
 pub const WINDOW_PER_WORKER: usize = 16;
 /// Maximum number of workers in a pool. Each worker needs a process and a few file descriptors.
 pub const MAX_WORKERS: usize = 4096;

@@ -18,8 +18,8 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use crate::mutant;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 
-/// Size at which a batch of records is full. A modest disk writes this much in a few tens of milliseconds, so large values do not delay
-/// responses for long.
+/// Size at which a batch of records is full. A modest disk writes this much in a few tens of milliseconds. So even if clients write large
+/// values, one batch does not delay responses for long.
 const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// A state machine with its running timers and the outputs that wait for a disk write.
@@ -125,8 +125,8 @@ impl<P: Protocol> Host<P> {
         self.timers.remove(&timer).is_some()
     }
 
-    /// Returns the next records to write, in order. The batch ends as soon as its size reaches `MAX_BATCH_BYTES`. Returns `None` if there
-    /// are no records, or if the previous batch is not yet durable.
+    /// Returns the next batch of records to write, in order. Records are added until the batch reaches `MAX_BATCH_BYTES`. Returns `None` if
+    /// no records are waiting, or if the previous batch is not yet durable.
     pub fn take_batch(&mut self, now: Time) -> Option<Vec<P::Record>> {
         if self.taken > self.durable || self.records.is_empty() {
             return None;
@@ -144,7 +144,7 @@ impl<P: Protocol> Host<P> {
         Some(std::mem::replace(&mut self.records, rest))
     }
 
-    /// Marks the last batch as durable, and reports the duration of the write to the machine.
+    /// Marks the last batch as durable, and notifies the state machine of how long the write took.
     pub fn batch_durable(&mut self, now: Time) {
         self.durable = if mutant!("later_batch_durable_too_soon") { self.persisted } else { self.taken };
         let more = self.durable < self.persisted;

@@ -1,8 +1,8 @@
 //! Terminates all processes of a command: SIGTERM first, then SIGKILL after a grace period.
 //!
-//! Processes that have left the command's process group are terminated too ([`family`]). They are recognised by an environment variable
-//! that they inherit, or by their ancestry: the `bully-elect` node and its guard process both adopt orphans. The node and the guard may
-//! terminate the same command concurrently.
+//! Processes that have left the command's process group are terminated too ([`family`]). Such a process is recognised by an inherited
+//! environment variable, or as a descendant of the `bully-elect` node or of its guard process. The node and the guard adopt orphans, so an
+//! orphan remains a descendant. Both may terminate the same command concurrently.
 
 use std::collections::HashSet;
 use std::time::Duration;
@@ -25,13 +25,13 @@ pub(super) struct Family {
     pub(super) mark: String,
     /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
     pub(super) group: Option<Pid>,
-    /// Processes whose descendants all count as processes of the command.
+    /// Every descendant of one of these processes counts as a process of the command.
     pub(super) roots: Vec<Pid>,
     /// The guard process, which must not be terminated with the command.
     pub(super) excluded: Option<Pid>,
 }
 
-/// Returns true if this process already has children. It inherits those of a shell that started it with `exec`, for example.
+/// Returns true if this process already has children. For example, if a shell starts it with `exec`, it inherits the shell's children.
 pub(super) fn has_children() -> bool {
     family::processes(Instant::now()).is_none_or(|all| !family::descendants(&all, getpid()).is_empty())
 }
@@ -89,8 +89,8 @@ impl Family {
         Some(processes.iter().filter(is_ours).cloned().collect())
     }
 
-    /// Signals the processes in `seen`. If `is_killed` is true, each gets SIGKILL. Otherwise only those outside the command's process group
-    /// get SIGTERM, once each, because the group has already received it.
+    /// Signals the processes in `seen`. If `is_killed` is true, sends SIGKILL to all of them. Otherwise sends SIGTERM, at most once per
+    /// process. SIGTERM skips the members of the command's process group, because the whole group has already received it.
     fn signal_processes(&self, seen: &[Process], is_killed: bool, signalled: &mut HashSet<Pid>) {
         for process in seen {
             if is_killed {

@@ -17,7 +17,7 @@ use crate::tools::dht::client::NetworkOptions;
 use crate::tools::dht::owner;
 use crate::wire::hex;
 
-/// Storing a larger value in the public Mainline DHT requires `--force`, because each kilobyte costs other people's nodes about 30
+/// Largest value that can be stored in the public Mainline DHT without `--force`. Each kilobyte costs other people's nodes about 30
 /// datagrams.
 const DHT_POLITE_BYTES: usize = 16 << 10;
 
@@ -167,7 +167,7 @@ impl Args {
                 Ok(own(name, key))
             }
             Some(Wanted::Name(name)) => Ok(own(name, owner::read_or_make(&owner::path(self.key.as_deref())?)?)),
-            // The user gave a full address, `KEY/NAME`, such as an earlier `dht-put` printed.
+            // The user gave a full address, `KEY/NAME`, for example from the output of an earlier `dht-put`.
             Some(Wanted::Address(Address { key: wanted, name })) => {
                 let path = owner::path(self.key.as_deref())?;
                 let keys = [owner::read(&path)?, Some(name.public_key())].into_iter().flatten();

@@ -86,7 +86,7 @@ struct ResponseStats {
 
 impl ResponseStats {
     fn new() -> Self {
-        // Records nanoseconds from 1 microsecond to 2 minutes, with three significant digits.
+        // The histogram's unit is the nanosecond. It covers 1 microsecond to 2 minutes, with three significant digits.
         let times = Histogram::new_with_bounds(1000, 120_000_000_000, 3).expect("the bounds are valid");
         Self { times, latest: Instant::now(), longest_pause: Duration::ZERO }
     }

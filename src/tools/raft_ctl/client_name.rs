@@ -4,9 +4,9 @@
 //! stores each name in a file under `$XDG_STATE_HOME` or `~/.local/state`, and locks the file while the name is in use. Consecutive runs
 //! share a name, and concurrent runs use different names. If no file is available, a run uses a new name.
 //!
-//! NUMBER is the current time in nanoseconds, or the previous number plus one if the clock was set back. A number therefore never repeats,
-//! even after a crash or after the file was copied or restored. For this reason, a name can be used with any cluster: a write with a new
-//! number cannot have been applied before, even if the cluster has evicted the name.
+//! NUMBER is the current time in nanoseconds. If the clock was set back, NUMBER is the previous number plus one. So a number never repeats,
+//! even after a crash or after the file was copied or restored. A write with a new number cannot have been applied before, even if the
+//! cluster has evicted the name. A stored name can therefore be used with any cluster.
 
 use std::fs::{DirBuilder, File, OpenOptions};
 use std::io::Read;
@@ -59,8 +59,8 @@ impl ClientName {
     /// Replaces the name with a new random name.
     pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
         let random = entropy()?;
-        // A cluster evicts old client names. To distinguish a new name from an evicted one, the cluster needs the name's age. The name
-        // therefore ends with the current version of the key-value store.
+        // A cluster evicts old client names, and must distinguish a new name from an evicted one. So each name ends with the current
+        // version of the key-value store, which shows the cluster when the name was created.
         let since = store_version(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
         (self.name, self.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
         Ok(())
@@ -76,7 +76,7 @@ impl ClientName {
         // Save the client name for later runs only if it has the `;since=VERSION` suffix. Without the suffix, the cluster could evict the
         // name and later mistake it for a new one.
         if let Some(file) = self.file.as_ref().filter(|_| self.name.contains(SINCE)) {
-            // A failed write of this file is harmless. The next key takes its number from the clock, so it is still higher.
+            // Failing to save the number is harmless, because the next run takes a higher number from the clock.
             let line = format!("{named}\n");
             let kept = file.write_all_at(line.as_bytes(), 0).and_then(|()| file.set_len(line.len() as u64));
             kept.unwrap_or_else(|error| tracing::debug!("cannot keep the name of this client: {error}"));
@@ -124,8 +124,8 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
     last.filter(|_| is_whole).map(|last| (name.to_owned(), last))
 }
 
-/// Returns the version of the key-value store from the first node that responds. A stale version is safe: at worst, the cluster rejects a
-/// client name with that version as too old.
+/// Returns the version of the key-value store, as reported by the first node that responds. A stale version is safe. At worst, the cluster
+/// rejects a client name that contains the stale version, because the name seems too old.
 async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {

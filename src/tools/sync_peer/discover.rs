@@ -21,7 +21,7 @@ const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);
 /// IPv6 multicast group with link-local scope (RFC 4291, §2.7).
 const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0x6e62, 0x7331);
 const PORT: u16 = 27182;
-/// Range of the interval between announcements. It starts short so that peers connect quickly, and then doubles.
+/// Minimum and maximum interval between announcements. The interval starts short, so that peers connect quickly, and then doubles.
 const ANNOUNCE_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
 
 pub(super) struct Group {
@@ -134,7 +134,7 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
     }
 }
 
-/// Returns the warning that another directory on the network has this device's id. A peer cannot stay connected to both of them.
+/// Returns a warning that a directory at `other_addr` has this device's id. A peer cannot stay connected to two devices with one id.
 fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
     let dir = connections.home().root.display();
     format!(
@@ -151,7 +151,7 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 
 fn beacon(connections: &Connections) -> Beacon {
     let trusted = connections.home().trusted().unwrap_or_default();
-    // Address the announcement to this device's own id too. A copy of this directory has the same id, and can thus detect the duplicate.
+    // Include this device's own id among the recipients. A copy of this directory has the same id, so the copy can detect the duplicate.
     let ids = trusted.into_keys().chain([connections.home().id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
     Beacon::new(&connections.home().key, &keys)
@@ -167,6 +167,6 @@ fn interfaces() -> Vec<Ipv4Addr> {
 }
 
 fn nonce() -> u64 {
-    // Falling back to 0 is safe. With a repeated nonce, an observer learns only that two packets come from the same device.
+    // If there is no random number, 0 is a safe nonce. A repeated nonce reveals only that two packets come from the same device.
     getrandom::u64().unwrap_or_default()
 }

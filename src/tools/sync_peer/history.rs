@@ -42,8 +42,8 @@ fn read_error(dir: &Path) -> impl Fn(io::Error) -> Failure {
     move |error| path_error("read", dir, &error)
 }
 
-/// Returns a reader for the contents of `entries`, after trying to fetch missing contents from peers. Also returns the error message to
-/// show for a file that is still missing.
+/// Tries to fetch from peers the file contents of `entries` that are not stored locally. Returns a reader for the contents, and the error
+/// message to show for any file whose content is still missing.
 async fn open_contents<'a>(
     home: &Home,
     disk: &'a Disk,
@@ -119,8 +119,8 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
 }
 
-/// Returns the id of the event as of which `ls` shows the files of the peer `device`: the last change that this peer made. Returns `None`
-/// if the peer is in sync, because its files are then the current ones.
+/// Returns the id of the last change that the peer `device` made. `ls` shows that peer's files as they were after this change. Returns
+/// `None` if the peer is in sync, because the peer then has the current files.
 pub(super) async fn last_event_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
     let home = Home::open(dir)?;
     if let Some(Ok(now)) = send_request(&home, &Request::Status).await?
@@ -230,7 +230,7 @@ fn text_of(bytes: Option<Vec<u8>>) -> Option<String> {
     bytes.and_then(|bytes| String::from_utf8(bytes).ok()).filter(|text| !text.contains('\0'))
 }
 
-/// Writes the files as they were at `at` (a time or an event id) into the directory `out`. Without `at`, writes the latest versions.
+/// Writes the files into the directory `out`. `at` selects an earlier state by time or event id. The default is the latest state.
 pub(super) async fn checkout(dir: &Path, at: Option<&str>, out: &Path, output: &Output) -> Result<(), Failure> {
     let history = read_log(dir, false)?;
     let tree = tree_at(&history, at)?;
@@ -319,7 +319,7 @@ fn versions(history: &History, path: &RelPath) -> Vec<Event> {
     };
     let (mut versions, mut seen) = (Vec::new(), BTreeSet::new());
     let heads = history.tree().heads(path);
-    // No event names the path of a conflict copy. For such a copy, start at an event of the original file.
+    // A conflict copy has no events under its own path. If `path` is such a copy, start at an event of the original file.
     let mut next = latest(&heads, path).or_else(|| heads.first().and_then(|id| history.get(id)));
     while let Some(event) = next.take().filter(|event| seen.insert(event.id)) {
         next = latest(&event.change.replaces, &event.change.path);

@@ -17,7 +17,7 @@ use crate::merge::{ContentId, DeviceId, EventId, History, Moment, RelPath, WallT
 use crate::sync::{Engine, Keep, Notice};
 use crate::wire::hex;
 
-/// A request on the control socket. Both processes must be the same version of netbelt.
+/// A request that a command sends to the running `sync-peer` over the control socket. Both must be the same version of netbelt.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Request {
@@ -28,8 +28,8 @@ pub(super) enum Request {
     Watch {
         after: u64,
     },
-    /// Waits until `peers` are in sync. An empty list means all connected peers. With `yes_delete`, the user confirms in advance that up to
-    /// that many files may be deleted.
+    /// Waits until the listed `peers` are in sync, or all connected peers if the list is empty. `yes_delete` is the maximum number of file
+    /// deletions that the user confirms in advance.
     Wait {
         peers: Vec<String>,
         yes_delete: Option<usize>,
@@ -91,8 +91,8 @@ enum RequestState {
     Done(Response),
 }
 
-/// Allows up to `files` files to be deleted. The allowance goes first to deletions that await confirmation, then to those that the next
-/// scan finds.
+/// Confirms the deletion of up to `files` files. Deletions that already await confirmation count first. The rest of the number applies to
+/// deletions that the next scan finds.
 fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
     let held = engine.doubtful_deletes().unwrap_or_default();
     engine.allow_held(files);
@@ -165,8 +165,8 @@ impl PendingRequest {
         }
         let versions = match &self.state {
             RequestState::ToRestore { path, at } => {
-                // Without `--at`, undo the last change of the path. Usually the event log has that change. But it records neither the
-                // corruption of a file nor a deletion that awaits confirmation, so look for these two first.
+                // Without `--at`, undo the last change of the path. Two kinds of change are not in the event log: the corruption of a file,
+                // and a deletion that awaits confirmation. Check for these first, and then fall back to the log.
                 let unlogged = match path_of(path) {
                     Ok(path) if at.is_none() => match engine.find_damage(&path)? {
                         Some(entry) => vec![(path, entry)],
@@ -252,7 +252,7 @@ impl PendingRequest {
 /// Builds the response to a `Watch` request, which `top` displays.
 fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNotices, after: u64) -> Value {
     let mut downloads: Vec<_> = engine.coming().collect();
-    // Sort downloads that are in progress before those that have not started.
+    // List the downloads that are in progress first, and then those that have not started.
     downloads.sort_by_key(|(path, left, size)| (left == size, *path));
     let downloads = downloads.into_iter().take(MAX_LISTED);
     let downloads =

@@ -52,7 +52,7 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
             label,
         }
     };
-    // Each change gets two columns: one for the arrival of the versions that it replaces, and one for the change itself.
+    // Each change takes two columns: first the device receives the versions that it will replace, and then it makes the change.
     let mut all = Vec::<(u64, What)>::new();
     for node in lanes.values() {
         all.push((1, What::Started { node: *node, records: 0 }));

@@ -25,8 +25,8 @@ use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 use crate::net::receiver::{Details, Receiver};
 use crate::tools::{at, counted};
 
-/// Delays before each copy of the final `--stamp` datagram, which reports how many datagrams were sent. The delays add up to a third of a
-/// second, so that a full queue can drain before the last copy.
+/// With `--stamp`, a final datagram reports how many datagrams were sent. It is sent once after each of these delays. The delays add up to
+/// a third of a second, so that a full queue can drain before the last copy.
 const UDP_END_PAUSES: [Duration; 6] = [
     Duration::ZERO,
     Duration::from_millis(10),
@@ -47,7 +47,7 @@ pub(super) struct SendLoop<'a> {
     /// An error from stdin. It is reported after all earlier lines have been sent.
     input_error: Option<Failure>,
     pace: Option<Pace>,
-    /// Creates the header with sequence number and send time for each datagram. `None` without `--stamp`.
+    /// With `--stamp`, the generator of each datagram's header, which holds a sequence number and the send time.
     run: Option<Run>,
     receiver: Receiver,
     inbox: Inbox,
@@ -180,7 +180,7 @@ impl<'a> SendLoop<'a> {
 
     /// Checks the socket for errors, and waits for replies if `--wait-reply` is given.
     async fn wait(&mut self, signals: &mut Signals) -> Result<(), Failure> {
-        // A local or nearby receiver whose port is closed has already returned an ICMP error by now.
+        // Check for an ICMP error. If the receiver is local or nearby and its port is closed, that error has already arrived.
         self.sender.check().map_err(|error| self.socket_failure(&error))?;
         let (Some(reply_timeout), Some(last)) = (self.args.wait_reply, self.last_sent_at) else { return Ok(()) };
         let mut end = pin!(at(last.checked_add(reply_timeout)));
@@ -199,7 +199,7 @@ impl<'a> SendLoop<'a> {
             Err(Failure::new(Kind::Deadline, message))
         };
         match self.inbox.replies {
-            // The datagram may still wait for ARP or neighbour discovery. The kernel reports a failure only after several seconds.
+            // The datagram may be queued until ARP or neighbour discovery ends. The kernel takes seconds to report their failure.
             0 if is_unsent(self.sender.socket()) == Some(true) => {
                 let to = self.to;
                 Err(Failure::new(

@@ -37,7 +37,7 @@ pub(super) struct Control {
 pub(super) type Printed = (Printer, Result<(), Failure>);
 
 impl Control {
-    /// Handles signals until all job output is printed. Returns `None` if the jobs were cancelled and their output was not printed in time.
+    /// Handles signals until all job output is printed. Returns `None` if the jobs are cancelled and printing then exceeds its deadline.
     pub(super) async fn run_until(
         &mut self,
         mut finished: oneshot::Receiver<Printed>,
@@ -100,8 +100,8 @@ impl Control {
     }
 }
 
-/// Returns a handle to stdout if stdout is a pipe. The handle only detects that the reader has exited, so that the jobs can be cancelled.
-/// It is never written to, so stdout can stay in blocking mode.
+/// Returns a handle to stdout if stdout is a pipe. The pool uses the handle only to cancel the jobs when the pipe's reader exits. Nothing
+/// is written through the handle, so stdout can stay in blocking mode.
 fn watch_stdout() -> Option<pipe::Sender> {
     let stdout = File::from(io::stdout().as_fd().try_clone_to_owned().ok()?);
     let is_pipe = stdout.metadata().is_ok_and(|metadata| metadata.file_type().is_fifo());

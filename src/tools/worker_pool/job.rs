@@ -49,7 +49,7 @@ pub(super) struct Work {
     pub(super) functions: Functions,
     /// The machines that run the jobs, with `-S`.
     pub(super) hosts: Option<Arc<Hosts>>,
-    /// Thread that writes messages to stderr. Used with remote hosts (`-S`), because a blocked stderr must not delay heartbeats to them.
+    /// Thread that writes messages to stderr, so that a blocked stderr cannot delay heartbeats. Used only with remote hosts (`-S`).
     pub(super) notices: Option<Events>,
     pub(super) limits: Limits,
     pub(super) retries: u32,
@@ -80,8 +80,8 @@ pub(super) struct Work {
     pub(super) has_winner: AtomicBool,
     /// True if the pool stopped because all hosts were down.
     pub(super) has_no_hosts: AtomicBool,
-    /// True if Ctrl-C killed a job that uses the terminal. The pool then stops without waiting for its own SIGINT, because it might start
-    /// another job before it handles that signal.
+    /// True if Ctrl-C killed a job that uses the terminal. The pool receives the same SIGINT, but might start another job before it handles
+    /// the signal. So the pool stops as soon as it sees the killed job.
     pub(super) is_interrupted: AtomicBool,
     /// True if the reader of stdout has closed the pipe.
     pub(super) is_stdout_closed: AtomicBool,
@@ -103,9 +103,9 @@ pub(super) enum OutputMode {
 /// State for spawning local commands, and for retrying when the system is out of processes or files.
 #[derive(Debug, Default)]
 pub(super) struct SpawnState {
-    /// Number of spawn attempts so far. Gives each command a unique marker in its environment.
+    /// Number of spawn attempts so far. This counter makes the marker in each command's environment unique.
     commands: AtomicU64,
-    /// Token that is cancelled to signal that the first command has started.
+    /// Signals that the first command has started. Cancelling this token is the signal, and stops nothing.
     pub(super) one_started: CancellationToken,
     /// Lets only one job at a time retry its start while the system is out of processes or files.
     retry_lock: Mutex<()>,
@@ -228,7 +228,7 @@ impl Work {
         }
     }
 
-    /// Runs `command` once, and records the host in `finished`. Returns `None` if the command was not started.
+    /// Runs `command` once, and records in `finished` which host ran it. Returns `None` if the command was not started.
     async fn attempt(
         &self,
         command: &[OsString],

@@ -12,7 +12,7 @@ use crate::pool::family::Process;
 use crate::pool::files;
 use crate::pool::groups::Groups;
 
-/// Listens for SIGHUP and SIGQUIT (`Ctrl-\`), which terminate all jobs immediately.
+/// Listens for SIGHUP and SIGQUIT (`Ctrl-\`). On either signal, the pool terminates all jobs immediately.
 pub(super) struct UrgentSignals {
     hangup: Option<tokio::signal::unix::Signal>,
     quit: tokio::signal::unix::Signal,
@@ -76,8 +76,8 @@ impl PauseSignals {
     /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
     pub(super) async fn suspend(&mut self, jobs: &Groups) {
         let Some((stop, resume)) = &mut self.signals else { return };
-        // Read the process group and session ids from `/proc`, not through system calls. Inside a container, these calls return 0 if the
-        // group or session is outside the container, and rustix cannot handle an id of 0.
+        // Read the ids of the process group and the session from `/proc`. The system calls for these ids return 0 if this process runs in a
+        // container and its group or session is outside. rustix cannot handle an id of 0.
         if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
             return; // ignore Ctrl-Z as the kernel would, because no shell could resume an orphaned process group
         }

@@ -27,7 +27,7 @@ fn worker_count_is_reloaded_when_its_file_changes() {
     let (jobs, summary) = jobs_and_summary(&run_pool_in(dir.path(), seq(40), &arguments).expect(0));
     assert_eq!(summary["ok"], 40);
     assert!(jobs.iter().all(|job| job["worker"].as_u64() <= Some(2)), "{jobs:?}");
-    // The later jobs must run one at a time. Skip the first five, which may have been assigned before the number of workers fell to 1.
+    // After the worker count falls to 1, jobs must run one at a time. Skip the first five jobs, which may have been assigned earlier.
     assert!(
         jobs[5..].iter().all(|job| job["worker"] == 1 && job["stdout"].as_str().unwrap().trim() == "1"),
         "{jobs:?}"

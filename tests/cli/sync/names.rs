@@ -129,7 +129,7 @@ fn file_with_reserved_name_does_not_block_other_files() {
     first.process.out.line_with("a path in it cannot be synchronised");
     let there = || texts(&tree(&folder.dir(1)));
     eventually("the others", || if there().len() == 2 { Ok(()) } else { Err(format!("{:?}", there())) });
-    // The invalid name `.SYNC` makes `sync-peer` check the root directory again. It must not publish the root's changed permissions.
+    // Change the permissions of the root directory. `sync-peer` rechecks the root because of `.SYNC`, but must not publish this change.
     fs::set_permissions(&a, std::os::unix::fs::PermissionsExt::from_mode(0o700)).unwrap();
     save(&a, &[("c", "5")]);
     eventually("what comes later", || if there().len() == 3 { Ok(()) } else { Err(format!("{:?}", there())) });

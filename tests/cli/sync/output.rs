@@ -256,7 +256,7 @@ fn wait_command_fails_if_no_peer_is_connected() {
     result.expect(3).expect_stderr(&["no peer is connected to"]);
 }
 
-/// Both peers must log a warning with the command that corrects the folder name, and that command must work.
+/// Each peer must log a warning that shows how to correct the folder name. Running the command in that warning must fix the mismatch.
 #[test]
 fn peers_warn_if_their_folder_names_differ() {
     let folder = Folder::of(2);

@@ -160,7 +160,7 @@ impl FolderWithHistory {
         let peers = folder.start_two();
         folder.agree("both have it", |tree| tree.len() == 3);
         let past = Self { folder, _peers: peers };
-        // When the user overwrites a file, that peer cannot save the old version. Only the other peer does, when it applies the change.
+        // A peer cannot save the old version of a file that its own user overwrites. The other peer saves it before applying the change.
         past.change(0, || fs::write(a.join("list"), "one\ntwo\nthree\nfour\n").unwrap());
         past.change(1, || fs::write(b.join("list"), "zero\none\n2\nthree\nfour\n").unwrap());
         past.change(0, || fs::remove_dir_all(a.join("d")).unwrap());

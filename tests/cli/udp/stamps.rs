@@ -30,10 +30,10 @@ fn stamp(run: u64, number: u64, since: Duration) -> Vec<u8> {
     bytes
 }
 
-/// Starts a relay that forwards the datagrams of one `udp-send --stamp` process to `to`. Returns the relay's address and thread.
+/// Starts a relay between one `udp-send --stamp` process and the address `to`. Returns the relay's address and thread.
 ///
-/// For each received sequence number, `select` returns the numbers of the datagrams to forward. The sender's final datagram, which holds
-/// the total count, is sent several times; the relay forwards `ends` copies.
+/// The relay calls `select` with each sequence number that it receives, and forwards the datagrams whose numbers `select` returns. The
+/// sender repeats its final datagram, which holds the total count. `ends` is the number of these copies to forward.
 fn relay(
     to: SocketAddr,
     ends: usize,
@@ -109,7 +109,7 @@ fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Valu
         command.arg(server.addr.to_string()).args(arguments);
         run(net.on(1, &command)).expect(0);
     };
-    send(&["hello"]); // resolves the link-layer addresses before the queue can drop packets
+    send(&["hello"]); // This first datagram resolves the link-layer addresses, before `tc` installs a queue that drops packets.
     let mut tc = Command::new("tc");
     tc.args(["qdisc", "replace", "dev", "eth0", "root"]).args(queue.split(' '));
     let made = net.on(1, &tc).output().unwrap();

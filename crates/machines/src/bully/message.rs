@@ -19,17 +19,17 @@ pub struct Message {
 /// Each `sent` field is a time on the clock of the candidate or leader. Responses return it unchanged, and no other node interprets it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum Body {
-    /// Asks if a higher-ranked node is alive. In quorum mode, this message goes to all peers and also serves as a pre-vote. A lower-ranked
-    /// leader takes it as a request to step down.
+    /// Asks whether a higher-ranked node is alive. In quorum mode, this message goes to all peers and also requests a pre-vote. If the
+    /// receiver is the leader and ranks below the sender, the message also requests it to step down.
     Election,
     /// Response to `Election` from a higher-ranked node, which continues the election itself.
     Answer,
-    /// A pre-vote grant: the sender responds to `Election` with its non-binding consent. A higher-ranked node sends this if it cannot be a
-    /// candidate at the moment. In quorum mode, every node that would vote for the candidate sends it.
+    /// Grants a pre-vote, which is a non-binding consent, in response to `Election`. A higher-ranked node sends this message if it cannot
+    /// be a candidate itself at the moment. In quorum mode, so does every node that would vote for the candidate.
     Willing,
     /// Vote request for the term of the message (quorum mode only).
     Claim { sent: Time },
-    /// Vote: the sender votes for the receiver (quorum mode only). For one timeout after the request, the sender votes for no other node.
+    /// A vote for the receiver (quorum mode only). After the vote request, the sender votes for no other node until one timeout has passed.
     Promise {
         /// Send time of the vote request.
         sent: Time,
@@ -40,8 +40,8 @@ pub enum Body {
         /// Reason why the leader started its election.
         reason: Reason,
     },
-    /// Acknowledges the leader's heartbeat (quorum mode only). The sender votes for no other node for one timeout after it received the
-    /// heartbeat.
+    /// Acknowledges the leader's heartbeat (quorum mode only). After receiving the heartbeat, the sender votes for no other node until one
+    /// timeout has passed.
     Following {
         /// Send time of the acknowledged heartbeat.
         sent: Time,
@@ -88,8 +88,8 @@ impl Reason {
         Self::CommandLost,
     ];
 
-    /// Returns the name of this reason in printed events. `rule` decides whether the highest or the lowest id wins, and so selects between
-    /// names such as `higher-id-started` and `lower-id-started`.
+    /// Returns the name of this reason in printed events. Some names depend on `rule`, which specifies whether the highest or the lowest id
+    /// wins. For example, `higher-id-started` becomes `lower-id-started` if the lowest id wins.
     pub const fn name(self, rule: Rule) -> &'static str {
         match (self, rule) {
             (Self::Start, _) => "start",
@@ -117,7 +117,8 @@ pub struct Promise {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Command {
-    /// Makes the leader step down and start no election for at least one timeout. Has no effect on a node that is not the leader.
+    /// Makes the leader step down. The former leader then waits at least one timeout before it starts an election. A node that is not the
+    /// leader ignores this command.
     Resign,
     /// Reports that the leader's child process was stopped or failed to start. The leader steps down.
     Lose {

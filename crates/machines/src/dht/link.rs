@@ -23,7 +23,7 @@ pub enum Link {
 }
 
 impl Link {
-    /// Parses a magnet link, or a key in z-base-32 with an optional `pk:` and `/NAME`. Returns `None` for any other text.
+    /// Parses a magnet link or a z-base-32 key. A key may have the prefix `pk:` and the suffix `/NAME`. Returns `None` for other text.
     pub fn parse(text: &str) -> Option<Self> {
         let Some(query) = strip_prefix(text, "magnet:?") else {
             let text = strip_prefix(text, "pk:").unwrap_or(text);

@@ -1,8 +1,8 @@
 //! Keeps each item on the nodes that are closest to it while nodes join and leave (Kademlia §2.5).
 //!
 //! After a change of the routing table, this node scans all its items. If another node has become one of the closest to an item, this node
-//! offers it the item. To do so, it sends a `get` query, and then a `put` if the other node lacks the item. The `put` contains the
-//! remaining lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
+//! copies the item there. It first sends a `get` query. If the other node lacks the item, a `put` follows. The `put` contains the remaining
+//! lifetime of the item, because otherwise an item would never expire in a network that keeps changing.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -17,8 +17,8 @@ use super::table::{Change, K, Table};
 use crate::mutant;
 use crate::protocol::Time;
 
-/// Maximum number of pending scans. Each routing table change starts a scan for stored items that other nodes need. Above this limit, the
-/// node skips the scan and relies on the other nodes that store the same items.
+/// Each routing table change starts a scan for stored items that other nodes need. If this many scans are already pending, the node starts
+/// no new scan. It then relies on the other nodes that store the same items.
 const MAX_PASSES: usize = 1024;
 /// Maximum number of items that are being copied to other nodes at once.
 const MAX_OFFERS: usize = 32;
@@ -33,14 +33,14 @@ const PAUSE: Duration = Duration::from_millis(10);
 pub(super) struct Handovers {
     /// The unfinished scans of the stored items. Each has the routing table change that started it, and the id of the last item examined.
     passes: VecDeque<(Change, Option<Id>)>,
-    /// Item transfers in progress, keyed by recipient and item id. The value is the recipient's write token, once it has arrived.
+    /// Item transfers in progress, keyed by recipient and item id. The value is the recipient's write token, or `None` until it arrives.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
     /// Time when the paused scans of the stored items continue.
     pub(super) resume_at: Option<Time>,
 }
 
 impl Handovers {
-    /// Returns true if the transfer of item `target` to node `to` is waiting for the response to a `put` (if `is_put`) or else to a `get`.
+    /// Returns true if an item transfer is waiting for a response. `is_put` selects the kind of response: true for `put`, false for `get`.
     pub(super) fn waits_for(&self, to: Endpoint, target: Id, is_put: bool) -> bool {
         self.offers.get(&(to, target)).is_some_and(|token| token.is_some() == is_put)
     }
@@ -95,7 +95,7 @@ impl Handovers {
         offers
     }
 
-    /// Returns the next query of the transfer of item `target` to node `to`, or `None` if the transfer has ended or the item has expired.
+    /// Returns the next query to send in the transfer of item `target`. Returns `None` if the transfer has ended or the item has expired.
     pub(super) fn method(&self, now: Time, items: &Items, to: Endpoint, target: Id) -> Option<Method> {
         let stored = items.stored(target)?;
         let seconds = u32::try_from(stored.expires.since(now).as_secs()).ok().filter(|seconds| *seconds > 0)?;
@@ -109,7 +109,7 @@ impl Handovers {
     }
 }
 
-/// Returns the nodes in `closest` that may need a copy of item `target` after this change of the routing table.
+/// Returns the nodes that may need a copy of item `target` after a routing table change. `closest` lists the nodes nearest to the item.
 fn recipients(change: Change, target: Id, own: Id, mut closest: Vec<Contact>) -> Vec<Contact> {
     if closest.len() == K && closest.last().is_some_and(|last| own.distance(target) < last.id.distance(target)) {
         closest.pop(); // this node is one of the closest

@@ -23,7 +23,7 @@ pub struct Message {
 impl Message {
     /// The `v` field (program and version) that netbelt sends.
     pub(super) const CLIENT: [u8; 4] = *b"nb\0\x01";
-    /// The `v` field that earlier releases of netbelt send. It was replaced because the letters `NB` are assigned to Net::BitTorrent.
+    /// The `v` field that earlier releases of netbelt send. netbelt gave up the letters `NB`, because they belong to Net::BitTorrent.
     pub(super) const OLD_CLIENT: [u8; 4] = *b"NB\0\x01";
     /// The size that a datagram should not exceed (BEP 32). Only a message with a large item may exceed it.
     pub(super) const MAX_BYTES: usize = 1024;
@@ -90,7 +90,7 @@ pub struct Query {
     pub id: Id,
     /// True if the sender responds to no queries and must not be added to routing tables (`ro`, BEP 43).
     pub read_only: bool,
-    /// The address families for which the sender requests nodes (`want`, BEP 32). If empty, the family of the sender's address applies.
+    /// The address families of the nodes that the sender requests (`want`, BEP 32). The default is the family of the sender's address.
     pub want: Want,
     pub method: Method,
 }
@@ -134,8 +134,8 @@ pub enum Method {
         /// The write token from the response to `get_peers`.
         token: Bytes,
     },
-    /// An `announce_peer` that sets `implied_port` and also gives the source port explicitly. Some implementations ignore `implied_port` or
-    /// reject port 0. The decoder returns this query as [`Method::AnnouncePeer`] without a port.
+    /// An `announce_peer` that sets `implied_port`. It also states the source port, because some implementations ignore `implied_port` or
+    /// reject port 0. The decoder turns this query into a [`Method::AnnouncePeer`] without a port.
     AnnounceSourcePort {
         info_hash: Id,
         /// The port from which the query is sent.
@@ -156,7 +156,7 @@ pub enum Method {
         /// Compare-and-swap: if set, the item only replaces a version with this sequence number.
         cas: Option<i64>,
     },
-    /// A `put` that passes a stored item on to another node. The argument `ttl` is a netbelt extension, which other programs ignore.
+    /// A `put` that copies a stored item to another node. It has the extra argument `ttl`, which only netbelt nodes evaluate.
     HandOver {
         /// The write token from the response to `get`.
         token: Bytes,
@@ -212,7 +212,7 @@ pub struct Reply {
     pub peers: Vec<Endpoint>,
     /// The received item, not yet verified. A mutable item lacks its salt, because the querying node already knows the salt.
     pub item: Option<Item>,
-    /// Sequence number of the stored item. Sent without the item if the item is not newer than the `seq` of the query.
+    /// Sequence number of the stored item. If the item is not newer than the query's `seq`, the response has this number but no item.
     pub seq: Option<i64>,
 }
 

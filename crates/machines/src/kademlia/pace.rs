@@ -1,7 +1,7 @@
 //! Limits how fast this node sends queries to one address.
 //!
-//! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. Any node might run libtorrent, so each
-//! query first counts against a rate limit that libtorrent accepts. If the response comes from netbelt, the cost of the query is refunded.
+//! libtorrent bans an address that sends 50 datagrams within ten seconds, even on a private network. Any node might run libtorrent, so this
+//! node stays below that rate by default. If a response shows that the other node runs netbelt, the limit is relaxed.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -13,9 +13,10 @@ use crate::protocol::Time;
 
 /// Average interval between two queries to one address, which allows four queries per second.
 const CHARGE: Duration = Duration::from_millis(250);
-/// Average interval between queries to a netbelt node at a public address. Such a node limits its responses (`Budget`), so this is not 0.
+/// Average interval between queries to a netbelt node at a public address. It is not 0, because that node limits its response rate
+/// (`Budget`).
 const PUBLIC_CHARGE: Duration = Duration::from_millis(32);
-/// A query may be sent this much earlier than the average rate permits. This value allows a burst of four queries.
+/// How far queries may run ahead of the average rate. This value allows a burst of four queries.
 const CREDIT: Duration = Duration::from_millis(750);
 
 #[derive(Debug, Default)]
@@ -29,7 +30,7 @@ struct Account {
     paid_at: Duration,
     /// Queries that the rate limit delays.
     queue: VecDeque<Transaction>,
-    /// For a private address, the port from which a netbelt node last responded. Queries to this port are not rate-limited.
+    /// The port from which a netbelt node last responded. Queries to this port are not rate-limited. Set only for private addresses.
     exempt_port: Option<u16>,
 }
 
@@ -93,7 +94,7 @@ impl Pace {
 mod tests {
     use super::*;
 
-    /// Returns how many queries may be sent within ten seconds, if each response arrives within a millisecond.
+    /// Returns how many queries the rate limit allows in ten seconds. Assumes that each response arrives within a millisecond.
     fn queries_in_ten_seconds(to: Endpoint, is_netbelt: bool) -> usize {
         let mut pace = Pace::default();
         let is_sent = |ms: &u64| {

@@ -127,7 +127,7 @@ impl Kademlia {
         self.deadlines.set(now, now + self.query_timeout(&pending), out);
     }
 
-    /// Returns the next deadline of a query. A sent query times out at this time, and a query that has already timed out is dropped.
+    /// Returns a query's next deadline: first the time when the query times out, and after that the time when it is dropped.
     fn query_deadline(&self, pending: &PendingQuery) -> Option<Time> {
         match pending.state {
             State::Queued => None,
@@ -199,8 +199,8 @@ impl Kademlia {
         }
     }
 
-    /// Handles a query's timeout by recording a failure for the queried node in the routing table. If the query was a `get` or `put`, pings
-    /// the node instead, because some live nodes ignore these queries.
+    /// Handles the timeout of a query. Normally records in the routing table that the queried node failed. But some live nodes ignore `get`
+    /// and `put`, so after these queries the node is only pinged.
     fn suspect(&mut self, now: Time, pending: &PendingQuery, out: &mut Effects<Self>) {
         let Some((id, network)) = pending.id.zip(self.networks.get_mut(&pending.to.family())) else { return };
         let contact = Contact { id, at: pending.to };
@@ -267,7 +267,7 @@ impl Kademlia {
         self.send_queued(now, from.source(), out);
         self.hand_over(now, out);
         if self.round_trips.timeout(None) < old_timeout / 2 {
-            self.rearm(now, out); // the round-trip estimate has dropped, so pending queries time out sooner
+            self.rearm(now, out); // Reset the timer, because the lower round-trip estimate makes pending queries time out sooner.
         }
     }
 }

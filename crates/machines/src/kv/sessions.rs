@@ -5,10 +5,10 @@
 //! entries, so all nodes evict the same clients. The names of evicted clients are [recorded](super::forgotten), and their requests are
 //! rejected.
 //!
-//! Older versions of netbelt do not record the names of evicted clients, so they would apply such a client's retry a second time. Old and
-//! new nodes must stay consistent. A cluster therefore records names only after it has applied an
+//! Older versions of netbelt do not record the names of evicted clients, so they would apply such a client's retry a second time. If new
+//! nodes rejected that retry, old and new nodes would diverge. A cluster therefore records names only after it has applied an
 //! [`Operation::InitCluster`](super::command::Operation::InitCluster) with `keep_forgotten` set. A node of an older version stops when it
-//! reaches that log entry. Until a cluster is initialised, it accepts fewer than `MAX_CLIENTS` writes, so it evicts no client.
+//! reaches that log entry. No client is evicted before `InitCluster`, because a cluster accepts fewer than `MAX_CLIENTS` writes until then.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use crate::mutant;
 
 /// Number of results remembered per client to detect retries. A client may have this many requests in flight.
 pub(super) const SESSION_WINDOW: usize = 8;
-/// Maximum number of client sessions. Beyond it, the least recently used session is evicted. In the worst case, the sessions take about 4
+/// Maximum number of client sessions. A further client evicts the least recently used session. In the worst case, the sessions take about 4
 /// MiB on every node and in every snapshot.
 pub(super) const MAX_CLIENTS: usize = 10_000;
 
@@ -56,8 +56,8 @@ pub(super) struct AppliedRequest {
     pub(super) outcome: StoredOutcome,
 }
 
-/// The result of a request, stored to answer retries. The key's value is omitted, because it may be large. Failures are stored too, so that
-/// a delayed duplicate of a failed request cannot succeed.
+/// The result of a request, which is stored to answer retries. It omits the value stored under the key, because that value may be large.
+/// Failures are stored too. Otherwise a delayed duplicate of a failed request could succeed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum StoredOutcome {
     Set { version: u64 },
@@ -138,7 +138,7 @@ impl Sessions {
         self.clock += 1;
         let name = match self.clients.get(&id.client) {
             Some(client) => self.by_age.remove(&client.last_used).expect("every client has its place by age"),
-            // Copy the name, because a reference would keep the whole buffer of received requests alive.
+            // Copy the name. It points into the buffer of received requests, and would otherwise keep that whole buffer alive.
             None => Bytes::copy_from_slice(&id.client),
         };
         let client = self.clients.entry(name.clone()).or_default();
@@ -164,7 +164,8 @@ impl Sessions {
         self.forgotten.get_or_insert_default();
     }
 
-    /// Discards the names of evicted clients, and records no more. Used if an older netbelt, which records none, initialised the cluster.
+    /// Discards the names of evicted clients, and stops recording them. Used if the cluster was initialised by an older netbelt, which does
+    /// not record them.
     pub fn forget_names(&mut self) {
         self.forgotten = None;
     }
@@ -178,7 +179,7 @@ impl Sessions {
         self.forgotten.is_some()
     }
 
-    /// Returns the number of evicted client names that are stored as hashes.
+    /// Returns how many names of evicted clients are recorded. Each name is stored as a hash.
     pub fn forgotten_names(&self) -> usize {
         self.forgotten.as_ref().map_or(0, Forgotten::len)
     }

@@ -16,8 +16,8 @@ impl Raft {
         self.log.configuration()
     }
 
-    /// Returns true if this node may start an election. A voter may. So may a removed voter until its removal is committed, because it may
-    /// be the only node whose log is long enough to win. The removed voter's own vote does not count (thesis §4.2.2).
+    /// Returns true if this node may start an election: it is a voter, or a former voter whose removal is not committed yet. Such a former
+    /// voter may be the only node whose log is long enough to win. Its own vote does not count (thesis §4.2.2).
     pub(super) fn may_campaign(&self) -> bool {
         let id = self.config.id;
         let is_open = self.log.configuration_position().index > self.commit_index;

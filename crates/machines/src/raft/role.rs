@@ -33,7 +33,7 @@ pub(super) struct Leader {
     pub(super) first_of_term: Index,
     /// Proposals for the next batch, not yet appended to the log.
     pub(super) proposals: Vec<(Ticket, Bytes)>,
-    /// Time since which `proposals` have been held back, because the previous batch of entries is not committed yet.
+    /// The leader delays `proposals` while the previous batch of entries is uncommitted. This is the time when the delay began.
     pub(super) batch_since: Option<Time>,
     pub(super) reads: LeaderReads,
     pub(super) transfer: Option<Transfer>,

@@ -104,8 +104,8 @@ impl Raft {
         }
     }
 
-    /// Frees the oldest applied entries if the log uses more than `memory_bytes`. No snapshot needs to cover these entries, because they
-    /// stay on disk until the next snapshot.
+    /// Frees the oldest applied entries from memory if the log uses more than `memory_bytes`. This is safe even if no snapshot covers these
+    /// entries, because they stay on disk until the next snapshot.
     pub(super) fn trim(&mut self) {
         let excess = self.log.bytes().saturating_sub(self.config.memory_bytes);
         if excess == 0 {
@@ -132,7 +132,7 @@ impl Raft {
         }
     }
 
-    /// A follower that is receiving a snapshot will need the entries after it. Lowers `through`, the last index to compact, to keep them.
+    /// Limits `through`, the last index to compact. A follower that is receiving a snapshot will need all entries after that snapshot.
     fn limit_to_installs(&self, through: Index) -> Index {
         let in_flight =
             self.progress().into_iter().flat_map(BTreeMap::values).filter_map(|progress| match &progress.flow {
@@ -145,7 +145,7 @@ impl Raft {
 
 /// Sending a snapshot to a follower.
 impl Raft {
-    /// Starts to send a snapshot to a follower, because the log no longer has the entries that it needs. Skips an unreachable follower.
+    /// Starts to send a snapshot to a follower that needs entries which the log no longer has. Does nothing if the follower is unreachable.
     pub(super) fn begin_install(&mut self, to: NodeId, out: &mut Effects<Self>) {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&to).filter(|progress| progress.reachable) else { return };
@@ -189,7 +189,7 @@ impl Raft {
         self.record_response(now, from);
         let Some(install) = self.install_of(from) else { return };
         if install.last != Some(last) || install.unanswered.is_none() || next == install.number {
-            return; // The response is stale, or the chunk was lost. A lost chunk is resent after a timeout.
+            return; // Ignore a stale response, and a repeated request for the chunk in flight. A lost chunk is resent after a timeout.
         }
         install.number = if next == install.number + 1 { next } else { 0 };
         install.unanswered = None;
@@ -317,7 +317,7 @@ impl Raft {
     }
 }
 
-/// Returns true if `last`, the last position of a received snapshot, is possible for a leader of `term`.
+/// Returns true if a leader of `term` can have sent a snapshot that ends at position `last`.
 fn is_plausible_snapshot(last: Position, term: Term) -> bool {
     last.term <= term && last.index.0 < MAX_SNAPSHOT_INDEX
 }

@@ -109,7 +109,7 @@ pub struct Recovery {
 struct PendingSnapshot {
     log: Log,
     restorer: Restorer,
-    /// The first error from decoding the chunks. A snapshot with an error is discarded.
+    /// The first error that occurred while this snapshot's chunks were decoded. If it is set, recovery discards the snapshot.
     error: Option<SnapshotError>,
 }
 

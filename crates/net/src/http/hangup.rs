@@ -1,7 +1,7 @@
 //! Detects when the client of an event stream disconnects, and lets the server abort such a connection.
 //!
-//! HTTP clients may half-close a connection and still wait for the response, so hyper ignores end of file while it responds. Without this
-//! module, a disconnected client would count against the limit on streams until the next event is sent.
+//! hyper ignores end of file while it sends a response, because an HTTP client may half-close its connection and keep reading. Without this
+//! module, a disconnected client would count towards the maximum number of event streams until the next event is sent.
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
@@ -38,8 +38,8 @@ impl TimeSpent {
     }
 }
 
-/// The permit for one event stream, attached to the response as an extension. An open connection uses memory, so the permit is released
-/// only when the connection closes.
+/// A permit that counts one event stream towards the maximum number of streams. It is attached to the response as an extension. It is
+/// released only when the connection closes, because an open connection uses memory.
 #[derive(Debug)]
 pub(super) struct StreamSlot {
     abort: CancellationToken,
@@ -48,7 +48,7 @@ pub(super) struct StreamSlot {
 }
 
 impl StreamSlot {
-    /// Cancelling `abort` aborts the connection. The time spent on polling the connection is added to `time_spent`.
+    /// Creates the permit. Cancelling `abort` aborts the stream's connection. `time_spent` sums the time spent polling that connection.
     pub(super) const fn new(abort: CancellationToken, time_spent: TimeSpent, slot: OwnedSemaphorePermit) -> Self {
         Self { abort, time_spent, _slot: slot }
     }
@@ -68,7 +68,7 @@ impl EventStream {
         self.0.get().map(|slot| &**slot)
     }
 
-    /// Runs `connection` to completion. Returns `None` if its event stream is aborted first.
+    /// Runs `connection` to completion. Returns `None` if the connection carries an event stream and the server aborts that stream.
     pub(super) async fn run<T>(&self, mut connection: Pin<&mut impl Future<Output = T>>) -> Option<T> {
         let mut aborted = None;
         std::future::poll_fn(|context| {
@@ -89,8 +89,8 @@ impl EventStream {
     }
 }
 
-/// A TCP stream whose `flush` fails once the client of an event stream has half-closed the connection. hyper sees the failure at once,
-/// because it calls `flush` whenever the socket wakes its task.
+/// A TCP connection that detects when the client of an event stream disconnects. After the client has half-closed the connection, `flush`
+/// fails. hyper notices this at once, because it calls `flush` whenever the socket wakes hyper's task.
 #[derive(Debug)]
 pub(super) struct HangupAware {
     stream: TcpStream,

@@ -1,11 +1,12 @@
 //! Limits the total memory of request bodies and of large responses.
 //!
-//! A small body is not counted, because it fits into the connection's buffer. If no memory is free for a new body, the largest unfinished
-//! upload is aborted (evicted), provided that it is larger than the new body. So stalled uploads never block smaller ones.
+//! A small body is not counted, because it fits into the connection's buffer. If no memory is free for a new body, the server looks for the
+//! largest unfinished upload. If that upload is larger than the new body, it is aborted (evicted). So stalled uploads never block smaller
+//! ones.
 //!
-//! A read is rejected if there is no memory for its response. A write is never rejected for this reason, because it cannot be undone. The
-//! response to a write echoes the request, so it can reuse the memory reserved for the request. If a write's condition fails and no memory
-//! is free, the response omits the key's current value.
+//! A read is rejected if there is no memory for its response. A write has already been applied at that point and cannot be undone, so it
+//! always gets a response. That response echoes the request, so it can reuse the request's memory. The response to a failed conditional
+//! write normally has the key's current value, but omits the value if no memory is free.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -78,8 +79,8 @@ impl Memory {
         Some(attach_reservation(reply, reservation))
     }
 
-    /// Reserves memory for a response that repeats the data of its request. If no memory is free, takes over the request's reservation,
-    /// because such a response is at most a few bytes larger than the request.
+    /// Reserves memory for a response that repeats the data of its request. Such a response is at most a few bytes larger than the request.
+    /// So if no memory is free, the response takes over the request's reservation.
     pub(super) fn reserve_or_reuse(&self, request: Reservation, reply: Reply) -> Reply {
         let reservation = self.reservation_for(&reply).unwrap_or(request);
         attach_reservation(reply, reservation)
@@ -98,7 +99,7 @@ impl Memory {
 /// Memory accounting for the request bodies that are still arriving. All sizes count reserved bytes.
 #[derive(Debug, Default)]
 struct Uploads {
-    /// The tokens that abort each upload, keyed by `(reserved bytes, upload id)`.
+    /// One cancellation token per upload, keyed by `(reserved bytes, upload id)`. Cancelling a token aborts its upload.
     by_size: BTreeMap<(usize, u64), CancellationToken>,
     /// Bytes that aborted uploads have not released yet.
     evicted_bytes: usize,
@@ -108,8 +109,8 @@ struct Uploads {
 }
 
 impl Uploads {
-    /// Aborts the largest upload, so that another upload of `size` bytes can grow by `more` bytes. Does nothing if enough memory is already
-    /// being freed. Returns false if memory is needed but no upload is larger than `size + more`.
+    /// Makes space for an upload of `size` bytes to grow by `more` bytes. Aborts the largest upload, unless enough memory is already being
+    /// freed. Only an upload larger than `size + more` may be aborted. Returns false if one must be aborted but none is that large.
     fn evict_for(&mut self, size: usize, more: usize) -> bool {
         if self.evicted_bytes < self.awaited_bytes + more {
             let largest = self.by_size.last_entry().filter(|largest| largest.key().0 > size + more);
@@ -140,7 +141,7 @@ struct Upload<'a> {
     reservation: Reservation,
     /// Additional bytes that this upload is waiting to reserve.
     awaited_bytes: usize,
-    /// Cancelled when a smaller upload needs this upload's memory. `None` until memory is reserved.
+    /// Token that aborts this upload when a smaller upload needs the memory. `None` until this upload has reserved memory.
     eviction: Option<CancellationToken>,
 }
 

@@ -22,7 +22,7 @@ pub fn may_try_next_address(error: &io::Error) -> bool {
 }
 netbelt_machines::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
 
-/// Calls `bind` on each of `addrs`, and returns the first success or else the last error. `listen` is the address text for error messages.
+/// Tries `bind` on each of `addrs` until one succeeds. If none does, returns the last error, with `listen` as the address in its text.
 pub(super) fn bind_first<S>(
     listen: &str,
     addrs: &[SocketAddr],

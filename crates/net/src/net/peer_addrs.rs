@@ -5,14 +5,14 @@ use std::collections::{BTreeMap, BTreeSet};
 /// Maximum length of a peer's address: a DNS name and a port.
 const MAX_ADDR_BYTES: usize = 260;
 
-/// Peer addresses from the operator and from the peers themselves. They override the addresses in the cluster configuration.
+/// Peer addresses that override those in the cluster configuration. Each was given by the operator or reported by the peer itself.
 #[derive(Clone, Debug)]
 pub struct PeerAddrs<P> {
-    /// Addresses that the operator gave at start-up, which take precedence. An entry is dropped when its peer leaves, because the peer may
-    /// return at another address.
+    /// Addresses that the operator gave at start-up. They override the addresses from all other sources. A peer's entry is dropped when the
+    /// peer leaves the cluster, because the peer may return at another address.
     given: BTreeMap<P, String>,
-    /// Addresses that peers reported when they connected. They are newer than the addresses in the cluster configuration, and also cover
-    /// peers that are not in that configuration yet.
+    /// The address that each peer reported when it connected. Such an address is newer than the one in the cluster configuration. This map
+    /// also includes peers that are not in the configuration yet.
     reported: BTreeMap<P, String>,
     /// Peers that this node temporarily ignores, to demonstrate a partition.
     partitioned: BTreeSet<P>,
@@ -45,7 +45,7 @@ impl<P: Copy + Ord> PeerAddrs<P> {
         self.partitioned.contains(&peer)
     }
 
-    /// Returns the address to dial for each peer. `known` holds the addresses known to the protocol.
+    /// Returns the address to dial for each peer. Starts from the protocol's own addresses (`known`), and applies the overrides.
     pub fn to_dial(&self, known: BTreeMap<P, String>) -> BTreeMap<P, String> {
         let mut addrs = known;
         addrs.extend(self.reported.clone());

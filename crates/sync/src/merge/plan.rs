@@ -16,8 +16,8 @@ use netbelt_machines::mutant;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct OnDisk {
     pub entry: Entry,
-    /// The events that produced this entry. The next local change of the entry replaces these events. For an entry from a peer, they are
-    /// the `heads` of the step that wrote the entry. For a local change, the list holds the event that recorded the change.
+    /// The events that produced this entry. The next local change of the entry supersedes them. If the entry came from a peer, the list is
+    /// copied from the `Step` that wrote the entry. If the entry was changed locally, the list holds the event of that change.
     pub base: Vec<EventId>,
 }
 
@@ -39,10 +39,10 @@ impl Disk for BTreeMap<RelPath, OnDisk> {
     }
 }
 
-/// One operation on a disk. `heads` are the events that produced the new entry; the caller stores them in [`OnDisk::base`] afterwards.
+/// One operation on a disk. The field `heads` lists the events behind the new entry. The caller copies that list to [`OnDisk::base`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// The entry on the disk is already correct. The caller only records that the events in `heads` produced this entry.
+    /// Leaves the disk unchanged, because the entry is already correct. The caller only records which events produced the entry.
     Know { path: RelPath, heads: Vec<EventId> },
     /// Changes only the permissions and the modification time.
     Touch { path: RelPath, entry: Entry, heads: Vec<EventId> },
@@ -123,7 +123,7 @@ fn affected(tree: &Tree, disk: &impl Disk, changed: &BTreeSet<RelPath>) -> BTree
         if tree.at(path).is_some() {
             paths.extend(path.ancestors().take_while(|parent| !parent.is_root() && !is_directory(parent)));
         }
-        // If the parent directory is removed too, the parent's iteration already collects these descendants.
+        // Skip a directory whose parent is removed too, because this loop collects all descendants of that parent.
         let is_parent_removed = || path.parent().is_some_and(|parent| changed.contains(&parent) && is_removed(&parent));
         if is_removed(path) && !is_parent_removed() {
             paths.extend(disk.below(path));
@@ -151,7 +151,7 @@ struct Slot<'a> {
     target: Option<usize>,
     /// True if a planned step has moved the old file away.
     is_emptied: bool,
-    /// True if one of the steps planned so far creates the new entry at this path.
+    /// True if a step that creates the new entry at this path has already been planned.
     is_filled: bool,
 }
 
@@ -177,9 +177,9 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Pairs each new file with an obsolete file of the same content, so that the file can be renamed instead of copied. Prefers obsolete
-    /// files that will be deleted over those that will be overwritten. Pairs files in path order, so that identical files keep their names
-    /// when their directory is renamed.
+    /// Pairs each new file with an obsolete file of the same content, so that a rename can replace a copy. An obsolete file that will be
+    /// deleted is preferred to one that will be overwritten. Files are paired in path order. Thus, if a directory with several identical
+    /// files is renamed, each file keeps its name.
     fn find_moves(&mut self, obsolete: &[usize], files: &[usize]) {
         let mut contents = BTreeMap::<_, VecDeque<_>>::new();
         let (vanishing, replaced): (Vec<usize>, Vec<usize>) =
@@ -197,8 +197,8 @@ impl<D: Disk> Planner<'_, D> {
         }
     }
 
-    /// Plans to move or remove the file at path number `nth`, so that a directory can be created there. The file is moved if another path
-    /// needs its content, has no entry yet, and lies in an existing directory. Otherwise the file is removed.
+    /// Plans to free the path in slot `nth` for a new directory. The file at that path is normally removed. It is moved instead if another
+    /// path needs its content, provided that the other path is vacant and its parent directory exists.
     fn clear(&mut self, nth: usize) {
         let Slot { path, target, .. } = self.slots[nth];
         let Some(was) = self.slots[nth].have() else { return };
@@ -215,9 +215,9 @@ impl<D: Disk> Planner<'_, D> {
         self.steps.push(Step::Remove { path: path.clone(), was: was.clone() });
     }
 
-    /// Plans a chain of renames, such as `a` to `b` and `b` to `c`, that includes path number `nth`. Each file moves away before another
-    /// file takes its path. If the renames form a cycle, one file is overwritten. Its content is then restored from the stored old
-    /// versions.
+    /// Plans the chain of renames that slot `nth` belongs to, such as `a` to `b` and `b` to `c`. Each file moves away before another file
+    /// takes its path. If the renames form a cycle, one file is overwritten before it can move. That file is then recreated at its new path
+    /// from the store of old versions.
     fn fill_chain(&mut self, nth: usize) {
         if self.slots[nth].is_filled {
             return;
@@ -230,8 +230,8 @@ impl<D: Disk> Planner<'_, D> {
         let takers = std::iter::successors(Some(first), |nth| self.slots[*nth].target.filter(|taker| *taker != first));
         for to in takers.collect::<Vec<_>>().into_iter().rev() {
             let instead_of = self.slots[to].have().filter(|_| !self.slots[to].is_emptied);
-            // Rename the source file only if its path is deleted or is refilled by another rename. Otherwise copy it, because the source
-            // path must keep its old file until its new version is written.
+            // A path must keep its old file until its new version is written. So rename the source file only if the source path is to be
+            // deleted, or gets its new file from another rename. Otherwise copy the content.
             let is_free = |from: &Slot<'_>| !from.is_filled && (from.want.is_none() || from.source.is_some());
             match self.slots[to].source.filter(|from| is_free(&self.slots[*from])) {
                 Some(from) => self.rename(from, to, instead_of),
@@ -263,7 +263,7 @@ impl<D: Disk> Planner<'_, D> {
         self.slots[nth].is_filled = true;
     }
 
-    /// Removes an obsolete entry, unless another step renames or overwrites it.
+    /// Plans to remove the obsolete entry in slot `nth`. Does nothing if another step renames or overwrites the entry.
     fn remove(&mut self, nth: usize) {
         let place = &self.slots[nth];
         let was = place.have().expect("it is there");

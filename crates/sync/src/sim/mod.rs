@@ -1,10 +1,10 @@
-//! A deterministic simulator for the sync engine.
+//! A deterministic simulator for the sync engine. It has these modules:
 //!
 //! - [`storm`]: random user actions and faults from a seed, and the properties that must hold afterwards;
 //! - [`net`]: engines that exchange messages in virtual time;
 //! - `users`: the file operations of simulated users;
-//! - [`disk`]: an in-memory disk with fault injection. `state` implements its path lookup and directories. `inodes` implements its files,
-//!   which lose unsynced data in a power failure.
+//! - [`disk`]: an in-memory disk with fault injection; `state`: the disk's directories and path lookup;
+//! - `inodes`: the disk's files, which lose unsynced data in a power failure.
 
 #[cfg(test)]
 pub(crate) mod conformance;

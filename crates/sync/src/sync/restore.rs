@@ -11,14 +11,14 @@ use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
 
-/// The engine checks replaced files for later writes in steps, so that other work can run in between. Each step checks this many files.
+/// Number of replaced files that the engine checks per step for writes after the replacement. Other work runs between the steps.
 const LATE_CHECKS_PER_STEP: usize = 100;
 
 /// The state of a restore in progress.
 pub(super) enum Restore {
     /// The old version is being downloaded.
     Fetching(Entry),
-    /// The restore is recorded as an event for the peers, but the file is not written to the local disk yet.
+    /// The event that publishes the restore has been recorded, but the file is not written to the local disk yet.
     Installing,
     /// The old version is only downloaded into the version store. No file is changed.
     StoreOnly(Entry),
@@ -54,7 +54,7 @@ impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
         if self.is_held_back(&path) {
-            // The user is restoring a file whose deletion is unconfirmed, so cancel the deletion without publishing it.
+            // The file was deleted locally, but the deletion still awaits confirmation. Cancel it, so that the peers never see it.
             self.shared.deletes.held.remove(&path);
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
@@ -69,8 +69,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(())
     }
 
-    /// Checks a file for silent corruption, where the metadata is unchanged but the hash differs. Returns the correct entry if the file is
-    /// corrupt. Corruption is not published as a change.
+    /// Checks a file for silent corruption: its hash has changed although its metadata has not. If the file is corrupt, returns the entry
+    /// that the file should have. Corruption is not published as a change.
     pub fn find_damage(&mut self, path: &RelPath) -> io::Result<Option<Entry>> {
         let Some(known) = self.shared.entry_if_unchanged(path).ok().flatten() else { return Ok(None) };
         let Entry::File { content, size, mode, mtime } = known.on_disk.entry else { return Ok(None) };
@@ -114,8 +114,8 @@ impl<F: FileSystem> Engine<F> {
         self.shared.late.suspects.insert(content);
     }
 
-    /// A program may keep a file open, and write to it after the engine has replaced or deleted it. Publishes each such write like a
-    /// concurrent edit by another device. Returns false if there are no such writes.
+    /// Publishes late writes, which a program makes to an open file after the engine has replaced or deleted that file. Each late write is
+    /// treated like a concurrent edit by another device. Returns false if there are no late writes.
     pub(super) fn publish_late_writes(&mut self) -> io::Result<bool> {
         let mut some = std::mem::take(&mut self.shared.late.suspects);
         if let Some(next) = some.iter().nth(LATE_CHECKS_PER_STEP).copied() {
@@ -148,8 +148,8 @@ impl<F: FileSystem> Engine<F> {
     fn late_change(&self, old: ContentId, manifest: &Manifest, stat: &Stat) -> Option<Change> {
         let history = &self.shared.history;
         let has_old = |entry: &Entry| matches!(entry, Entry::File { content, .. } if *content == old);
-        // The inode normally identifies the event that created the file. If it does not, use the latest event that has the content `old`
-        // and whose path no longer holds that content.
+        // Find the event that created the replaced file. Normally the inode identifies that event. As a fallback, search for events with
+        // the content `old` whose path no longer holds that content, and take the latest.
         let by_content = || {
             let is_replaced =
                 |path: &RelPath| !self.shared.index.get(path).is_some_and(|known| has_old(&known.on_disk.entry));
@@ -220,7 +220,7 @@ impl<F: FileSystem> Engine<F> {
                 Some(why) => Notice::NotRestored { path, why },
             });
         }
-        // If the event log already has the requested version as the current one, no new event is needed. Only write it to the disk.
+        // If the event log already lists the requested version as current, publish no new event. Only write the file to the disk.
         let is_in_tree = |(path, entry): &mut (RelPath, Entry)| {
             self.shared.history.tree().at(path).is_some_and(|node| node.entry == *entry)
         };

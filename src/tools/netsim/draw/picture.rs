@@ -31,9 +31,9 @@ pub(super) struct Picture<'a> {
     pub(super) top: f64,
     /// Position of the next legend entry.
     pub(super) pen: (f64, f64),
-    /// True if arrows are labelled with the indices of their log entries. False if the picture would have too many such labels.
+    /// Whether to label arrows with the indices of their log entries. These labels are left out if there would be too many.
     pub(super) label_entries: bool,
-    /// True if votes are labelled "yes" or "no". False if the picture would have too many such labels.
+    /// Whether to label votes with "yes" or "no". These labels are left out if there would be too many.
     pub(super) label_answers: bool,
     /// The arrow labels that are already placed, as (x, y, half width).
     pub(super) labels: Vec<(f64, f64, f64)>,
@@ -45,7 +45,7 @@ impl<'a> Picture<'a> {
         let inner = match window.axis {
             Axis::Time => most,
             Axis::Steps => {
-                // Script lines are drawn as labels that extend to the right. Limit the width so that each label stays inside the picture.
+                // Each script line is drawn as a label that extends to the right. Narrow the diagram until every label fits the picture.
                 let room = |(at, _, text): &(f64, usize, String)| {
                     let part = (at - window.from) / (window.to - window.from);
                     (MAX_WIDTH - LEFT - width_beside_step(text)) / part.max(f64::MIN_POSITIVE)

@@ -24,7 +24,7 @@ pub(crate) struct Link(mpsc::Sender<Submission>);
 /// Exchanges jobs and results with one ssh process. When this value is dropped, the running jobs are reported as lost.
 #[derive(Debug)]
 pub(super) struct Carrier {
-    /// Jobs that wait to be sent. This field must be dropped before `running`, so that the queue is closed before lost jobs are retried.
+    /// Jobs that wait to be sent. Keep this field above `running`: the queue must close before dropping `running` triggers retries.
     queue: mpsc::Receiver<Submission>,
     running: RefCell<HashMap<u64, mpsc::Sender<Event>>>,
 }
@@ -82,7 +82,7 @@ impl Link {
 }
 
 impl Carrier {
-    /// Sends jobs and receives results until the connection fails, or no data arrives for `max_missed` heartbeat intervals.
+    /// Sends jobs and receives results. Returns when the connection fails, or after `max_missed` heartbeat intervals without data.
     pub(super) async fn run(
         mut self,
         ssh: &mut Ssh,
@@ -137,7 +137,7 @@ async fn send(
     }
 }
 
-/// Forwards each received event to its job. A job that cannot print its output yet blocks the events of all other jobs on this host.
+/// Passes each received event to its job. While one job waits to print its output, the events of all jobs on this host are delayed.
 async fn receive(
     running: &RefCell<HashMap<u64, mpsc::Sender<Event>>>,
     from: &mut Output,

@@ -26,7 +26,7 @@ fn heartbeat_reply(round: u64) -> Body {
     Body::HeartbeatReply { round: Round(round) }
 }
 
-/// If heartbeats waited for the disk, a cluster whose disk syncs take 250 ms could never keep a leader.
+/// Heartbeats must not wait for the disk. Otherwise a cluster could never keep a leader if each disk sync took 250 ms.
 #[test]
 fn leader_sends_heartbeats_while_its_disk_is_busy() {
     let mut node = TestNode::leader(2, &[1]);
@@ -70,8 +70,8 @@ fn heartbeat_replies_are_enough_to_confirm_leadership() {
     assert_eq!(node.machine.counters().bad_messages, 1, "there was no such round");
 }
 
-/// A leader keeps entries in memory for each reachable follower. A follower with a stalled disk still responds to heartbeats, but must not
-/// count as reachable, or these entries would pile up without limit.
+/// A leader keeps log entries in memory until every reachable follower has them. A follower with a stalled disk still responds to
+/// heartbeats. If that follower counted as reachable, the entries would pile up without limit.
 #[test]
 fn follower_with_stalled_disk_counts_as_unreachable() {
     let mut node = TestNode::leader(2, &[1]);

@@ -1,6 +1,6 @@
-//! Simulation of bully elections.
+//! Simulation of bully elections. It has these modules:
 //!
-//! - [`electors`]: the scenario; `checker`: the safety properties;
+//! - [`electors`]: the simulated nodes and the test that they run; `checker`: the checks of the safety properties;
 //! - `commands`: the user's command that runs on the leader, and the guard process that stops it when the leader's lease expires;
 //! - [`script`]: the Bully-specific part of scripts;
 //! - `observe`: describes machines and messages for traces.

@@ -92,7 +92,7 @@ impl Scope {
         ModelNode::new(config)
     }
 
-    /// Adds the messages and leader announcements of node `from` to `state`.
+    /// Updates `state` with the outputs of one node: the messages that the node sent, and the terms in which it became the leader.
     fn apply_outputs(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
         for output in outputs {
             match output {

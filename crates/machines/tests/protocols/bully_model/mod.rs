@@ -12,8 +12,8 @@
 //! - *`Alive` messages* ([`Body::Alive`](netbelt_machines::bully::Body)) of non-leaders are lost, unless `Scope::greetings` is set.
 //! - *Down time.* A crash and the restart are one step. Message loss covers the messages that would arrive in between.
 //!
-//! `cargo test -p netbelt-machines --test protocols bully_model:: -- --nocapture` prints the numbers of states. With `--release` and
-//! `--ignored`, it checks a large scope. To replace the large scope with your own, set for example `NETBELT_MODEL="nodes=3 terms=2
+//! `cargo test -p netbelt-machines --test protocols bully_model:: -- --nocapture` prints the numbers of states. Add `--release` and
+//! `--ignored` to run a much larger search. To choose the bounds of that search, set for example `NETBELT_MODEL="nodes=3 terms=2
 //! crashes=1"`.
 
 #![expect(clippy::print_stdout, reason = "counts and traces for whoever runs it with --nocapture")]

@@ -1,8 +1,8 @@
 //! Black-box tests for well-known mistakes in Raft implementations, one test per mistake.
 //!
-//! Four other well-known mistakes are tested elsewhere, because they need real processes or client sessions: stale reads and retries that
-//! are applied twice in `tests/cli/cluster/failover.rs`, and wiped and cloned data directories in `tests/cli/cluster/identity.rs`.
-//! `scripts/mutants.sh` injects most of the mistakes to check that the tests detect them.
+//! Four other well-known mistakes need real processes or client sessions. `tests/cli/cluster/failover.rs` tests stale reads, and retries
+//! that are applied twice. `tests/cli/cluster/identity.rs` tests wiped and cloned data directories. `scripts/mutants.sh` injects most of
+//! the mistakes to check that the tests detect them.
 
 use netbelt_machines::sim::raft::cluster::Cluster;
 use netbelt_machines::sim::raft::script::RaftScript;
@@ -30,7 +30,7 @@ fn old_term_entry_is_not_committed_by_counting_replicas() {
     scenario("figure-8-e.netsim");
 }
 
-/// A second vote in the same term could elect a second leader. The random simulations also check that no term has two leaders.
+/// A node that voted twice in one term could cause two leaders. The random simulations also check that no term has two leaders.
 #[test]
 fn candidate_remembers_its_vote_after_losing_election() {
     script(
@@ -91,8 +91,8 @@ fn delayed_append_does_not_truncate_matching_entries() {
     scenario("overtaken-append.netsim");
 }
 
-/// A node must recover the same state after a crash at any point of a snapshot. `raft::tests::snapshots` tests a crash after every record,
-/// and [`crate::model`] tests every order of events.
+/// A node must recover the same state no matter when it crashes while writing a snapshot. Two other tests cover this more fully:
+/// `raft::tests::snapshots` crashes the node after every record, and [`crate::model`] tries every order of events.
 #[test]
 fn crash_during_snapshot_loses_no_entries() {
     script(

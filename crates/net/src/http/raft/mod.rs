@@ -1,4 +1,4 @@
-//! The HTTP API of a Raft key-value node.
+//! The HTTP API of a Raft key-value node. The table lists the routes, and "see" refers to a module.
 //!
 //! | request | response |
 //! |---|---|
@@ -17,8 +17,8 @@
 //! may end in `;since=VERSION`, which gives the store version at which the client name was first used.
 //!
 //! A write can have one condition: `if_value` in the body, `If-Match: "VERSION"` or `If-None-Match: *`. If the condition fails, the 412
-//! response contains the current value, or `omitted` if the node lacks memory. `?timeout=` limits how long the node tries.
-//! `?consistency=stale` reads this node's local state.
+//! response contains the current value. If the node lacks memory for that value, the response has `omitted` instead. `?timeout=` limits how
+//! long the node works on a request. `?consistency=stale` reads this node's local state.
 //!
 //! Errors have the body `{"error": ...}`. After 4xx or 503, the request had no effect. The outcome is unknown after 504, and after a 409
 //! for an `Idempotency-Key` that the cluster no longer stores. Cross-origin browser requests are rejected, see `http::origin`.

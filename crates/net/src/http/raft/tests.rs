@@ -204,7 +204,7 @@ impl History {
     async fn gather(&mut self, node: &TestNode) {
         let seen = node.handle.inspect(|machine| {
             let changes = machine.changes();
-            // A node that installed a snapshot lacks the older changes, but another node has them.
+            // A node that installed a snapshot lacks the changes before that snapshot. The test collects those from another node.
             let all: Vec<_> = changes.after(0).into_iter().flatten().cloned().collect();
             (all, machine.raft().configuration().members().keys().copied().collect::<Vec<_>>())
         });
@@ -343,7 +343,7 @@ impl Chaos {
         let large = format!("{number}:{}", "\u{1}".repeat(40 << 10));
         self.nodes[0].request_until_ok(Method::GET, "/kv", "").await;
         let answers = self.nodes[0].exhaust(Memory::Answers);
-        // The memory budget for responses is used up, but this write is still applied. So its response must not report a failure.
+        // This write is applied even though no memory is free for responses. Its response must therefore not report a failure.
         let (method, path, body) = (Method::POST, "/kv?timeout=5s".to_owned(), set(&large, Value::Null));
         let responses = vec![self.nodes[0].request(method.clone(), &path, &body, None).await];
         self.requests

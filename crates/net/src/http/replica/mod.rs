@@ -1,4 +1,4 @@
-//! The HTTP API of a node that uses single-leader replication.
+//! The HTTP API of a node that uses single-leader replication. The table lists the routes, and "see" refers to a module.
 //!
 //! | request | response |
 //! |---|---|
@@ -15,9 +15,9 @@
 //! | `POST /replace` | accepts a peer that has lost its data, see `http::replace` |
 //! | `POST /cut` | with `--cut`: ignores peers, see `http::partition` |
 //!
-//! The key is the percent-encoded rest of the path after `/key/`, and may contain slashes. Errors have the body `{"error": ...}`. After 4xx
-//! or 503, the request had no effect. After 504, a write may still take effect. A node that is not the leader names the leader in its
-//! error. Cross-origin pages may read, but may write only if `--allow-origin` lists them, see `cors`.
+//! KEY is the rest of the path after `/key/`. It is percent-encoded and may contain slashes. Errors have the body `{"error": ...}`. After
+//! 4xx or 503, the request had no effect. After 504, a write may still take effect. A node that is not the leader names the leader in its
+//! error. Web pages of any origin may read. They may write only if `--allow-origin` lists their origin, see `cors`.
 
 mod admin;
 mod answers;

@@ -1,5 +1,5 @@
 //! `GET /rejected?after=&limit=` returns one page of the writes that this node rolled back, oldest first. The body is
-//! `{"files","writes":[..],"more","next"}`. Pass `next` as `after` to get the next page.
+//! `{"files","writes":[..],"more","next"}`. To get the following page, set the parameter `after` to the value of the field `next`.
 
 use std::io::ErrorKind;
 

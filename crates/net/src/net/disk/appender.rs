@@ -1,9 +1,9 @@
 //! Appends frames to a log file (a segment). Each frame takes one write and one `fdatasync`, with direct I/O where possible.
 //!
-//! Direct I/O writes whole blocks from aligned memory. The appender therefore keeps the last partial block and rewrites it with the next
-//! frame, as the page cache would. Direct I/O saves the kernel's search for dirty pages. With three nodes on one host, a frame of 16 KiB
-//! becomes durable in about half the time, and a frame of 320 bytes in 90% of the time. File systems without direct I/O (some in-memory and
-//! network file systems) use the page cache.
+//! Direct I/O saves the kernel's search for dirty pages. With three nodes on one host, it roughly halves the time to make a frame of 16 KiB
+//! durable, and saves 10% for a frame of 320 bytes. Direct I/O writes only whole blocks, from aligned memory. The appender therefore keeps
+//! the last partial block and rewrites it with the next frame, as the page cache would. If the file system has no direct I/O, like some
+//! in-memory and network file systems, the appender uses the page cache.
 
 use std::fs::File;
 use std::io;
@@ -31,7 +31,7 @@ impl Appender {
         let block = blocks.first(BLOCK);
         let read = segment.file.read_exact_at(&mut block[..durable_bytes], offset - durable_bytes as u64);
         read.map_err(Error::io("read", &segment.path))?;
-        // Some file systems accept `O_DIRECT` on open but reject writes. Test this by rewriting the block unchanged.
+        // Some file systems accept `O_DIRECT` on open but then reject writes. To detect them, write back the block that was just read.
         if let Some(file) = &direct
             && durable_bytes > 0
         {
@@ -69,7 +69,7 @@ impl Appender {
 struct Blocks(Vec<u8>);
 
 impl Blocks {
-    /// Returns the first `len` bytes of the buffer. In the rare case that the buffer must grow, only its first block keeps its data.
+    /// Returns the first `len` bytes of the buffer. Grows the buffer if necessary, which is rare and preserves only the first block.
     fn first(&mut self, len: usize) -> &mut [u8] {
         if self.0.len() < len + BLOCK {
             let mut grown = vec![0; (len + BLOCK).next_power_of_two()];

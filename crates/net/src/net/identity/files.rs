@@ -125,7 +125,7 @@ pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
     }
 }
 
-/// Writes a file atomically and durably. `content` receives the metadata of the new file and returns the bytes to write.
+/// Writes a file atomically and durably. The callback `content` gets the metadata of the new file, and returns the bytes to write.
 pub(super) fn write_durably(
     dir: &Path,
     name: &str,

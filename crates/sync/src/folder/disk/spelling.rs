@@ -1,8 +1,8 @@
 //! Support for file systems that find a file under several spellings of its name, such as exFAT and FAT.
 //!
-//! On these file systems, `readme` finds the file `README`. If sync-peer treated the two names as different files, it would send one file
-//! under two names, and delete both if the user renamed `README` to `readme`. Therefore [`FileSystem::find`] and [`FileSystem::list`]
-//! compare each name with the directory listing.
+//! On these file systems, looking up `readme` finds the file `README`. If sync-peer treated the two names as different files, it would send
+//! one file under two names. A rename from `README` to `readme` would then delete both. Therefore [`FileSystem::find`] and
+//! [`FileSystem::list`] compare each name with the directory listing.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io;
@@ -13,7 +13,7 @@ use crate::merge::RelPath;
 
 type Names = BTreeMap<RelPath, BTreeSet<Box<[u8]>>>;
 
-/// Caches directory listings, and whether the file system ignores the case of names.
+/// A cache of directory listings. It also records whether the file system ignores the case of names.
 #[derive(Debug, Default)]
 pub(super) struct Spelling {
     /// True if the file system ignores case or Unicode normalisation in names. Unset until `.sync/tmp` exists and can be probed.

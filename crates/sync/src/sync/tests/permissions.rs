@@ -28,7 +28,7 @@ fn chmod_is_merged_with_concurrent_edit() {
     }
 }
 
-/// Both peers create the same file independently, so the history has two equal versions of it. A later edit replaces both versions.
+/// Both peers create the same file independently, so the history has two equal versions. One peer's later edit supersedes both.
 #[test]
 fn chmod_is_kept_even_if_both_peers_created_the_file() {
     let mut net = Net::new(2);
@@ -47,8 +47,8 @@ fn chmod_is_kept_even_if_both_peers_created_the_file() {
     assert_eq!(net.peers[0].disk.editor().stat(&path("run.sh")).unwrap().mode, 0o755);
 }
 
-/// Regression: a file was edited on a stopped peer while another peer changed its permissions. After its restart, the first peer published
-/// the edit with the old permissions, which reverted the permission change.
+/// Regression: a user edited a file while peer 1 was stopped, and peer 0 changed the file's permissions. After its restart, peer 1
+/// published the edit with the old permissions, and so reverted the change of peer 0.
 #[test]
 fn offline_edit_does_not_revert_remote_chmod() {
     let mut net = Net::new(2);

@@ -16,7 +16,7 @@ fn ignoring_case() -> Net {
     net_with_quirks(Quirks { folds_case: true, lacks_exchange: true, ..Quirks::default() })
 }
 
-/// Regression: changing only the case of a file's name deleted it on a case-insensitive disk, and after a restart on all peers.
+/// Regression: a rename that changed only the case deleted the file on a case-insensitive disk. After a restart, all peers deleted it.
 #[test]
 fn name_case_can_be_changed_on_case_insensitive_disk() {
     for peer in 0..2 {
@@ -60,7 +60,7 @@ fn deleting_one_file_resolves_name_case_conflict() {
     assert_eq!(net.agreed(), files(&[("readme", "lower"), ("other", "text")]));
 }
 
-/// Regression: if two paths needed the same content and one had a name conflict, the other path waited for the content for ever.
+/// Regression: two files had the same content, and the name of one conflicted with another name. The second file was never downloaded.
 #[test]
 fn file_syncs_even_if_its_duplicate_has_name_conflict() {
     let mut net = ignoring_case();

@@ -15,10 +15,10 @@ pub struct Hello {
     pub incarnation: RandomId,
     /// The random ids of the sender's most recent starts.
     pub starts: BootHistory,
-    /// The random id of one older start of the sender. Each start of a node gets such an id, but `starts` holds only the recent ones. This
-    /// field is set if the last start that the receiver knows of is older than those.
+    /// Each start of a node gets a random id, but `starts` lists only the recent ids. If the sender's last start that the receiver knows of
+    /// is too old for that list, this field holds the id of that start.
     pub proof: Option<Boot>,
-    /// False while the sender is a new node that still waits for its peers. `None` if the sender runs an older version.
+    /// False if the sender is a new node that has not been admitted to the cluster yet. `None` if the sender runs an older netbelt.
     pub has_begun: Option<bool>,
     /// The receiver's identity as stored by the sender.
     pub knows: Option<Known>,
@@ -53,14 +53,14 @@ impl FromStr for Known {
 }
 
 impl Hello {
-    /// Each start of a node gets a random id. Returns true if this message contains the id `start`, which proves that the sender's data
+    /// Returns true if this message contains `start`, the random id of one start of the sender. The id proves that the sender's data
     /// directory has recorded that start.
     pub fn proves(&self, start: Boot) -> bool {
         self.starts.contains(start) || self.proof == Some(start)
     }
 
-    /// Returns true if a retry could still prove that the sender's data directory has recorded its start number `start`. This is the case
-    /// if that start is older than all entries of `starts`, and the message has no `proof` yet.
+    /// Returns true if another hello could still prove that the sender's data directory has recorded the start with number `start`. That is
+    /// possible if the start is too old to be listed in `starts`, and this hello has no `proof`.
     pub fn may_prove(&self, start: u64) -> bool {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }
