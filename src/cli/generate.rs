@@ -47,8 +47,8 @@ fn completion(shell: Shell, command: Command) -> Vec<u8> {
 /// Works around two bugs in the script that clap_complete generates for bash.
 fn fix_bash_script(name: &str, script: &[u8]) -> Vec<u8> {
     String::from_utf8_lossy(script)
-        // The generated script spells a subcommand both as `tcp__echo__subcmd__serve` and as `tcp__subcmd__echo__subcmd__serve`, which
-        // breaks completion after subcommands: https://github.com/clap-rs/clap/issues/6421
+        // The generated script uses two spellings for one subcommand, `tcp__echo__subcmd__serve` and `tcp__subcmd__echo__subcmd__serve`.
+        // This mismatch breaks completion after a subcommand: https://github.com/clap-rs/clap/issues/6421
         .replace(&name.replace('-', "__subcmd__"), &name.replace('-', "__"))
         // Bash splits `--option=value` into three words, so the word before the value is `=`. Go back one more word to find the option.
         .replace(PREVIOUS, &format!("{PREVIOUS}    [[ $prev != = ]] || prev=${{COMP_WORDS[COMP_CWORD - 2]}}\n"))

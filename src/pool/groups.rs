@@ -37,7 +37,7 @@ impl Groups {
         Ok(child)
     }
 
-    /// Unregisters a group. Call this before reaping the group's leader, because the kernel can then reuse the group ID.
+    /// Unregisters a group. Call this before reaping the group's leader: once the leader is reaped, the kernel can reuse the group ID.
     pub fn forget(&self, group: Pid) {
         self.running().remove(&group);
     }
@@ -56,7 +56,7 @@ impl Groups {
         self.pause.borrow().total
     }
 
-    /// Pauses all commands with SIGTSTP. Returns false without pausing if a command is being spawned, so the caller must retry.
+    /// Pauses all commands with SIGTSTP. If a command is being spawned, pauses nothing and returns false. The caller must then retry.
     pub fn pause(&self) -> bool {
         let _alone = match self.starting.try_write() {
             Ok(alone) => alone,

@@ -125,8 +125,8 @@ fn read_change(lines: &[String]) -> (bool, u64) {
     }
 }
 
-/// The node ends a watch stream if it has discarded the requested changes. A browser's EventSource reconnects whenever a stream ends, so
-/// the node must stop it with status 204 (see the WHATWG HTML standard).
+/// The node ends a watch stream if the requested changes were discarded. A browser's EventSource reconnects whenever a stream ends. The
+/// node must respond to that reconnection with status 204, which stops further attempts (see the WHATWG HTML standard).
 #[test]
 fn expired_watch_stops_browser_from_reconnecting() {
     let (node, _dir) = alone();
@@ -134,14 +134,14 @@ fn expired_watch_stops_browser_from_reconnecting() {
     let response = connection.request("GET", "/watch?prefix=a&after=0", &["last-event-id: gone"], b"").unwrap();
     assert_eq!((response.status, response.body), (204, vec![]));
     node.get("/watch?after=gone").expect(400);
-    // A new EventSource sends no `Last-Event-ID`, so it gets a normal stream.
+    // A newly created EventSource sends no `Last-Event-ID`, so the node responds with a normal stream instead of 204.
     assert_eq!(Stream::open(&node, "/watch", "").next(), ["id: 0"]);
 }
 
 /// Number of writes that [`missed_changes`] makes, and therefore the version of its last write.
 const LATEST: u64 = 140;
 
-/// Makes a watcher miss changes: writes to a node `LATEST` times, while a fast watcher reads every event and a slow one reads nothing.
+/// Makes a slow watcher miss changes. Sends `LATEST` writes while a fast watcher reads every event and the slow watcher reads nothing.
 ///
 /// Returns the node, its directory, the fast watcher, the last version that the slow watcher got, and the oldest version that the node
 /// still stores. Returns `None` if the computer was so busy that the node disconnected the slow watcher before the writes ended.
@@ -257,8 +257,8 @@ fn read_all(streams: &[Stream], stop: &AtomicBool) {
     }
 }
 
-/// If each write woke the task of every watcher, 1,000 watchers would cut the write rate to 2 %. Even 1,000 watchers of unrelated keys
-/// would cut it to a third.
+/// A write must not wake the task of every watcher. If it did, 1,000 watchers would cut the write rate to 2 %, or to a third if they
+/// watched unrelated keys.
 #[test]
 fn write_rate_stays_high_with_1000_watchers() {
     let (node, _dir) = alone();

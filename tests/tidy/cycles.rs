@@ -1,8 +1,8 @@
 //! Finds dependency cycles between source files.
 //!
 //! A file depends on another file if it refers to an item that is defined there. Re-exported names are traced to their definition. A glob
-//! import always counts as a dependency on the imported module. Two cases do not count: a `pub use`, and a child module's `impl` of its
-//! parent's type (`use super::Raft; impl Raft`). The second exception allows the methods of one type to be split across files.
+//! import always counts as a dependency on the imported module. A `pub use` is not a dependency. Neither is a child module's `impl` of its
+//! parent's type (`use super::Raft; impl Raft`), so that the methods of one type can be split across files.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -10,7 +10,7 @@ use std::path::Path;
 
 use crate::source::{File, PathRef, tokens, without_tests};
 
-/// The files of a crate by module path, each with the paths that it refers to.
+/// The source files of a crate, keyed by module path. Each file is stored with the Rust paths that its code refers to.
 pub(crate) struct Crate<'a> {
     files: BTreeMap<&'a [String], (&'a File, Vec<PathRef>)>,
 }
@@ -36,8 +36,8 @@ impl<'a> Crate<'a> {
         match import {
             Some(import) if depth < 9 && import.path[0] == "crate" => {
                 let (module, left) = self.defining_module(&import.path, depth + 1)?;
-                // If `name` is an imported module, the remaining path starts after `name`. For any other imported item, it starts at
-                // `name`.
+                // Return the part of the path that lies within `module`. If `name` is that module itself, this part starts after `name`. If
+                // `name` is an item in the module, this part includes `name`.
                 Some((module, if left.is_empty() { &rest[1..] } else { rest }))
             }
             Some(_) => None,

@@ -4,8 +4,8 @@ use crate::protocol::{Effects, Protocol, Time};
 
 /// Keeps one timer set for the earliest of many deadlines. The caller stores the deadlines themselves.
 ///
-/// If the earliest deadline is removed or postponed, the timer keeps its setting and fires early. Most deadlines are removed before they
-/// expire. Such a deadline costs only one comparison, when it is registered.
+/// If the earliest deadline is removed or postponed, the timer keeps its setting and fires early. Removal is therefore free, and
+/// registering a deadline usually costs only one comparison. This suits the common case, in which deadlines are removed before they expire.
 #[derive(Clone, Debug)]
 pub struct Deadlines<T> {
     timer: T,

@@ -5,7 +5,7 @@ pub const fn majority(members: usize) -> usize {
     members / 2 + 1
 }
 
-/// Takes one value per member, and returns the largest value that a majority of the members has reached.
+/// Given one value per member, returns the largest value `v` such that a majority of the members have a value of at least `v`.
 pub fn reached_by_majority<T: Copy + Ord>(reached: impl IntoIterator<Item = T>) -> Option<T> {
     let mut reached: Vec<T> = reached.into_iter().collect();
     reached.sort_unstable();

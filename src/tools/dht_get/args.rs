@@ -81,8 +81,8 @@ pub(super) enum SearchTarget {
 }
 
 impl Args {
-    /// If the argument looks like a link, returns a search target that treats it as a plain name instead. Otherwise returns `None`. The
-    /// user may have stored a value under that name, so `dht-get` searches for this target before it follows the link.
+    /// An argument that looks like a link may also be a name under which the user has stored a value. Returns the search target for that
+    /// name, which `dht-get` tries before it follows the link. Returns `None` if the argument does not look like a link.
     pub(super) fn own_value(&self) -> Option<SearchTarget> {
         let wanted = self.wanted.as_deref().filter(|_| !self.public)?;
         (link::is_magnet(wanted) || Link::parse(wanted).is_some()).then(|| self.value(wanted).ok())?

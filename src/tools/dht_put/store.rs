@@ -1,4 +1,4 @@
-//! Stores items. A search first finds the closest nodes and the version that they already have.
+//! Stores items in the DHT. Before each write, a search finds the closest nodes and any version of the item that they already have.
 
 use std::time::SystemTime;
 
@@ -34,7 +34,7 @@ pub(super) async fn immutable(client: &Client, item: Item, min_copies: Option<us
     store(client, item, found, None, min_copies).await
 }
 
-/// Stores an item on the closest nodes. If too few accept it, also stores it on the next closest nodes, where a search still finds it.
+/// Stores an item on the closest nodes. If too few of them accept it, also uses the next closest nodes, which a search still reaches.
 async fn store(
     client: &Client,
     item: Item,
@@ -43,8 +43,8 @@ async fn store(
     min_copies: Option<usize>,
 ) -> Result<PutResult, Failure> {
     let mut stored = client.store(Store::Item { item: item.clone(), cas }, found.places.clone()).await?;
-    // The closest nodes may all reject the item and keep an older version. A search would then stop at those nodes, so it would never find
-    // copies on more distant nodes.
+    // If all of the closest nodes reject the item and keep an older version, copies on more distant nodes are useless. A search would stop
+    // at the older version and never reach those copies.
     let is_hidden = stored.copies == 0 && found.places.iter().any(|place| place.has.is_some());
     let has_conflict = is_hidden || cas.is_some() || stored.refused.contains_key(&Refusal::SEQ_TOO_OLD);
     if stored.copies < required_copies(min_copies, &found.places) && found.places.len() >= COPIES && !has_conflict {
@@ -92,8 +92,8 @@ pub(super) fn required_copies(min_copies: Option<usize>, places: &[Place]) -> us
     min_copies.unwrap_or(DHT_MIN_COPIES.min(count_nodes(places.iter().map(|place| place.contact))))
 }
 
-/// Signs and stores a new version of a mutable item. The new sequence number is the Unix time in milliseconds, but at least the old number
-/// plus one.
+/// Signs and stores a new version of a mutable item. Its sequence number is the Unix time in milliseconds, or the previous sequence number
+/// plus one if that is greater.
 pub(super) async fn mutable(
     client: &Client,
     key: &SigningKey,

@@ -65,7 +65,7 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
     let mut signals = Signals::new()?;
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     let in_place = std::io::stdout().is_terminal() && !is_dumb && !output.is_json();
-    // The timeout must be short enough that a stuck node does not delay the table, and long enough for a slow node.
+    // Limit the timeout, so that a stuck node does not hold up the status table, while a slow node still has time to respond.
     let timeout = interval.clamp(STATUS_TIMEOUT / 4, STATUS_TIMEOUT);
     let mut rounds = 0_u64;
     let stop_signal = loop {
@@ -185,7 +185,7 @@ fn is_long(reason: &Value) -> bool {
     reason.as_str().is_some_and(|reason| reason.chars().count() > HEALTH_WIDTH)
 }
 
-/// Returns the lines to print below the status table. Each line has a warning or a long health message, and the nodes that report it.
+/// Returns the lines to print below the status table. Each line shows one warning or long health message, with the nodes that report it.
 fn warnings(nodes: &Nodes) -> Vec<String> {
     let mut all: Vec<(&Value, bool, Vec<Cow<'_, str>>)> = Vec::new();
     for status in nodes.values().flatten() {
@@ -255,8 +255,8 @@ fn leader_in(status: &Value) -> Option<Leader> {
     Some(Leader { id: id.to_owned(), addr: member["addr"].as_str()?.to_owned() })
 }
 
-/// Requests the status of all nodes in `--nodes` concurrently, and of any other members that their responses list. Each request times out
-/// after `default_timeout`, unless `--timeout` is set.
+/// Requests the status of all nodes in `--nodes` concurrently. If a response lists further members, requests their status too. Each request
+/// times out after `default_timeout`, unless `--timeout` is set.
 async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     let timeout = cluster.given_timeout.unwrap_or(default_timeout);
     let (mut nodes, mut requested, mut answers) = (Nodes::new(), BTreeSet::new(), JoinSet::new());

@@ -15,7 +15,7 @@ use crate::raft::Config;
 use crate::tools::node::names;
 
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
-/// response per follower. The delay exceeds the commit time of a fast local cluster, and is negligible if the followers are far away.
+/// response per follower. This delay is longer than a commit takes in a fast local cluster. With distant followers, it is negligible.
 const BATCH_DELAY: Duration = Duration::from_millis(1);
 /// Maximum delay before a node saves its commit index on disk. After a restart, the node can serve the data up to the saved index without
 /// contacting other nodes. Saving costs at most a few syncs per second.

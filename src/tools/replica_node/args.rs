@@ -221,7 +221,7 @@ impl Args {
         idle
     }
 
-    /// Returns the settings that must be the same on every node. `Roster` adds one more setting, the number of nodes.
+    /// Returns the settings that must be the same on every node. The number of nodes must match too, but `Roster` adds that setting.
     pub(super) fn settings(&self) -> Settings {
         let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
         let time = |duration: Duration| humantime::format_duration(duration).to_string();
@@ -257,8 +257,8 @@ impl Args {
                 return Err(Failure::usage(format!("{from} names {addr} twice: name every node only once")));
             }
         }
-        // In `sync` mode without votes, `--min-replicas` determines how many peers a node must reach to become the leader. If the value is
-        // raised while the cluster runs, a node that lacks acknowledged writes could become the leader.
+        // In `sync` mode without `--rule vote`, `--min-replicas` determines how many peers a node must reach to become the leader. If
+        // `--min-replicas` is raised while the cluster runs, a node that lacks acknowledged writes could become the leader.
         if self.change_settings && self.replication == Replication::Sync && self.rule != Rule::Vote {
             return Err(Failure::usage(
                 "--change-settings can lose writes with --replication sync and without --rule vote: stop all nodes, and start them \

@@ -24,8 +24,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
     let here = std::env::current_dir().unwrap_or_default();
     let Some(root) = here.ancestors().find(|dir| is_prepared(dir)) else { return given };
     // Check whether the user gave DIR. Counting the arguments is not enough, because a script may pass DIR and omit the next argument. An
-    // argument counts as DIR if it is a synchronised directory or an absolute path outside `root`. For `run` and `once`, any absolute path
-    // counts.
+    // argument counts as DIR if it names a synchronised directory. An absolute path outside `root` also counts. For the subcommands `run`
+    // and `once`, an absolute path inside `root` counts too.
     let takes_only_dirs = given[name] == "run" || given[name] == "once";
     let is_dir = |word: &OsString| {
         let word = Path::new(word);
@@ -46,8 +46,8 @@ pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
 
 /// Converts a path argument to a path relative to the synchronised directory `dir`.
 ///
-/// If the user omitted DIR, `below` is the working directory relative to `dir`, and `path` starts there. Otherwise `path` is relative to
-/// `dir`. A leading `dir/` is also accepted, because shell completion produces such paths.
+/// If the user omitted DIR, `path` is relative to the working directory, whose location within `dir` is given in `below`. Otherwise `path`
+/// is relative to `dir`. In that case `path` may also start with `dir/`, because shell completion produces such paths.
 pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result<RelPath, Failure> {
     if path.is_empty() {
         let why = "the path is empty, perhaps because a variable is not set: use . for the whole directory";
@@ -98,7 +98,7 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     Ok(found)
 }
 
-/// Fails if `found` is the synchronised directory itself. A script may have passed the directory by mistake as both DIR and the path.
+/// Fails if the path `found` is the synchronised directory itself. This catches a script that passes DIR twice by mistake.
 fn reject_root(found: RelPath, given: &OsStr) -> Result<RelPath, Failure> {
     if found.is_root() {
         let why = format!("'{}' is the directory itself: use . for all of its files", given.to_string_lossy());

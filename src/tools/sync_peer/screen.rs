@@ -38,7 +38,7 @@ struct SavedModes {
 }
 
 impl SavedModes {
-    /// Restores the terminal at most once, because a second restore would move the cursor and overwrite a panic message.
+    /// Restores the terminal. Later calls do nothing, because restoring again would move the cursor and overwrite a panic message.
     fn restore(&self) {
         self.restored.call_once(|| {
             // Ignore errors, because the terminal may be closed.

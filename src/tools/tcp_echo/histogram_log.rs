@@ -32,7 +32,7 @@ pub(super) struct Log {
 impl Log {
     /// Opens the log file. Fails if the file is not empty and `append` is false.
     pub(super) fn open(path: &Path, append: bool) -> Result<Self, Failure> {
-        // A valid line is either a comment, or a start time followed by numbers and Base64.
+        // A valid line of the log is either a comment or a data line. A data line has a start time, followed by numbers and Base64.
         let is_data = |line: &[u8]| {
             line[0].is_ascii_digit() && line.iter().all(|byte| byte.is_ascii_alphanumeric() || b".,+/=".contains(byte))
         };

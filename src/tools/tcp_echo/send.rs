@@ -112,7 +112,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     Ok(())
 }
 
-/// Returns the message from the command line, or `None` if stdin is to be sent.
+/// Returns the message from the command line. Returns `None` if there is none, in which case the data comes from stdin.
 fn message(options: &Options) -> Result<Option<String>, Failure> {
     if options.text.is_empty() {
         return Ok(None);
@@ -301,7 +301,7 @@ impl Printer<'_> {
         self.output.line(&event.to_string())
     }
 
-    /// Prints each received payload on its own line. As an exception, a raw stream without `--json` is printed unchanged.
+    /// Prints a received payload. With raw framing and without `--json`, prints the bytes unchanged. Otherwise prints one line.
     fn part(&mut self, payload: &Bytes) -> Result<(), Failure> {
         self.notice = is_notice(payload).then(|| payload.clone());
         match self.framing {
@@ -314,7 +314,7 @@ impl Printer<'_> {
         }
     }
 
-    /// Adds a missing final newline on a terminal, so that the shell prompt starts on a new line. Redirected output stays unchanged.
+    /// If the output is a terminal and its last line is unfinished, prints a newline, so that the shell prompt starts on a new line.
     fn end_line(&self) -> Result<(), Failure> {
         if self.in_line && std::io::stdout().is_terminal() { self.output.bytes(b"\n") } else { Ok(()) }
     }

@@ -91,7 +91,7 @@ pub(super) struct Replier {
 }
 
 impl Replier {
-    /// Creates a replier that sends `text`, or echoes the datagram if `text` is `echo`. Each source gets at most `rate` replies per second.
+    /// Replies with `text`, or with the received datagram if `text` is the word "echo". Each source gets at most `rate` replies per second.
     pub(super) fn new(text: &str, rate: u32, addr: SocketAddr) -> Result<Self, Failure> {
         Ok(Self {
             text: (text != "echo").then(|| text.as_bytes().to_vec()),

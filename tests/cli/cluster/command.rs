@@ -19,8 +19,9 @@ const TIMEOUT: Duration = Duration::from_secs(3);
 
 /// Writes the test command into `dir` and returns its path.
 ///
-/// Each run of the command appends a `begin` line with its node id and term to the file `log`. It appends a `clash` line if another run, or
-/// a child of one, is still alive. If the term is an even number, it starts a child that leaves the process group and ignores SIGTERM.
+/// Each run of the command appends a `begin` line with its node id and term to the file `log`. If another run or one of its children is
+/// still alive, the new run also appends a `clash` line. In even terms, a run starts a child that leaves the process group and ignores
+/// SIGTERM.
 fn write_command(dir: &Path) -> PathBuf {
     let path = dir.join("command.sh");
     let text = format!(
@@ -89,7 +90,7 @@ impl StallMeter {
     }
 }
 
-/// Returns all other live processes whose environment or command line contains `dir`.
+/// Returns the live processes whose environment or command line contains `dir`. Excludes the test process itself.
 fn processes_of(dir: &Path) -> Vec<String> {
     let needle = dir.to_str().unwrap();
     let all = fs::read_dir("/proc").unwrap().flatten().filter_map(|entry| {
@@ -164,8 +165,8 @@ enum Fault {
 
 /// Injects one fault per round and checks that two commands never run at once.
 ///
-/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), any overlap fails the test.
-/// Without leases, an overlap is tolerated if the computer stalled during the round.
+/// `NETBELT_ROUNDS` sets the number of rounds; the default is one round per fault. With leases (`--quorum`), two commands at once always
+/// fail the test. Without leases, they are tolerated in a round during which the test computer stalled.
 fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
         assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
@@ -252,7 +253,7 @@ fn commands_never_overlap_in_quorum_mode() {
     never_two_at_once(&["--quorum"], &faults, assert_tokens_grow);
 }
 
-/// Without `--quorum`, a partition allows two leaders, so this test causes none. It does not check terms, which may repeat after a kill.
+/// This test injects no partitions, because they allow two leaders without `--quorum`. Terms are not checked: they may repeat after a kill.
 #[test]
 fn commands_never_overlap_in_default_mode() {
     use Fault::{End, Kill, KillCommand, KillGuard, Stop, StopGuard};
@@ -400,8 +401,8 @@ fn leader_steps_down_if_command_supervisor_is_killed() {
     assert_eq!(process.wait_for_exit().code(), Some(0));
 }
 
-/// A firewall can let a node open connections but not accept them. Handing leadership to such a node would make the leader's command start
-/// and stop endlessly.
+/// Behind a firewall, a node may be able to open connections but unable to accept any. If the leader yielded to such a node, the leader's
+/// command would start and stop endlessly.
 #[test]
 fn leader_does_not_yield_to_unreachable_node() {
     let flags = [&["--quorum"][..], &electors::TIMES].concat();
@@ -415,7 +416,7 @@ fn leader_does_not_yield_to_unreachable_node() {
     let before = log();
     let anywhere = ([127, 0, 0, 1], 0).into();
     let _unreachable = Server::start(electors.invocation_at(3, anywhere));
-    // No peer can connect to node 3, whose heartbeats request the leadership. Wait until the leader logs that it ignores node 3.
+    // Node 3 requests the leadership in its heartbeats, but no peer can connect to it. Wait until the leader logs that it ignores node 3.
     eventually("that the leader ignores the node", || {
         let log = electors.node(2).process.err.text();
         if log.contains("so it ignores the messages of 3") { Ok(()) } else { Err(log) }

@@ -42,7 +42,7 @@ fn run_until_reply(bench: impl Fn() -> Command) -> ProcessResult {
     })
 }
 
-/// Sends SIGUSR1 to request a progress report. Fails instead if `bench` has no signal handler yet, because SIGUSR1 would kill it.
+/// Sends SIGUSR1 to request a progress report. If `bench` has no signal handler yet, the signal would kill it, so returns an error instead.
 fn request_progress(bench: &Process) -> Result<(), String> {
     const USR1: u64 = 1 << 9;
     let status = std::fs::read_to_string(format!("/proc/{}/status", bench.pid())).map_err(|error| error.to_string())?;
@@ -127,7 +127,7 @@ fn rate_option_limits_message_count() {
         let summary = bench(&server, &["--rate", "1000", "--conns", "4", "--duration", "500ms"]);
         assert_eq!(summary["rate"], 1000.0);
         let (messages, seconds) = (summary["messages"].as_f64().unwrap(), summary["seconds"].as_f64().unwrap());
-        // A message that was scheduled before the measurement may be answered during it. So add the maximum latency to the measured time.
+        // The count may include messages that were scheduled before the measurement began. Allow for them by adding the maximum latency.
         let due_before = summary["max_us"].as_f64().unwrap() / 1e6;
         assert!(messages <= (seconds + due_before) * 1000.0 + 5.0, "{summary}");
         if messages > 300.0 { Ok(()) } else { Err(summary) }
@@ -219,7 +219,7 @@ fn summary_shows_time_of_last_reply_if_server_crashes() {
         let mut bench = Process::start(bench);
         wait_for_seconds(&bench, 0.2);
         server.process.kill();
-        // The next progress report (`interval` event) may have been requested before the server was killed, so use the one after it.
+        // Skip one progress report (`interval` event), because that report may have been requested before the server was killed.
         let intervals = || bench.out.events().into_iter().filter(|event| event["event"] == "interval");
         let before = intervals().count();
         let killed = eventually("an interval after the end", || {

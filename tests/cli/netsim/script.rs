@@ -211,7 +211,7 @@ fn trace_replaces_normal_output_if_written_to_stdout() {
     assert_eq!(json_lines(&failed)[0]["event"], "trace", "what happened until then");
 }
 
-/// This test needs a Raft implementation that violates a safety property. Therefore `scripts/mutants.sh` runs it with an injected bug.
+/// Only `scripts/mutants.sh` runs this test. The test needs a safety violation, so that script injects a bug into Raft.
 #[test]
 #[cfg_attr(not(feature = "mutants"), ignore = "needs a build with the feature mutants, and NETBELT_MUTANT")]
 fn violation_exits_1_and_names_line_command_and_property() {

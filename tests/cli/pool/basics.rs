@@ -154,13 +154,14 @@ fn pool_stops_reading_input_while_queue_is_full() {
     let made = eventually("a reader that waits", || {
         same = if made() == last { same + 1 } else { 0 };
         last = made().or(last);
-        // The producer blocks when all buffers are full: 64 lines each in the pipe and the pool's read buffer, and a few queued jobs.
+        // Wait until the process that writes the input blocks. The pipe and the pool's read buffer then hold 64 lines each, and a few more
+        // lines are queued as jobs.
         last.filter(|_| same > 30).ok_or(format!("{last:?}"))
     });
     assert!((4..=200).contains(&made), "{made} lines were taken");
     let children = format!("/proc/{}/task/{}/children", process.pid(), process.pid());
     for child in fs::read_to_string(children).unwrap().split_whitespace() {
-        signal(child.parse().unwrap(), "HUP"); // stops both the process that writes the input and worker-pool with its jobs
+        signal(child.parse().unwrap(), "HUP"); // stops the process that writes the input, worker-pool, and the pool's jobs
     }
     process.wait_for_exit();
 }

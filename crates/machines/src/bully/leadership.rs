@@ -69,8 +69,8 @@ impl Bully {
         }
     }
 
-    /// Handles a message with a higher term than this node's. In quorum mode, a leader steps down. In classic mode, a leader starts an even
-    /// higher term, unless the sender is also a leader (see [`Bully::on_classic_coordinator`]).
+    /// Handles a message whose term is higher than this node's term. In quorum mode, a leader steps down. In classic mode, a leader starts
+    /// an even higher term. If the sender is a leader too, classic mode decides in [`Bully::on_classic_coordinator`] instead.
     pub(super) fn on_newer_term(&mut self, now: Time, body: Body, out: &mut Effects<Self>) {
         match self.role {
             Role::Leader { .. } if self.config.quorum => self.step_down(now, Reason::HigherTerm, out),
@@ -127,8 +127,8 @@ impl Bully {
         }
     }
 
-    /// Handles a leader's heartbeat in quorum mode. This node acknowledges the heartbeat, unless it has voted in a later term. If this node
-    /// outranks the leader and can reach a majority, it also asks the leader to step down.
+    /// Handles a leader's heartbeat in quorum mode. This node acknowledges the heartbeat, unless it has voted in a later term. It also asks
+    /// the leader to step down if this node has the higher rank and can reach a majority.
     pub(super) fn on_coordinator(
         &mut self,
         now: Time,
@@ -142,7 +142,7 @@ impl Bully {
             return self.send(from, Body::Alive, out); // informs the stale leader of the current term
         }
         if !self.awaited_peers.is_empty() {
-            return self.follow(from, term, reason, out); // do not acknowledge: the disk was empty at start, so past votes may be lost
+            return self.follow(from, term, reason, out); // no acknowledgement: this node started with an empty disk and may have lost votes
         }
         if term > self.term() {
             self.record_vote(Promise { term, to: from }, out); // only to persist the new term; the leader is already elected
@@ -183,8 +183,8 @@ impl Bully {
         }
     }
 
-    /// Steps down at the application's request. The node then starts no election until `rest` has passed and its peers have had time to
-    /// elect a new leader.
+    /// Steps down at the application's request. The node then starts no election for the duration `rest`, or for the time that its peers
+    /// need to elect a new leader, whichever is longer.
     pub(super) fn resign(&mut self, now: Time, reason: Reason, rest: Duration, out: &mut Effects<Self>) {
         if matches!(self.role, Role::Leader { .. }) {
             let failover_time = self.config.grace + self.config.timeout + self.config.margin();
@@ -193,8 +193,8 @@ impl Bully {
         }
     }
 
-    /// Gives up the leadership. Normally, the node then waits for its child process to exit, and only afterwards votes or notifies its
-    /// peers. The exception is a node in classic mode that another leader has already replaced: it does not wait.
+    /// Gives up the leadership. Normally, the node neither votes nor notifies its peers until its child process has exited. In classic
+    /// mode, the node skips this wait if another leader has already replaced it.
     pub(super) fn step_down(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
         if mutant!("bully_no_step_down") && reason == Reason::LostQuorum {
             return;
@@ -211,7 +211,7 @@ impl Bully {
         }
     }
 
-    /// Handles the exit of the child process after this node has stepped down. Notifies all peers, so that they can start an election.
+    /// Called when the child process of a former leader has exited. Notifies all peers, so that they can start an election.
     pub(super) fn on_ended(&mut self, now: Time, out: &mut Effects<Self>) {
         if let Role::Leaving { reason, .. } = self.role {
             self.no_vote_until = now;

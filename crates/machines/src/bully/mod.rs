@@ -4,6 +4,8 @@
 //! paper's names for its assumptions, assertions and procedures. A node is "higher-ranked" or "better" than another node if the configured
 //! rule prefers its id. The application may run a child process (the "command") while its node is the leader.
 //!
+//! This table shows where each part of the paper is implemented:
+//!
 //! | in the paper | implementation |
 //! |---|---|
 //! | the state vector `S(i)`: status, coordinator, halt | [`Bully`] and its role |

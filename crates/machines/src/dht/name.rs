@@ -16,7 +16,7 @@ use crate::wire::hex;
 /// Maximum length of a name in bytes. A name should fit on one line.
 pub const MAX_NAME: usize = 255;
 
-/// Domain separation prefix for deriving a signing key from a public name, which is a name that any user can write to.
+/// Domain separation prefix for deriving the signing key of a public name. Any user can derive that key, and so can write to the name.
 const PUBLIC_KEY_DOMAIN: &[u8] = b"netbelt public name\0";
 
 /// The prefix of a salt that is written in hexadecimal.
@@ -33,7 +33,7 @@ pub struct Address {
     pub name: Name,
 }
 
-/// The user's description of the item to look up. Each variant corresponds to one format of the user's text.
+/// The item that the user wants to look up, parsed from text. Each variant stands for one accepted text format.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Wanted {
     /// `KEY/NAME`.
@@ -61,7 +61,7 @@ impl Name {
         Bytes::copy_from_slice(&Sha256::digest(&self.0))
     }
 
-    /// Returns the signing key for a public name, which is a name that any user can write to. The key is derived from the name alone.
+    /// Returns the signing key for using this name as a public name. The key depends only on the name, so any user can write to the name.
     pub fn public_key(&self) -> SigningKey {
         SigningKey::from_bytes(&Sha256::new().chain_update(PUBLIC_KEY_DOMAIN).chain_update(&self.0).finalize().into())
     }

@@ -1,4 +1,4 @@
-//! The state of a search, which runs one lookup each for IPv4 and IPv6 and combines their results.
+//! The state of a search. A search runs one lookup over IPv4 and one over IPv6, and combines their results.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,8 +13,8 @@ use super::table::K;
 use crate::mutant;
 use crate::protocol::Time;
 
-/// A search reports an item as missing only after this many nodes have responded without it. After a network has grown, the nodes that hold
-/// the item may not be the closest ones.
+/// Number of nodes that must respond without the item before a search reports the item as missing. The closest nodes alone are not enough,
+/// because they may have joined the network after the item was stored.
 const WIDE_SEARCH_NODES: usize = 3 * K;
 /// How long a search waits for a slow node that is close to the target and may have the newest version of the item.
 const SLOW_HOLDER_TIMEOUT: Duration = Duration::from_secs(1);
@@ -39,7 +39,7 @@ pub(super) struct SearchState {
     found: Found,
 }
 
-/// A query for an item or for a torrent's peers that has timed out. Its response may still arrive.
+/// A timed-out query whose response may still arrive. The query asked for an item or for a torrent's peers.
 #[derive(Debug)]
 struct Overdue {
     query: LookupQuery,
@@ -134,8 +134,8 @@ impl SearchState {
             self.found.forged += 1;
             return None;
         }
-        // `seq` is not a timestamp: some programs count 1, 2, 3, and others use microseconds. The highest `seq` wins. On a tie, the
-        // bytewise greater value wins.
+        // The item with the highest sequence number (`seq`) wins. On a tie, the bytewise greater value wins. `seq` must not be read as a
+        // timestamp: some programs count 1, 2, 3, and others use microseconds.
         let rank = |item: &Item| (item.seq(), item.value.clone());
         match &self.found.item {
             Some(best) if rank(best) > rank(&item) => {}
@@ -191,7 +191,7 @@ impl SearchState {
         latest.map(|sent| sent + SLOW_HOLDER_TIMEOUT).filter(|_| !mutant!("dht_slow_holder_ignored"))
     }
 
-    /// Returns a second query for each slow node, because the first query or its response may have been lost.
+    /// Returns the timed-out queries to send again, because a query or its response may have been lost. Each is repeated only once.
     pub(super) fn take_repeats(&mut self) -> Vec<LookupQuery> {
         let overdue_holders = self.overdue_holders();
         let due = self

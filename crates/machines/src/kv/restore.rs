@@ -9,7 +9,7 @@ use super::snapshot::{Reader, SnapshotError};
 use super::state::State;
 use super::store::Store;
 
-/// Builds a state from snapshot chunks. Memory is allocated only for received data, so a corrupt count in the header cannot exhaust it.
+/// Builds a state from snapshot chunks. Allocates only for data that has arrived, so a corrupt count in the header cannot exhaust memory.
 #[derive(Debug, Default)]
 pub struct Restorer {
     reader: Reader,
@@ -17,7 +17,7 @@ pub struct Restorer {
 }
 
 impl Restorer {
-    /// Decodes the next chunk. The restorer must not be used after an error.
+    /// Decodes the next chunk. After an error, this `Restorer` must not be used again.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
         self.reader.read(chunk, |key, versioned| self.items.push((key, versioned)))
     }

@@ -3,7 +3,7 @@
 //! Each rule cites its source. *Raft* is Ongaro and Ousterhout, "In Search of an Understandable Consensus Algorithm" (extended version,
 //! 2014). *Thesis* is Ongaro, "Consensus: Bridging Theory and Practice" (2014).
 //!
-//! The modules, in reading order:
+//! This table shows which modules implement each part of Raft, in reading order:
 //!
 //! | Raft, Figure 2 | implementation |
 //! |---|---|

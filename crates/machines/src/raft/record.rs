@@ -21,8 +21,8 @@ pub enum Record {
     /// Appends consecutive entries. They replace all existing entries at the same or higher indices.
     Append(Vec<Entry>),
     SnapshotBegin(Checkpoint),
-    /// Follows `SnapshotBegin` directly, and holds a copy of the log entries that are newer than the snapshot. `Append` is not used for
-    /// this copy, because it would truncate the current log. A crash during the write could then lose entries.
+    /// A copy of the log entries that are newer than the snapshot. This record directly follows `SnapshotBegin`. An `Append` record cannot
+    /// hold the copy: it would truncate the current log, so a crash while writing the copy could lose entries.
     SnapshotTail(Vec<Entry>),
     /// A chunk of the snapshot in progress.
     SnapshotChunk(Bytes),
@@ -78,7 +78,7 @@ pub struct Checkpoint {
 pub struct Recovery {
     /// The state replayed so far, or `None` if the log has a gap that no complete snapshot covers yet.
     state: Option<Stored>,
-    /// The state that is built from the snapshot in progress. It replaces `state` when the snapshot is complete.
+    /// A second state, built from the snapshot that is being replayed. It replaces the field `state` once that snapshot is complete.
     snapshot_state: Option<Stored>,
     /// The highest commit index found in the records.
     committed: Index,
@@ -103,7 +103,7 @@ pub enum Recovered {
     Whole,
 }
 
-/// The error for a log whose beginning is missing and is not covered by a complete snapshot.
+/// Error: the first entries of the log are missing, and no complete snapshot replaces them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Error)]
 #[error("the log begins in the middle, without a whole snapshot of what came before")]
 pub struct Incomplete;

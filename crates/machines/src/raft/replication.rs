@@ -47,8 +47,8 @@ impl Raft {
         }
     }
 
-    /// Sends each follower one append that carries the queued proposals and confirms the leadership for pending reads. Proposals stay
-    /// queued during a leadership transfer.
+    /// Sends one append to each follower. This append carries the queued proposals, and also serves to confirm for pending reads that this
+    /// node is still the leader. During a leadership transfer, the proposals stay queued.
     pub(super) fn replicate_batch(&mut self, now: Time, out: &mut Effects<Self>) {
         let new_round = self.open_read_round();
         let held_back = self.should_delay_batch(now, out);
@@ -79,7 +79,7 @@ impl Raft {
         for (ticket, position) in tickets {
             out.emit(Event::Proposed { ticket, position });
         }
-        self.advance_commit(out); // With a single voter, this commits at once, so the `Proposed` events must be emitted first.
+        self.advance_commit(out); // Must come after the `Proposed` events, because a single voter commits the entries at once.
         self.confirm_reads(out); // With a single voter, no response will arrive to confirm the reads.
     }
 
@@ -127,9 +127,9 @@ impl Raft {
         let Role::Leader(leader) = &mut self.role else { return };
         let Some(progress) = leader.progress.get_mut(&peer) else { return };
         while progress.next_index <= self.log.last().index && !matches!(progress.flow, Flow::Snapshot(_)) {
-            // A follower that needs compacted entries must get a snapshot, even if the limit on appends in flight is reached. Lost appends
-            // cannot be resent after compaction, so they would count as in flight for ever. The deliberate bug below checks the limit
-            // first.
+            // A follower that needs compacted entries must get a snapshot, even if it has the maximum number of appends in flight. Those
+            // appends may be lost and cannot be resent after compaction, so they would count as in flight for ever. The deliberate bug
+            // below returns at that maximum without sending the snapshot.
             if mutant!("full_window_stays_full") && progress.room(self.config.window).is_none() {
                 return;
             }
@@ -154,7 +154,7 @@ impl Raft {
         let prev = self.log.position(progress.next_index.prev()).unwrap_or(Position::ORIGIN);
         let round = leader.reads.round;
         // The `Append` below waits for pending disk writes, because its commit index may cover entries that are not durable yet. So also
-        // send a `Heartbeat`, which does not wait. A leader that is the only voter must not send one, because its term may not be durable.
+        // send a `Heartbeat`, which does not wait. Skip the `Heartbeat` if the leader is the only voter: its term may not be durable yet.
         if self.configuration().voters().nth(1).is_some() {
             out.meanwhile(peer, Message { term: self.term(), body: Body::Heartbeat { round } });
         }
@@ -173,8 +173,8 @@ impl Raft {
             progress.reachable &= is_responsive && now.since(progress.answered) < self.config.disk_patience;
             responsive.extend(is_responsive.then_some(*peer));
         }
-        // A leader whose disk has stalled steps down if the other responsive nodes form a majority. It does so even though their disks may
-        // have stalled too. It could detect that only by sending entries, which its own stalled disk prevents.
+        // If the leader's disk has stalled, the leader steps down, provided that the other responsive nodes form a majority. Their disks
+        // may have stalled too, but the leader cannot check that: it would have to send entries, which its own stalled disk prevents.
         let others: BTreeSet<_> = responsive.iter().copied().filter(|id| *id != self.config.id).collect();
         if self.configuration().is_majority(&others)
             && self.disk_stands_still(now)
@@ -335,12 +335,12 @@ impl Raft {
             );
             self.conflict_at(prev)
         };
-        // A heartbeat gets two responses: `Appended` waits for pending disk writes, and `HeartbeatReply` does not. This node may thus reply
-        // before it has persisted the leader's term. That is safe, because the nodes that elected the leader have persisted the term.
+        // A heartbeat gets two responses: `Appended` waits for pending disk writes, and `HeartbeatReply` does not. `HeartbeatReply` may
+        // thus be sent before this node has persisted the leader's term. That is safe, because the leader's voters have persisted the term.
         if is_heartbeat {
             out.meanwhile(from, Message { term: self.term(), body: Body::HeartbeatReply { round } });
         }
-        // If the disk has stalled, send no `Appended` for heartbeats, because these responses would pile up behind the disk write.
+        // While the disk is stalled, do not respond to heartbeats with `Appended`. Such responses would pile up, waiting for the disk.
         if !is_heartbeat || !self.disk_stands_still(now) {
             self.send(from, Body::Appended { round, outcome }, out);
         }
@@ -359,7 +359,7 @@ impl Raft {
         }
     }
 
-    /// Accepts `from` as the leader of the current term and resets the election timer. Returns false if the term has another leader.
+    /// Accepts the sender as the leader of the current term, and resets the election timer. Returns false if the term has another leader.
     pub(super) fn follow(&mut self, now: Time, from: NodeId, out: &mut Effects<Self>) -> bool {
         match &mut self.role {
             Role::Leader(_) => return false,

@@ -31,8 +31,8 @@ impl Raft {
         match to {
             None => self.best_follower().ok_or(Refusal::CannotLead),
             Some(to) => match leader.progress.get(&to) {
-                // The successor must be a reachable voter. A newly elected leader does not know yet which followers are reachable, so it
-                // accepts any voter. A transfer to an unreachable node simply times out.
+                // The successor must be a reachable voter. However, a newly elected leader does not know yet which followers are reachable,
+                // so it allows any voter. If that voter turns out to be unreachable, the transfer times out.
                 Some(progress)
                     if (progress.reachable || self.commit_index < leader.first_of_term)
                         && self.configuration().is_voter(to) =>

@@ -13,9 +13,9 @@ use crate::defaults::{
 use crate::node_id::NodeId;
 use crate::quorum::majority;
 
-/// Maximum bytes in flight to one follower. This is 100 ms at 40 MB/s.
+/// Maximum number of bytes in flight to one follower. At 40 MB/s, sending this amount takes 100 ms.
 const REPLICA_WINDOW: usize = 4 << 20;
-/// A leader resends data that a follower has not acknowledged within this time. The time is longer than a disk write, and much shorter than
+/// Time after which a leader resends data that a follower has not acknowledged. It is longer than a disk write takes, and much shorter than
 /// the election timeout.
 const REPLICA_RESEND: Duration = Duration::from_millis(250);
 /// A new commit offset normally reaches the followers with the next append. If none is sent within this time, the offset is sent alone.
@@ -30,12 +30,12 @@ pub struct Config {
     /// Number of peers whose names are not known yet. They report their names when they connect.
     pub unnamed: usize,
     pub rule: Rule,
-    /// If true, the current leader keeps its role when a node that `rule` prefers comes back. Ignored with `Rule::Vote`.
+    /// If true, the leader keeps its role even when a node with a higher rank under `rule` comes back. Ignored with `Rule::Vote`.
     pub sticky: bool,
     pub replication: Replication,
     /// Minimum number of followers. Its meaning depends on the replication mode:
     /// - `semi-sync`: a write is acknowledged once this many followers have it.
-    /// - `sync`: the set of nodes that must store each write (the in-sync set) always keeps this many followers.
+    /// - `sync`: each write must be stored by all nodes of the in-sync set, and this set never shrinks below this many followers.
     /// - `async` with a `lag_timeout`: a write is accepted only if this many followers lag by less than that timeout.
     pub min_replicas: usize,
     /// Maximum lag of a follower. Its effect depends on the replication mode:
@@ -46,7 +46,7 @@ pub struct Config {
     pub heartbeat: Duration,
     /// How long a follower waits for a message from its leader. Each timeout is chosen at random from this range.
     pub election_timeout: RangeInclusive<Duration>,
-    /// Number of log bytes to keep, so that a follower can catch up after an outage. A snapshot is taken whenever the log grows by as much.
+    /// Number of log bytes kept for followers that catch up after an outage. Each time the log grows by this size, a snapshot is taken.
     pub backlog: u64,
     /// Number of writes between two consistency checks, in which all nodes hash their state. Zero disables the checks.
     pub hash_every: u64,
@@ -159,8 +159,8 @@ impl Config {
     }
 
     /// Returns the range for the random delay before a candidate retries an election. The delay is short, to resolve a split vote quickly.
-    /// It is one to two times the difference between the longest and the shortest election timeout. If these two are equal, the delay is
-    /// one election timeout.
+    /// It is one to two times the width of the range `election_timeout`, but never longer than an election timeout. If that range is a
+    /// single value, the delay equals this value.
     pub fn retry(&self) -> RangeInclusive<Duration> {
         let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
         match end.saturating_sub(start) {
@@ -174,8 +174,8 @@ impl Config {
         self.lag_timeout.unwrap_or(self.timeout())
     }
 
-    /// Returns the minimum number of nodes that must store each write in `sync` mode (the in-sync set). With `Rule::Vote`, this is at least
-    /// a majority, so that every winner of an election needs a vote from one of these nodes.
+    /// Returns the minimum size of the in-sync set, which is the set of nodes that must store each write in `sync` mode. With `Rule::Vote`,
+    /// the size is at least a majority, so that no node can win an election without a vote from this set.
     pub fn min_in_sync(&self) -> usize {
         let replicas = self.min_replicas + 1;
         if self.rule == Rule::Vote { replicas.max(majority(self.nodes())) } else { replicas }

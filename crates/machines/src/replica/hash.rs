@@ -52,9 +52,9 @@ impl Replica {
         }
     }
 
-    /// Appends the leader's state hash to the log, once all live followers have reported their hashes or one heartbeat interval has passed.
-    /// If a majority agrees on a different hash, the leader's state is wrong. The leader then steps down, so that no follower copies that
-    /// state.
+    /// Appends the leader's state hash to the log. Waits first until all live followers have reported their hashes, but at most for one
+    /// heartbeat interval. If a majority agrees on a different hash, the leader's state is wrong. The leader then steps down instead, so
+    /// that no follower copies that state.
     pub(super) fn settle_hash(&mut self, now: Time, out: &mut Effects<Self>) {
         let (Some((at, hash)), Some(since)) = (self.hashing.own, self.hashing.waiting_since) else { return };
         if !matches!(self.role, Role::Leader(_)) {
@@ -171,8 +171,8 @@ impl Replica {
         waiting
     }
 
-    /// Returns this node's latest state hash, and for each follower that has reported whether its hash is equal. Returns `None` if this
-    /// node has no hash yet, or if its latest hash is of a log offset below `at`.
+    /// Returns this node's latest state hash, and whether each hash that a follower has reported matches it. Returns `None` if this node
+    /// has no hash yet, or if it computed its latest hash at a log offset lower than the offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
         let reported = if self.hashing.follower_hashes.0 == hashed_at {

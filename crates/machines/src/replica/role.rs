@@ -22,17 +22,17 @@ pub(super) enum Role {
 #[derive(Debug)]
 pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
-    /// The cause that this node will report for its next election, if the election timeout expires.
+    /// The reason that this node will report if its election timeout expires and it starts an election.
     pub(super) reason: Reason,
-    /// Set while a rollback waits for the application to save the writes that will be discarded to a file.
+    /// Set while a rollback is waiting. The application must first save the affected writes in a file.
     pub(super) diverged: Option<Diverged>,
-    /// Set once this node has warned its leader that rolling back this node's log would discard writes. Never used with `Rule::Vote`.
+    /// Set once this node has warned its leader that a rollback would discard writes of this node. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
     /// Set if this node's log has diverged and cannot be rolled back, so that the node needs a full copy of the leader's state. Holds the
     /// last entry that both logs have in common.
     pub(super) resync_fork: Option<Position>,
-    /// Writes that the leader lacks are saved to a file before they are discarded. True if that is postponed until the full copy of the
-    /// leader's state has arrived, because some of the writes after `resync_fork` are no longer in the log.
+    /// True if this node must still save its diverged writes (those after `resync_fork`) in a file before it discards them. Some of them
+    /// are no longer in the log, so they can be saved only after the full copy of the leader's state has arrived.
     pub(super) has_unsaved_writes: bool,
     /// The full copy of the leader's state that this node is receiving.
     pub(super) incoming: Option<Box<Incoming>>,
@@ -44,7 +44,7 @@ pub(super) struct Leadership {
     pub(super) leader: NodeId,
     pub(super) epoch: Epoch,
     pub(super) last_contact: Time,
-    /// Send time of the newest message from the leader, by the leader's clock.
+    /// Time at which the leader sent its newest message, measured on the leader's clock.
     pub(super) sent: Time,
 }
 
@@ -54,8 +54,8 @@ pub(super) struct Diverged {
     pub(super) fork: Position,
 }
 
-/// Before a follower rolls back writes, it warns the leader, because a leader without writes of its own may step down instead. This type
-/// tracks the wait for the leader's response. Never used with `Rule::Vote`.
+/// A follower's wait for the leader's response to a warning. The follower sends this warning before it rolls back writes. If the leader has
+/// no writes of its own, it may step down, which avoids the rollback. Never used with `Rule::Vote`.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Objection {
     pub(super) since: Time,
@@ -67,8 +67,8 @@ pub(super) struct Incoming {
     pub(super) base: Base,
     pub(super) next_chunk: u64,
     pub(super) restorer: Restorer,
-    /// The leader's state, set once all chunks have arrived. Local values that this state would overwrite are first saved to a file. Only
-    /// then does it replace the local state.
+    /// The leader's state, set once all chunks have arrived. It replaces the local state only after the local values that would be
+    /// overwritten have been saved in a file.
     pub(super) complete_state: Option<State>,
 }
 
@@ -101,7 +101,7 @@ pub(super) struct Leader {
     pub(super) is_note_timer_set: bool,
 }
 
-/// A leadership transfer in progress. The leader stops appending writes when a successor has almost caught up.
+/// A leadership transfer in progress. Once a successor has almost caught up, the leader appends no more writes.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Transfer {
     /// Requested new leader. `None` selects the first follower that catches up.
@@ -111,7 +111,7 @@ pub(super) struct Transfer {
     pub(super) successor: Option<NodeId>,
     /// Number of times that the request to become the leader (`TakeOver`) was resent to the successor.
     pub(super) repeats: u8,
-    /// A follower that was told to take over but did not. The leader prefers any other follower.
+    /// A follower that was asked to become the leader but failed to do so. The leader prefers any other follower as its successor.
     pub(super) failed_successor: Option<NodeId>,
     /// Time at which the leader abandons the transfer.
     pub(super) until: Time,
@@ -131,13 +131,13 @@ pub(super) struct Progress {
     /// Offset of the next entry to send. Always greater than `matched`.
     pub(super) next: Offset,
     pub(super) flow: Flow,
-    /// Time when the leader started to track this follower, usually the time of its election.
+    /// Time when the leader started to track this follower. Usually this is when the leader was elected.
     pub(super) created_at: Time,
-    /// Send time of the newest message that the follower has acknowledged. The arrival time of the response is not used, because the
-    /// response may have waited in a socket while the leader was paused.
+    /// Time at which the leader sent the newest message that the follower has acknowledged. The arrival time of the acknowledgement would
+    /// be misleading, because the acknowledgement may have waited in a socket while the leader was paused.
     pub(super) acked_send_time: Option<Time>,
-    /// Time from which the resend timeout is measured. It is reset when the follower makes progress, on a resend, and when a message is
-    /// sent while no other message is in flight.
+    /// Start of the current resend timeout. The timeout restarts when the follower makes progress, when the leader resends a message, and
+    /// when the leader sends a message while no other message is in flight.
     pub(super) resend_timeout_start: Time,
     /// Number of resends since `matched` last advanced.
     pub(super) resends: u32,
@@ -145,8 +145,8 @@ pub(super) struct Progress {
     pub(super) matched_bytes: u64,
     /// Time since which the follower has been behind the leader. `None` if it has all entries.
     pub(super) behind_since: Option<Time>,
-    /// The leader's last offset at some earlier time, and that time. A follower that reaches this offset has all entries up to that time,
-    /// so `behind_since` then advances to that time.
+    /// A sample for measuring the follower's lag: the end of the leader's log, and the time of the sample. Once the follower reaches the
+    /// sampled offset, it lacks only newer entries, so `behind_since` advances to the sampled time.
     pub(super) lag_checkpoint: (Offset, Time),
     /// True while the follower catches up through a full copy of the state. Meanwhile the leader keeps the entries that the follower lacks.
     pub(super) is_recovering: bool,
@@ -163,7 +163,7 @@ pub(super) struct Progress {
 pub(super) enum Flow {
     /// Sends one append at a time until the logs are known to match. `sent` is true while an append is in flight.
     Probe { sent: bool },
-    /// Pipelines appends up to a byte limit. `in_flight` has the last offset and the size of each unacknowledged append.
+    /// Sends appends without waiting, up to a byte limit. `in_flight` holds (last offset, size) for each unacknowledged append.
     Stream { in_flight: Vec<(Offset, usize)> },
     /// Sends a full copy of the state, one chunk at a time.
     Install(Box<Install>),
@@ -227,8 +227,8 @@ impl Progress {
         }
     }
 
-    /// Stops sending a full copy of the state to this follower, so that the log can be compacted again. Returns the view of the state from
-    /// which the copy was read. The caller must close that view.
+    /// Stops sending a full copy of the state to this follower, so that the log can be compacted again. The copy was read from a view (a
+    /// frozen version of the state). Returns the id of that view, which the caller must close.
     pub(super) fn abandon_copy(&mut self) -> Option<ViewId> {
         self.is_recovering = false;
         let Flow::Install(install) = &self.flow else { return None };

@@ -10,7 +10,7 @@ use super::types::Offset;
 use crate::defaults::SNAPSHOT_PAUSE;
 use crate::protocol::Effects;
 
-/// Maximum number of entries that one step compacts. Freeing more memory at once would delay writes for too long.
+/// Maximum number of log entries to compact in one step. Freeing more memory at once would delay writes for too long.
 const MAX_TRIM_ENTRIES: u64 = 2000;
 /// Compaction starts when the log exceeds `Config::backlog` by more than `backlog / TRIM_SLACK_DIVISOR`.
 const TRIM_SLACK_DIVISOR: u64 = 16;
@@ -27,7 +27,7 @@ impl Replica {
         let entries = self.log.last().offset.since(self.snapshot.at);
         let old_values = self.undo.total().saturating_sub(self.snapshot.undo_total);
         let memory = self.log.bytes() - self.snapshot.bytes + entries * ENTRY_MEMORY + old_values;
-        // Only committed entries can make a snapshot due, because a snapshot cannot replace uncommitted entries.
+        // Do not count uncommitted entries towards the size that triggers a snapshot, because a snapshot cannot replace them.
         let waiting = || self.memory_after(self.applied);
         let backlog = self.config.backlog;
         if memory > backlog && self.applied > self.snapshot.at && memory.saturating_sub(waiting()) > backlog {
@@ -90,8 +90,8 @@ impl Replica {
         }
     }
 
-    /// Prepares for compacting the log up to `through`. For each follower that is behind `through`, stores the size of the log up to the
-    /// follower's offset. That size is needed to compute the follower's lag in bytes, and the compacted log cannot provide it.
+    /// Call this before compacting the log up to the offset `through`. Computing a follower's lag in bytes needs the size of the log up to
+    /// that follower's offset. Compaction loses this size for the followers behind `through`, so this function saves it for them.
     fn save_matched_bytes(&mut self, through: Offset) {
         let Role::Leader(leader) = &mut self.role else { return };
         let base = self.log.base();
@@ -102,7 +102,7 @@ impl Replica {
     }
 
     /// Drops the oldest entries while the log is larger than `Config::backlog`. Keeps the entries that no snapshot covers yet. If a
-    /// follower is catching up through a full copy of the state, also keeps the entries that are newer than that copy.
+    /// follower is receiving a full copy of the state, also keeps the entries that are newer than that copy.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
         let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));

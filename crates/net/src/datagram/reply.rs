@@ -32,8 +32,8 @@ pub enum Withheld {
     UnknownDestination,
 }
 
-/// Checks whether it is safe to reply to a datagram, and returns the local address to reply from. `own` lists the addresses of this host,
-/// and `port` is the local port.
+/// Checks whether it is safe to reply to a datagram. If so, returns the local address that the reply must use as its source. The parameter
+/// `own` lists the addresses of this host, and `port` is the local port.
 pub fn may_answer(
     from: SocketAddr,
     to: Option<Destination>,
@@ -48,7 +48,7 @@ pub fn may_answer(
     } else if from.port() == port && (source == to.ip || source.is_loopback() || own.contains(&source)) {
         Err(Withheld::OwnAddress)
     } else if to.ip.is_multicast() || broadcast || to.ip != to.local {
-        // `to.ip != to.local` detects a subnet broadcast, whose destination address differs from the local address that received it.
+        // `to.ip != to.local` detects a subnet broadcast: its destination address is not the local address on which it arrived.
         Err(Withheld::ManyDestinations)
     } else {
         Ok(to)
@@ -114,8 +114,8 @@ fn network(source: IpAddr) -> u128 {
     }
 }
 
-/// Sends a reply without blocking. The reply's source address is `destination`, the address to which the request was sent. A connected
-/// client accepts replies only from that address.
+/// Sends a reply without blocking. `destination` is the local address on which the request arrived. It becomes the source address of the
+/// reply, because a client with a connected socket accepts replies only from that address.
 ///
 /// # Errors
 /// Returns the kernel's error, which is [`io::ErrorKind::WouldBlock`] if the send buffer is full.

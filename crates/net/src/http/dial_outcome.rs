@@ -25,7 +25,7 @@ pub(super) enum DialOutcome {
 }
 
 impl DialOutcome {
-    /// Classifies a dial attempt by the peer's rejection, if any. `is_new` is true if this node has a new data directory.
+    /// Classifies a dial attempt. `refusal` is the peer's rejection, if any. `is_new` is true if this node has a new data directory.
     pub(super) fn classify(refusal: Option<Rejection<'_>>, is_new: bool) -> Self {
         let Some(Rejection { status, code, why }) = refusal else { return Self::NoConflict };
         let is_final =
@@ -34,8 +34,8 @@ impl DialOutcome {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
             // These errors come from a wrong command line, so waiting cannot fix them. They are permanent even for a new node.
             Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
-            // The statuses in `is_final` mean a permanent rejection, unless this node's data directory is new. The peers may then simply
-            // not know this node yet.
+            // The statuses in `is_final` normally mean a permanent rejection. If this node's data directory is new, the rejection counts as
+            // temporary, because the peers may not know this node yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
             Some(_) | None => Self::NoConflict,
         }

@@ -1,8 +1,8 @@
 //! The HTTP server. It limits the number of connections, their duration and their header size.
 //!
-//! A few overflow slots are reserved for connections that arrive when all regular slots are in use. Such a connection must send its request
-//! promptly. Peer, health and metrics requests are served, and all other requests get a 503 response. The newest overflow connection evicts
-//! the oldest, so idle connections cannot block these slots.
+//! When all regular connection slots are in use, a new connection gets one of a few overflow slots, and must send its request promptly. In
+//! these slots, the server serves only peer, health and metrics requests, and responds to all others with 503. If the overflow slots are
+//! full too, a new connection evicts the oldest one, so idle connections cannot block these slots.
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
@@ -30,9 +30,9 @@ use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;
-/// Number of connection slots that are reserved for peers and health checks, for use when the client limit is reached. At most a quarter of
-/// all slots are reserved. If all reserved slots are in use, a new connection replaces the oldest one. Even at 10,000 new connections per
-/// second, each connection has a few milliseconds to send its request.
+/// Number of extra connection slots, which keep the server reachable for peers and health checks once the client limit is reached. The
+/// number is capped at a quarter of all slots. If all extra slots are in use, a new connection evicts the oldest one. Even at 10,000 new
+/// connections per second, each connection has a few milliseconds to send its request before it is evicted.
 const OVERFLOW_SLOTS: usize = 64;
 /// Time within which a client must send its request, if it connected while the limit on client connections was reached.
 const OVERFLOW_TIMEOUT: Duration = Duration::from_secs(1);
@@ -73,7 +73,7 @@ where
     connections.recv().await;
 }
 
-/// The most recent connections that arrived while the client limit was reached.
+/// The connections that exceed the limit on client connections. Only the `size` newest ones are kept.
 struct Overflow {
     size: usize,
     latest: VecDeque<JoinHandle<()>>,

@@ -10,11 +10,13 @@ use super::writer::Journal;
 use netbelt_machines::defaults::DRAIN;
 use netbelt_machines::protocol::Protocol;
 
-/// Runs `driver` until `stop` is cancelled, then shuts down in three steps. First, `on_stop` runs. Second, `server` gets up to [`DRAIN`] to
-/// finish its open requests. The driver stops last, because those requests need it. `server` must detect the cancellation of `stop` itself.
+/// Runs `driver` until `stop` is cancelled. `server` must detect this cancellation itself. The shutdown then has three steps:
+/// 1. `on_stop` runs.
+/// 2. `server` gets up to [`DRAIN`] to finish its open requests.
+/// 3. The driver stops. This step is last, because the open requests need the driver.
 ///
-/// If the disk is full, calls `halt` and drops all further input. The node's state can still be inspected until `stop` is cancelled. Writes
-/// that did not reach the disk are never acknowledged.
+/// If the disk is full, this function calls `halt` and drops all further input. The node's state can still be inspected until `stop` is
+/// cancelled. Writes that did not reach the disk are never acknowledged.
 ///
 /// # Errors
 /// If the disk fails for another reason than lack of space, or stalls during shutdown.

@@ -27,7 +27,7 @@ pub struct Datagram<'a> {
     pub len: usize,
     /// Address of the sender. On an IPv6 socket, an IPv4 sender has an IPv4-mapped address.
     pub from: SocketAddr,
-    /// Kernel receive timestamp, as time since 1970. Requires [`Details::Time`] or higher.
+    /// Kernel receive timestamp, as time since 1970. Present only if the receiver uses [`Details::Time`] or a more detailed level.
     pub at: Option<Duration>,
     /// Destination address. Present only if the receiver uses [`Details::Destination`] or a more detailed level.
     pub to: Option<Destination>,
@@ -64,7 +64,7 @@ pub enum Details {
 pub struct Destination {
     /// Destination address in the IP header.
     pub ip: IpAddr,
-    /// Local address that received the datagram. Differs from `ip` only for multicast and broadcast.
+    /// Local address on which the datagram arrived. It equals `ip`, unless the datagram is a multicast or a broadcast.
     pub local: IpAddr,
     /// Index of the receiving interface.
     pub interface: u32,
@@ -77,7 +77,7 @@ pub(crate) enum Source {
 }
 
 impl Destination {
-    /// Returns the source address that a response to this datagram must have.
+    /// Converts the destination of a received datagram into the source address for the response.
     pub(crate) fn as_source(self) -> Source {
         let v4 = |ip: Ipv4Addr| in_addr { s_addr: u32::from_ne_bytes(ip.octets()) };
         match self.local {
@@ -99,7 +99,7 @@ impl Source {
         }
     }
 
-    /// Returns a buffer for the control message that sets this source address. The size is exact, as the kernel rejects a larger one.
+    /// Returns a buffer for the control message that sets this source address. It fits exactly, because the kernel rejects larger buffers.
     pub(crate) fn control_space(&self) -> Vec<u8> {
         match self {
             Self::V4(_) => cmsg_space!(in_pktinfo),
@@ -192,9 +192,10 @@ pub fn ask_for_buffer(socket: &Socket, bytes: usize) -> io::Result<()> {
     setsockopt(socket, sockopt::RcvBufForce, &bytes).or_else(|_| socket.set_recv_buffer_size(bytes))
 }
 
-/// Enables reporting of each datagram's destination address on a socket for `addr`.
+/// Makes the kernel report the destination address of each datagram on `socket`. `addr` is the local address of the socket.
 pub(crate) fn ask_for_destinations(socket: &Socket, addr: SocketAddr) -> io::Result<()> {
-    // A dual-stack socket needs IP_PKTINFO too: only that option gives both the destination and local address of IPv4 datagrams.
+    // A dual-stack socket also needs the IPv4 option IP_PKTINFO. No other option reports both the destination address and the local address
+    // of an IPv4 datagram.
     if addr.is_ipv4() || addr.ip().is_unspecified() {
         setsockopt(socket, sockopt::Ipv4PacketInfo, &true)?;
     }

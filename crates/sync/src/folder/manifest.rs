@@ -13,7 +13,7 @@ use netbelt_machines::wire::{Wire, WireError};
 /// The maximum size of a chunk, in bytes.
 pub const MAX_CHUNK: u32 = 4 << 20;
 
-/// Returns the content id of a file that consists of only this chunk.
+/// Returns the content id of a file whose only chunk is `chunk`.
 pub fn content_of(chunk: ChunkId) -> ContentId {
     ContentId(blake3::hash(&chunk.0).into())
 }

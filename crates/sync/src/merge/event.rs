@@ -1,6 +1,6 @@
 //! Events and their format. Each event describes the change of one path, and is one line of JSON.
 //!
-//! Tools such as `jq` can read the log directly:
+//! Tools such as `jq` can read the log directly. An example event, followed by notes on the other fields and kinds:
 //!
 //! ```json
 //! {"author":"5b0e..a1.0123456789abcdef","seq":12,"prev":"77ac..","kind":"update","path":"notes/a.txt","content":"9f31..","size":5,
@@ -35,9 +35,9 @@ pub struct Change {
     pub path: RelPath,
     /// The new entry, or `None` for a deletion (a tombstone).
     pub entry: Option<Entry>,
-    /// The events that this change supersedes, all from earlier batches. Normally these are the events that produced the version that the
-    /// author had on disk ([`OnDisk::base`](super::OnDisk::base)). If the author had no such version, the list depends on the author's tree
-    /// of merged events:
+    /// The events that this change supersedes. All of them are from earlier batches. Normally the author had a version of the path on disk,
+    /// and the list holds the events that produced it ([`OnDisk::base`](super::OnDisk::base)). If the path was not on the author's disk,
+    /// the list depends on the author's tree, which is the result of merging all events that the author had:
     ///
     /// - If the tree had no entry at the path either, the list contains the path's delete events (its [heads](super::Tree::heads)).
     /// - If the tree had an entry, the list is empty, because that entry had not reached the author's disk.

@@ -15,8 +15,8 @@ impl History {
         self.digest_with(&[])
     }
 
-    /// Returns the hash that `digest` would return if more events were added. Each element of `chains` describes one sequence of added
-    /// events by two ids: the event just before the sequence (if any), and the last event of the sequence.
+    /// Returns the hash that `digest` would return after adding the event sequences in `chains`. Each sequence is given as a pair of ids:
+    /// (the event just before the sequence, if any; the last event of the sequence).
     pub fn digest_with(&self, chains: &[(Option<EventId>, EventId)]) -> EventId {
         let mut last: BTreeSet<_> = self.last_events().collect();
         for (before, end) in chains {

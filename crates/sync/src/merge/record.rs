@@ -22,13 +22,13 @@ pub(super) struct Record {
     pub(super) status: EventStatus,
 }
 
-/// Whether other events have replaced an event. The status only ever advances to a later variant, so the order in which events arrive does
-/// not matter.
+/// Records whether an event has been replaced by other events. A status changes only to a variant that is listed further down. The final
+/// status therefore does not depend on the order in which events arrive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum EventStatus {
     /// No other event replaces this event.
     Head,
-    /// This event lost a conflict, and a user then changed or deleted the winning version. The losing version remains as a conflict copy.
+    /// This event lost a conflict, and its version remains as a conflict copy. A user has since changed or deleted the winning version.
     ConflictCopy,
     /// A user had this version on the disk, and changed or deleted it.
     Replaced,
@@ -60,8 +60,8 @@ impl Records {
     }
 
     /// Returns the sort key that decides conflicts: the event with the greatest key wins the path. A directory wins over a file or link,
-    /// and a file or link wins over a tombstone. Otherwise, the newer event wins. The time of a file is its mtime, or the time of its event
-    /// if that is earlier.
+    /// and a file or link wins over a tombstone. If that leaves a tie, the later time wins. For a file, this time is the earlier of the
+    /// file's mtime and the event's time.
     ///
     /// The times are never compared with the local clock, because peers would then compute different trees. A peer whose clock is ahead may
     /// win a conflict unfairly, but the losing version is kept as a conflict copy.

@@ -52,7 +52,7 @@ pub(super) enum StepOutcome {
     Deferred,
 }
 
-/// A file content that has become available locally, so other paths can copy it.
+/// File content that has just become available locally. Other files with the same content can be copied from it.
 pub(super) enum Available {
     /// The content was just installed at a path.
     Installed(ContentId),
@@ -65,7 +65,7 @@ impl Installer {
         self.staged_with(content).is_some()
     }
 
-    /// Returns a path for which a temporary file with this content is ready.
+    /// Returns the final path of a file with this content that is ready in a temporary file.
     pub(super) fn staged_with(&self, content: ContentId) -> Option<&RelPath> {
         self.staged.iter().find(|(_, staged)| staged.content == content).map(|(path, _)| path)
     }
@@ -168,7 +168,7 @@ impl Installer {
             if shared.disk.find(path)?.is_some() || shared.disk.stat(path).is_err() {
                 return Ok(true);
             }
-            // The file system altered the name. Remove the directory, or a scan would publish it as a new, empty directory.
+            // The file system altered the directory's name. Remove the directory. Otherwise a scan would publish it as new and empty.
             self.with_writable_parent(shared, path, |disk| disk.remove_directory(path))?;
             self.unstorable.insert(path.clone());
         }
@@ -236,8 +236,8 @@ impl Installer {
         Ok(StepOutcome::NeedsScan(path.clone()))
     }
 
-    /// Records a rename in the index file, and then performs the rename by calling `act`. After a crash, the record shows which version was
-    /// installed. The file itself cannot show that, because the user may replace it before the next [`Index::save`].
+    /// Records a planned rename in the index file, and then calls `act` to perform it. After a crash, this record shows which version was
+    /// installed. The installed file is no evidence, because the user may replace it before the next [`Index::save`].
     ///
     /// [`Index::save`]: super::index::Index::save
     fn place<F: FileSystem>(
@@ -257,8 +257,9 @@ impl Installer {
         done
     }
 
-    /// Cleans up after the installation of a downloaded file was undone. Normally moves the file from `aside` back to `temp`. If a program
-    /// wrote to the file or opened it for writing while it was at `path`, moves it to the version store, so that the write is not lost.
+    /// Cleans up after an undone installation, which has left the downloaded file at the path `aside`. Normally moves the file back to its
+    /// temporary path `temp`. However, a program may have modified the file, or opened it for writing, while it was installed at `path`. In
+    /// that case, moves the file to the version store, so that the program's write is not lost.
     fn restage<F: FileSystem>(
         &mut self,
         shared: &mut Shared<F>,
@@ -356,7 +357,7 @@ impl Installer {
         Ok(StepOutcome::Applied)
     }
 
-    /// Returns true if the file that was moved to `aside` still matches its index entry. Normally compares only metadata. If the file was
+    /// Returns true if the file at the path `aside` still matches the index entry `known`. Normally compares only metadata. If the file was
     /// indexed right after a write, also compares its hash, because a second write may have the same timestamp.
     fn matches_index<F: FileSystem>(
         &mut self,
@@ -385,7 +386,7 @@ impl Installer {
         let stat = match shared.disk.find(path)? {
             Some(stat) => stat,
             None => {
-                // The file system altered the name, for example by Unicode normalisation. The next scan detects this as a rename.
+                // The file system altered the name, for example by Unicode normalisation. The next scan sees a renamed file.
                 shared.todo.listings.extend(path.parent());
                 shared.disk.stat(path)?
             }
@@ -424,7 +425,7 @@ impl Installer {
         Ok(StepOutcome::Applied)
     }
 
-    /// Returns the time since the change of this path was received, and drops its entry from `received_at`.
+    /// Returns how long ago a peer's change to `path` was received, and removes `path` from `received_at`.
     fn take_latency<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> Duration {
         let now = shared.clock.now;
         self.received_at.remove(path).map_or(Duration::ZERO, |received| now.since(received))

@@ -82,7 +82,7 @@ use todo::{InstallQueue, Todo};
 pub struct Life {
     /// Random id of this copy of the directory. Each event that the engine writes carries this id.
     pub incarnation: u64,
-    /// Spare id that replaces `incarnation` if another copy of the directory turns out to have used the same id.
+    /// A spare directory id. The engine switches to it if another copy of the directory turns out to use the same `incarnation`.
     pub next: u64,
     /// True if the computer may have lost power since the engine last ran.
     pub lost_power: bool,
@@ -109,14 +109,15 @@ pub struct Engine<F: FileSystem> {
     cleaning: Option<Cleaning>,
     /// When to request missing content from the peers again.
     refetch_at: Time,
-    /// When to check again whether a program still has replaced files open.
+    /// Time of the next check of the files that the engine has replaced, but that a program may still have open.
     replaced_check_at: Time,
-    /// When to next discard the expired rate limits and install times that the engine keeps for recently changed files.
+    /// Time of the next clean-up of expired data about recently changed files (their rate limits and installation times).
     prune_at: Time,
-    /// True if the user has confirmed a mass deletion in advance, and that confirmation expires when the current scan ends.
+    /// True if the user's advance confirmation of a mass deletion is valid only until the current scan ends.
     allowance_ends_with_scan: bool,
     is_idle: bool,
-    /// The version of the file index and the number of event batches at the last [`Notice::Idle`]. The notice repeats only if they change.
+    /// The file index's version and the number of event batches when [`Notice::Idle`] was last emitted. That notice is emitted again only
+    /// after one of the two values has changed.
     last_idle_versions: Option<(u64, usize)>,
 }
 
@@ -141,7 +142,7 @@ impl<F: FileSystem> Engine<F> {
         let store = Store::open(&disk)?;
         let copies = OwnCopies::open(&disk, &mut index)?;
         let mut late = LateWrites::default();
-        // Programs may have written to replaced files while sync-peer was not running.
+        // Find the old versions in the version store that a program may have modified while sync-peer was not running.
         let entries = history.events().filter_map(|event| event.change.entry);
         let time = |entry| if let Entry::File { content, mtime, .. } = entry { Some((content, mtime)) } else { None };
         late.suspects = store.perhaps_written(&disk, &entries.filter_map(time).collect())?;
@@ -153,8 +154,8 @@ impl<F: FileSystem> Engine<F> {
         let mut tree = history.tree().iter().map(|(path, _)| path).peekable();
         wanted.extend(index.range(&RelPath::root()).filter_map(|(path, known)| {
             while tree.next_if(|at| *at < path).is_some() {}
-            // Do not remove a file if the events that produced it are missing from the event log. This can happen after the index was
-            // restored from a backup.
+            // Keep the file if the event log lacks an event that produced the file. Events can be missing after the index was restored from
+            // a backup.
             let is_known = || known.on_disk.base.iter().all(|id| history.get(id).is_some());
             (tree.peek() != Some(&path) && is_known()).then(|| path.clone())
         }));
@@ -245,12 +246,12 @@ impl<F: FileSystem> Engine<F> {
         self.shared.copies.policy = wanted;
     }
 
-    /// Confirms the deletion of up to `files` files that were deleted while the engine was stopped. Later deletions are not covered.
+    /// Confirms that up to `files` files were deleted on purpose while the engine was stopped. Later deletions are not confirmed.
     pub const fn allow_deletes(&mut self, files: usize) {
         self.shared.deletes.allow(files);
     }
 
-    /// Starts a full scan, and confirms the deletion of up to `files` files that the scan finds missing.
+    /// Starts a full scan. Confirms in advance that up to `files` files were deleted on purpose, if this scan finds them missing.
     pub fn allow_missing(&mut self, files: usize) {
         self.shared.deletes.allow(files);
         self.allowance_ends_with_scan = true;
@@ -306,8 +307,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(has_published)
     }
 
-    /// When a file has been changed or deleted, its backup copy holds an old version. Moves such copies to the store of old versions, and
-    /// retries the file updates that were waiting for their content.
+    /// Moves the backup copies of changed or deleted files to the version store, because these copies have become old versions. Then
+    /// retries the file updates that were waiting for the content of these copies.
     pub(super) fn retire_copies(&mut self) {
         let stored = keep_copies::retire(&mut self.shared);
         self.installer.available.extend(stored.into_iter().map(Available::Stored));
@@ -436,8 +437,8 @@ impl<F: FileSystem> Engine<F> {
         Ok(false)
     }
 
-    /// Removes the paths that have been unreadable since a power failure from the index. These files may be damaged or lost. Without an
-    /// index entry, they cannot overwrite or delete the peers' copies when they become readable again.
+    /// Removes from the index each path that has been unreadable since a power failure, because its file may be damaged or lost. If such a
+    /// path becomes readable again, it has no index entry, so it cannot overwrite or delete the peers' copies.
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
@@ -460,7 +461,7 @@ impl<F: FileSystem> Engine<F> {
         self.shared.log.pack_threshold = bytes;
     }
 
-    /// Returns true if all local changes have been scanned and published, except in files that change constantly.
+    /// Returns true if all local changes have been scanned and published. Files that change constantly are not considered.
     pub fn has_looked(&self) -> bool {
         self.scanner.is_complete(&self.shared)
     }

@@ -44,7 +44,7 @@ pub enum Notice {
         /// Total number of files.
         of: usize,
     },
-    /// `peer` has given this device read-only access, so it ignores the changes that are made here.
+    /// `peer` ignores the changes that are made on this device, because it has given this device read-only access.
     ReadOnly { peer: DeviceId },
     /// A peer violated the protocol and is disconnected.
     Offence { peer: DeviceId, what: String },
@@ -60,7 +60,7 @@ pub enum Notice {
     Reborn { incarnation: u64 },
     /// The full scan after a power failure is complete. If the engine stops before it emits this notice, the next start repeats the scan.
     Recovered,
-    /// The user saved a file just as sync-peer was killed. The engine has recovered the file as `path`, because its original name is lost.
+    /// The user saved a file just as sync-peer was killed, and the file's name was lost. The engine has recovered it under the name `path`.
     Rescued { path: RelPath },
     /// An old version was restored.
     Restored { path: RelPath },

@@ -16,25 +16,25 @@ pub enum Access {
     ReadOnly,
 }
 
-/// Maximum number of separate sequences of rejected events that are tracked per peer. An honest device's events form one sequence, and a
-/// new sequence starts only when its directory is copied or restored.
+/// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
+/// sequence. Such a device starts another sequence only when its directory is copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;
 
-/// Time to wait for a response from a peer, which may be suspended. Afterwards, the open requests go to other peers.
+/// Time to wait for a peer's response, since the peer's computer may be suspended. After this time, open requests go to other peers.
 const RESPONSE_TIMEOUT: Duration = Duration::from_secs(20);
 
 #[derive(Default)]
 pub(super) struct Peer {
     /// Short outgoing messages, which are sent before all others.
     pub(super) priority_queue: VecDeque<Message>,
-    /// Requests from the peer for small files and for chunk lists that have not been answered yet.
+    /// The peer's unanswered requests for small files or chunk lists.
     pub(super) requests: VecDeque<Request>,
     pub(super) push_queue: VecDeque<Push>,
-    /// The peer's unanswered requests for chunks, which have the lowest priority.
+    /// The peer's unanswered requests for chunks. These requests are served with the lowest priority.
     pub(super) chunk_requests: VecDeque<(ContentId, u64, ChunkId, u32)>,
     /// True once the peer has reported which events it has (`Message::Known`). From then on, new events are forwarded to the peer.
     pub(super) has_sent_known: bool,
-    /// True while the peer is sending small files without a request, so requesting them is unnecessary.
+    /// True while the peer is sending small files on its own initiative. This device need not request them during that time.
     pub(super) contents_follow: bool,
     /// Contents that the peer cannot provide.
     lacks: BTreeSet<ContentId>,
@@ -52,12 +52,12 @@ pub(super) struct Peer {
     pub(super) settled: Option<EventId>,
     /// True if the peer treats this directory as read-only.
     pub(super) ignores_changes: bool,
-    /// The digest of the local events that was last sent to the peer (`Message::Settled`), and the version of the file index at that time.
-    /// The message is sent again only when one of the two changes.
+    /// The last `Message::Settled` that was sent to the peer: its digest of the local events, and the file index's version at the time. The
+    /// message is sent again only when the digest or the version changes.
     pub(super) last_sent_digest: Option<(EventId, u64)>,
 }
 
-/// An item in the queue of data that is sent to a peer in order and without a request.
+/// Data that is queued for a peer although the peer has not requested it. The items are sent in queue order.
 pub(super) enum Push {
     Batch {
         number: usize,
@@ -80,7 +80,7 @@ impl Peer {
         // Only the newest `Known` message stays in the queue.
         if matches!(message, Message::Known(_)) {
             self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
-            // `Known` lists the events that this device has. The peer responds with all other events, including those rejected earlier.
+            // `Known` lists this device's events. The peer then sends all missing events, including those that this device had rejected.
             self.rejected_chains.clear();
         }
         self.priority_queue.push_back(message);
@@ -125,8 +125,8 @@ impl Peer {
         self.in_flight.remove(&content);
     }
 
-    /// Records that a chunk with the hash `chunk` has arrived. If another hash was expected, the peer's copy of the file is damaged.
-    /// Returns the content id of the file in that case.
+    /// Records the arrival of a chunk whose hash is `chunk`. If that is not the expected hash, returns the content id of the chunk's file,
+    /// because the peer's copy of that file is damaged.
     pub(super) fn on_chunk(&mut self, chunk: ChunkId) -> Option<ContentId> {
         self.chunks_in_flight.pop_front().filter(|(_, asked, _)| *asked != chunk).map(|(content, ..)| content)
     }
@@ -172,8 +172,8 @@ impl Peer {
         is_late
     }
 
-    /// Records that a batch of events from this peer was rejected. Returns false if the peer's rejected events form more than
-    /// `MAX_REJECTED_CHAINS` separate sequences.
+    /// Records that this device has rejected a batch of events from the peer. Returns false if the rejected events of this peer then form
+    /// more than `MAX_REJECTED_CHAINS` separate sequences.
     pub(super) fn record_rejected(&mut self, before: Option<EventId>, end: EventId) -> bool {
         if let Some((_, last)) = self.rejected_chains.iter_mut().find(|(_, last)| before == Some(*last)) {
             *last = end;

@@ -1,4 +1,4 @@
-//! Parses the trace of any protocol. The state of the nodes is interpreted as [`Look`](crate::sim::observe::Look) defines it.
+//! Parses the trace of any protocol. [`Look`](crate::sim::observe::Look) defines how a trace describes the state of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
@@ -79,8 +79,8 @@ struct Reader {
     cut: BTreeSet<(usize, usize)>,
     /// The start time of each current partition. The key is the first and the last node number of the isolated group.
     isolated: BTreeMap<(usize, usize), f64>,
-    /// The labels for nodes that report no role such as leader or follower, without duplicates. [`Role::Plain`] holds an index into this
-    /// list.
+    /// The distinct labels that are shown for nodes without a role. (A role is, for example, leader or follower.) [`Role::Plain`] holds an
+    /// index into this list.
     plain: Vec<String>,
     /// True if the trace is from Raft. Message types then have their Raft meaning, and a node's default role is follower.
     is_raft: bool,
@@ -221,7 +221,7 @@ impl Reader {
         }
     }
 
-    /// Records a change of a node's visible state, as [`Look`](crate::sim::observe::Look) defines it.
+    /// Records a change of a node's visible state. See [`Look`](crate::sim::observe::Look) for the parts of that state.
     fn look(&mut self, line: &Line, at: f64) {
         let Some(node) = line.index("id") else { return };
         let log = || Some((line.number("first")?, line.number("keep")?, line.entries()?));

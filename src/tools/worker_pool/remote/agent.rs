@@ -78,7 +78,7 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
-    /// The jobs are terminated if more than this many heartbeats from the pool are missed. Set from [`Setup::patience`].
+    /// Number of heartbeats from the pool that may be missed ([`Setup::patience`]). If more are missed, the agent terminates its jobs.
     max_missed_heartbeats: Option<u64>,
     /// True once the pool's first heartbeat has arrived. The pool sends no heartbeats until it has connected to all hosts.
     has_heartbeats: bool,
@@ -137,7 +137,7 @@ struct Runner {
     events: mpsc::Sender<Vec<u8>>,
     /// Cancelled when the connection has ended.
     closed: CancellationToken,
-    /// True to send output line by line while the job runs. Off by default, because a slow connection could block jobs until they time out.
+    /// If true, a job's output is sent line by line. False by default, because a slow connection could block jobs until they time out.
     is_live: bool,
 }
 
@@ -189,7 +189,7 @@ impl Runner {
         Ok(())
     }
 
-    /// Spawns a command, and retries while the system is out of resources. Stops retrying after `START_TIMEOUT` without any running job.
+    /// Spawns a command. Retries while the system is out of resources, but fails once no job has been running for `START_TIMEOUT`.
     async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {

@@ -15,7 +15,7 @@ use super::ssh::{Exit, ReadError, Ssh};
 use crate::cli::{Failure, Kind};
 use crate::wire::hex;
 
-/// Seconds between the keepalive messages of ssh, unless the user's configuration sets them.
+/// Interval in seconds between ssh keepalive messages. Used only if the user's ssh configuration sets no interval.
 const ALIVE_INTERVAL: u64 = 5;
 /// Login timeout in seconds, long enough to type a password.
 const LOGIN_TIMEOUT: u64 = 60;
@@ -89,8 +89,8 @@ impl Connector {
         let interval = number("serveraliveinterval ");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
         options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
-        // If the connection is lost, the remote jobs must get SIGTERM before the pool retries them on another host. The remote
-        // `worker-pool` must therefore time out one keepalive interval before the local ssh does.
+        // If the connection is lost, the remote jobs must get SIGTERM before the pool retries them on another host. So choose the limit
+        // such that the remote `worker-pool` times out first, one keepalive interval earlier than the local ssh.
         let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
         Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
     }

@@ -247,7 +247,7 @@ fn node_remembers_its_vote_after_restart() {
 
 #[test]
 fn node_ignores_old_leader_after_voting_in_later_term() {
-    // The vote for term 5 may still elect a new leader, so the node must not extend the lease of the old leader.
+    // The node votes in term 5, which may still get a new leader. So the node must not extend the lease of the leader of term 4.
     let mut node = node(1, 3, quorum);
     receive(&mut node, 600, 2, 5, Body::Claim { sent: at(0) });
     assert_eq!(sent(&receive(&mut node, 700, 3, 4, coordinator(690))), []);

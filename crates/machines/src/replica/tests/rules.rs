@@ -244,7 +244,7 @@ fn follower_keeps_uncommitted_entries_when_leader_changes() {
     assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
 }
 
-/// Node 2 has lost its disk. It has thus forgotten its votes and its writes, which may have been part of a majority.
+/// Node 2 has lost its disk, and with it its votes and writes. An earlier majority may have depended on those votes or writes.
 #[test]
 fn wiped_node_does_not_vote_until_it_has_caught_up() {
     let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };

@@ -1,10 +1,12 @@
 //! A simulated test of the bully algorithm: nodes elect a leader, and the leader runs a command.
 //!
-//! | property, with a quorum | check |
+//! If the election uses a quorum, the test checks these properties:
+//!
+//! | property | check |
 //! |---|---|
-//! | one leader per term | checked over the whole run |
+//! | one leader per term | no term has two leaders during the whole run |
 //! | terms grow | no new leader has a lower term than an earlier leader |
-//! | one vote per term | checked over all votes that ever became durable on a node |
+//! | one vote per term | no node durably votes for two different candidates in one term |
 //! | durability | a restarted node remembers its vote |
 //! | one command | no two commands overlap in time, even if electors pause or crash; fencing tokens increase |
 //! | lease | a leader that is not paused steps down when its lease expires |
@@ -72,7 +74,7 @@ pub struct Electors {
     draws: Draws,
     /// Configuration that all nodes share.
     config: Config,
-    /// True if the simulation injects no faults, as the classic bully algorithm assumes.
+    /// True if the simulation injects no faults. The classic bully algorithm assumes such a fault-free run.
     is_fault_free: bool,
     max_command_lifetime: Option<Duration>,
     checker: Checker,

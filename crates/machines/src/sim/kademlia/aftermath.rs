@@ -1,4 +1,4 @@
-//! The last part of a small-network simulation: after fault injection ends, new nodes join, and then each node restarts once.
+//! The last phase in the simulation of a small DHT: after fault injection ends, new nodes join, and then each node restarts once.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
@@ -25,7 +25,7 @@ pub(super) struct Aftermath {
     pub(super) newcomers: Vec<Endpoint>,
     /// True if the nodes keep their ids and their items across the restart, as with `dht-node --state`.
     has_state: bool,
-    /// Time between two joins. If the nodes keep their state, also the time between two restarts.
+    /// Time between two joins. If `has_state` is true, this is also the time between two restarts.
     interval: Duration,
     pub(super) disks: Disks,
     steps: VecDeque<Step>,

@@ -1,13 +1,14 @@
-//! A simulated test of a small DHT with faults, read-only nodes and lying nodes. Clients put items, get items and announce peers.
+//! A simulated test of a small DHT with faults, read-only nodes and lying nodes. Clients put items, get items and announce peers. The test
+//! checks these properties:
 //!
 //! | property | check |
 //! |---|---|
 //! | no forged results | every value and every peer that a search finds was stored by a client |
 //! | no dead nodes in results | a search never returns a node that was down during the whole search |
-//! | every search ends | this includes the searches that started during the faults |
+//! | every search ends | each search returns a result, even if it started during the faults |
 //! | stored items are found | after the faults, a search finds the newest version that one of the eight closest nodes has |
-//! | items survive growth and restarts | in every third run, 4 to 24 nodes then join and each node restarts once (`aftermath`); the closest nodes must still have the items |
-//! | items expire | two hours after the last put, no node has an item, even if nodes have handed the items over |
+//! | items survive growth and restarts | in every third run, 4 to 24 nodes join after the faults, and each node restarts once (`aftermath`); the closest nodes must still have the items |
+//! | items expire | two hours after the last put, no node has an item, even if nodes have passed the items on to other nodes |
 //! | each node follows the rules | [`Witness`] checks at every step: routing tables hold only nodes that have responded, limits hold, and read-only nodes neither receive nor answer queries |
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -34,7 +35,7 @@ use crate::sim::world::{Occurrence, Spawn, World};
 
 /// Time limit for finding all items after the faults end. The limit is long because nodes refresh sparse buckets only every 15 minutes.
 pub const RECOVERY: Duration = Duration::from_secs(40 * 60);
-/// All items must have expired this long after the faults end. The extra 25 s allow for a `put` request that is still in flight.
+/// Time after the end of the faults by which all items must have expired. The extra 25 s allow for a `put` that is still in flight.
 const EXPIRY: Duration = LIFETIME.saturating_add(Duration::from_secs(25));
 /// Time that a node gets to delete its expired items after it resumes from a pause.
 const WAKE_UP: Duration = Duration::from_secs(1);
@@ -119,7 +120,7 @@ enum Phase {
     /// Clients search for the items that have survived the faults.
     Recovery,
     Aftermath,
-    /// Clients search for the surviving items again, after new nodes have joined and all nodes have restarted.
+    /// The phase after new nodes have joined and all nodes have restarted. Clients search again for the items that survived the faults.
     Recheck,
     Expiry,
     Over,
@@ -336,8 +337,8 @@ impl Nodes {
         self.nodes.keys().copied().take(BOOTSTRAP_NODES).collect()
     }
 
-    /// Advances the checks that follow fault injection. Returns false if there is nothing to check yet, so that clients continue to send
-    /// requests.
+    /// Performs the next step of the checks that run after fault injection. Returns false while faults are still being injected. The caller
+    /// then lets the clients send more requests.
     fn advance_phase(&mut self, world: &mut World<Witness>) -> bool {
         let now = world.now();
         let has_found_all = self.pending.is_empty() && self.remaining_targets.as_ref().is_some_and(BTreeSet::is_empty);
@@ -492,7 +493,7 @@ impl Nodes {
         Ok(())
     }
 
-    /// Returns the newest version of the item `target` that an honest node among the eight closest nodes stores. Returns `None` if no such
+    /// Returns the newest version of the item `target` on the eight closest nodes, counting only honest nodes. Returns `None` if no such
     /// node has the item, and `Some(None)` if the item is immutable.
     fn expected(&self, world: &World<Witness>, target: Id) -> Option<Option<i64>> {
         let newcomers = self.aftermath.newcomers.iter().filter(|node| world.peers().contains(node));

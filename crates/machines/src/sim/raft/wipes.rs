@@ -1,7 +1,7 @@
 //! Simulates clusters whose nodes lose their disks. Checks that no acknowledged write is lost while at least one node keeps its disk.
 //!
-//! The nodes form a new cluster by the rules of [`founding`]. Each handshake takes one step, and sometimes one side crashes before the
-//! response. Two nodes stay disconnected until both have joined the cluster and have accepted each other.
+//! The nodes form a new cluster by the rules of [`founding`]. A handshake between two nodes takes one simulation step, and sometimes one
+//! node crashes before the response. Two nodes stay disconnected until both have joined the cluster and have accepted each other.
 //!
 //! One random node, the survivor, never loses its disk. Once the survivor has joined the cluster, any other node may lose its disk, even
 //! while the survivor is down. A client writes and reads throughout the simulation. After the faults end, every node with an intact disk
@@ -57,7 +57,7 @@ struct Run {
     directories: BTreeMap<NodeId, Directory>,
     incarnations: u64,
     requests: u64,
-    /// The client's pending request: its id, its key, and true for a write.
+    /// The client's pending request, as (request id, key, whether the request is a write).
     pending: Option<(RequestId, Bytes, bool)>,
     acknowledged: Vec<Bytes>,
     /// The nodes that have served a write since the faults ended.

@@ -74,8 +74,8 @@ fn keep(ledger: &mut Ledger, rejected: &Rejected) {
     rejected.writes.iter().for_each(|write| ledger.reject(write.position));
 }
 
-/// Returns the positions of the entries that a rollback undoes although they are already part of the node's snapshot, newest first. The
-/// rollback keeps the log up to `fork`, and the snapshot ends at `base`.
+/// A rollback can undo entries that are already in the node's snapshot. Returns the positions of these entries, newest first. `fork` is the
+/// last entry that the rollback keeps, and `base` is the last entry in the snapshot.
 pub(super) fn replaced(chains: &super::chains::Chains, base: Position, fork: Position) -> Vec<Position> {
     let mut entries = Vec::new();
     let mut at = base;

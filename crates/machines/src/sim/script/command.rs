@@ -18,11 +18,11 @@ pub enum Command<S: Scripted> {
     Fire(usize, Alarm<<S::Machine as Protocol>::Timer>),
     /// Advances the clock of one node, or of all nodes.
     Elapse(Duration, Option<usize>),
-    /// Delivers the given number of messages on a link, oldest first, optionally only messages of one type.
+    /// Delivers the given number of a link's messages, oldest first. If a message type is given, delivers only messages of that type.
     Deliver(Link, Option<&'static str>, usize),
     /// Delivers messages, oldest first, until no message is in flight.
     DeliverAll,
-    /// Drops the given number of messages on a link, oldest first, optionally only messages of one type.
+    /// Drops the given number of a link's messages, oldest first. If a message type is given, drops only messages of that type.
     Drop(Link, Option<&'static str>, usize),
     DropAll,
     /// Duplicates the oldest message on a link.
@@ -95,7 +95,7 @@ impl<S: Scripted> Command<S> {
     }
 }
 
-/// Usage texts of the protocol-independent commands. The texts for `nodes` and `fire` are in [`Scripted::NODES`] and [`Scripted::FIRE`].
+/// Usage texts of the commands that all protocols share, except `nodes` (see [`Scripted::NODES`]) and `fire` (see [`Scripted::FIRE`]).
 const USAGES: &[&str] = &[
     "elapse MS [N]",
     "deliver A B [TYPE] [COUNT] | deliver all",

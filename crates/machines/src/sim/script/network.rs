@@ -1,4 +1,4 @@
-//! The network of a script: holds the messages in flight until the script delivers or drops them.
+//! The simulated network for scripts. It keeps each sent message in flight until the script delivers or drops that message.
 
 use std::collections::BTreeSet;
 

@@ -65,8 +65,8 @@ pub(crate) fn krpc(bytes: &[u8]) {
     assert_eq!(written, twice);
 }
 
-/// Sends a DHT node arbitrary datagrams from four addresses at arbitrary times. Checks that the responses to each address are at most 40
-/// times the size of its requests.
+/// Sends arbitrary datagrams to a DHT node, from four addresses and at arbitrary times. Checks that the node sends each address at most 40
+/// times as many bytes as it has received from that address.
 pub(crate) fn dht_node(bytes: &[u8]) {
     let mut node = Host::new(Kademlia::new(Config::new(1)), 1);
     let (mut now, mut bytes_in, mut bytes_out) = (Time::ZERO, BTreeMap::new(), BTreeMap::new());

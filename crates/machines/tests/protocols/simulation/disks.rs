@@ -21,7 +21,7 @@ fn with_disks(seed: u64, nodes: usize, disks: &[RangeInclusive<Duration>]) -> Fi
     run.unwrap_or_else(|error| panic!("seed {seed}, {nodes} nodes, disks {disks:?}: {error}")).figures
 }
 
-/// Election timeouts must adapt to slow disks. Otherwise 120 ms syncs cause 23 terms in 13 s, and 250 ms syncs prevent any election.
+/// Election timeouts must adapt to slow disks. Otherwise, disk syncs of 120 ms cause 23 terms in 13 s, and syncs of 250 ms elect no leader.
 #[test]
 fn leader_is_stable_if_disks_are_slow() {
     for sync in [ms(60, 60), ms(120, 120), ms(250, 250), ms(200, 300)] {

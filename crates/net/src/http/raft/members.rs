@@ -5,8 +5,8 @@
 //! | `GET /members?consistency=` | `{"members":[{"id","addr","voter","connected","matchIndex","netbelt","dataFormat"}]}` |
 //! | `POST /members` `{"id","addr","incarnation"?}` | 201, or 200 when there was nothing to change: `{"id","addr","voter","cluster"}` |
 //! | `DELETE /members/ID` | `{"id","removed":true}`, or 404 |
-//! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404. Makes only this node accept the next boot of ID |
-//! | `POST /leader` `{"to":ID}`, or no body | `{"leader"}`. Without `to`, selects the most up-to-date follower |
+//! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404. This node (but no other) accepts the next data directory of ID |
+//! | `POST /leader` `{"to":ID}`, or no body | `{"leader"}`. Transfers the leadership to ID, by default to the most up-to-date follower |
 //!
 //! Every member accepts these requests. A node that is not in a cluster responds with 503 immediately. The member list is linearizable
 //! unless `consistency` is `stale`. A new member starts as a learner, and becomes a voter when it has caught up.
@@ -157,12 +157,12 @@ async fn change_leader(node: &RaftApi, request: Request<Incoming>) -> Result<Rep
     let to = to.map(|to| node_id(&to)).transpose()?;
     require_cluster(node).await?;
     administer(node, Administration::Transfer(to), timeout).await?;
-    // The leadership transfer has succeeded, so report success even if this node stops before it can look up the new leader.
+    // Look up the new leader. The lookup fails if this node is stopping. The transfer has succeeded, so report success in that case too.
     let leader = node.machine.inspect(|machine| machine.raft().leader()).await.unwrap_or(to);
     Ok(json(StatusCode::OK, &serde_json::json!({ "leader": leader.as_ref().map(NodeId::as_str) })))
 }
 
-/// Requests a membership change or a leadership transfer from the leader.
+/// Asks the leader to change the membership or to transfer its leadership.
 pub(super) async fn administer(node: &RaftApi, what: Administration, timeout: Duration) -> Result<(), Refusal> {
     node.request(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
 }

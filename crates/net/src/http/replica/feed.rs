@@ -148,7 +148,7 @@ impl Feed {
         }
     }
 
-    /// Returns the concatenated events after id `after`, and the id of the last event.
+    /// Returns the events whose ids are greater than `after`, concatenated. Also returns the id of the newest event.
     fn after(&self, after: u64) -> Result<(Bytes, u64), Gone> {
         let latest = self.latest();
         let next = latest.first + latest.events.len() as u64;

@@ -8,7 +8,7 @@ use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
 
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    /// The disk is full or the quota is exceeded. Acknowledged writes are safe.
+    /// The disk is full or the quota is exceeded. Writes that were already acknowledged are not lost.
     #[error(
         "no space left to {doing} {}: {source}. Free some space, and restart this node; acknowledged writes are safe",
         path.display()

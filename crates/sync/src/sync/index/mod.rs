@@ -2,11 +2,11 @@
 //! changes that the engine wrote.
 //!
 //! Changes are appended to the index file with a short delay, and the file is compacted when it grows too large. A crash can therefore lose
-//! the latest changes. The file stores three more things for recovery:
+//! the latest changes. To recover from a crash, the index file also stores:
 //!
 //! - The paths that the engine is about to change, so that a restarted engine does not mistake the result for a user's change.
 //! - Each file that is about to be renamed to its final path, because the user may replace that file before it is indexed.
-//! - The number of logged events that the index includes. The disk already has the changes of any later event from this device.
+//! - How many events of the event log the index reflects. If this device wrote later events, their changes are already on the disk.
 
 mod record;
 
@@ -58,13 +58,13 @@ pub(super) struct Index<F: FileSystem> {
     pub(super) unindexed_installs: BTreeMap<RelPath, IndexEntry>,
     /// Offset in the index file of the frame that holds the last `Placement` record.
     placement_at: u64,
-    /// Number of events from the event log that the index reflected at start-up, or `None` if the index file did not record it.
+    /// How many events of the event log were reflected in the index at start-up. `None` if the index file did not record this number.
     pub(super) indexed_events: Option<u64>,
     /// True if the event count in the index file is out of date.
     is_count_stale: bool,
     /// Current inode of the event log file.
     log_inode: u64,
-    /// Inode of the event log according to the index file. It is updated only after the first full scan.
+    /// The event log's inode as stored in the index file. It is set to the current inode only after the first full scan.
     recorded_log_inode: Option<u64>,
     /// Device number of the event log's file system. Files with another device number must be flushed separately.
     device: u64,
@@ -122,7 +122,7 @@ impl<F: FileSystem> Index<F> {
             if placement.is_done(disk)? {
                 index.unindexed_installs.insert(path, placement.entry);
             } else if index.placement_at == last_frame {
-                index.len = last_frame; // drop the record of a rename that never happened, or a later start could assume that it did
+                index.len = last_frame; // This rename never happened. Drop its record, or a later start could assume that it did happen.
             }
         }
         if index.len == 0 {
@@ -184,7 +184,7 @@ impl<F: FileSystem> Index<F> {
         last_frame
     }
 
-    /// Builds the lookup tables. Copies the paths, so that the buffer holding the whole index file can be freed.
+    /// Fills the index with `paths` and builds the lookup tables. Copies each path, so that the buffer with the index file can be freed.
     fn fill(&mut self, paths: BTreeMap<RelPath, IndexEntry>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
@@ -199,8 +199,8 @@ impl<F: FileSystem> Index<F> {
         self.paths.values_mut().for_each(|known| known.is_unflushed = true);
     }
 
-    /// Returns true if the synchronised directory was copied or restored from a backup since the index was written. A file that is missing
-    /// from such a directory must not be treated as a deletion by the user.
+    /// Returns true if, since the index was written, the synchronised directory was copied or was restored from a backup. If a file is
+    /// missing from such a directory, the engine must not assume that the user deleted it.
     pub(super) fn was_copied(&self) -> bool {
         self.recorded_log_inode.is_some_and(|inode| inode != self.log_inode)
     }
@@ -244,7 +244,7 @@ impl<F: FileSystem> Index<F> {
         self.inodes.range(from..).take_while(move |(other, _)| *other == inode).map(|(_, path)| path)
     }
 
-    /// Records that the engine has replaced or deleted the file `was` at this path.
+    /// Records that the engine has replaced or deleted the file at `path`. The parameter `was` is the index entry of the old file.
     pub(super) fn record_origin(&mut self, history: &History, path: &RelPath, was: &IndexEntry) {
         // Find the event that wrote this file. `base` lists the candidates, but one of them may be a deletion, so compare the contents.
         let has_content = |event: &&EventId| {
@@ -269,17 +269,17 @@ impl<F: FileSystem> Index<F> {
         self.origins.push_back(origin);
     }
 
-    /// Looks up a replaced or deleted file by inode. Returns its former path and the event that created it.
+    /// Looks up a replaced or deleted file by inode. Returns the file's former path, and the event that created the file.
     pub(super) fn origin(&self, inode: u64) -> Option<&Origin> {
         self.origins.iter().rev().find(|origin| origin.inode == inode)
     }
 
-    /// Returns the contents that were replaced or removed since the last call. Other paths may still have these contents.
+    /// Returns the content ids of the files that were replaced or removed since the last call. Other files may still have the same content.
     pub(super) fn take_replaced(&mut self) -> Vec<ContentId> {
         std::mem::take(&mut self.replaced)
     }
 
-    /// Records `contents` as replaced. Skips each content that some indexed file still has.
+    /// Adds `contents` to the list that `take_replaced` returns. Skips a content id if an indexed file still has that content.
     pub(super) fn add_replaced(&mut self, contents: &BTreeSet<ContentId>) {
         let is_replaced = |content: &ContentId| self.with_content(*content).next().is_none();
         let replaced: Vec<_> = contents.iter().copied().filter(is_replaced).collect();
@@ -325,8 +325,8 @@ impl<F: FileSystem> Index<F> {
         Some(known)
     }
 
-    /// Marks entries as flushed to disk, and returns true when it is done. To limit memory use, returns false as soon as it has queued
-    /// `FRAME_BYTES` of index records. The caller must then save the index and call this function again.
+    /// Marks entries as flushed to disk. Returns true if no entry is left to mark. To limit memory use, stops early and returns false after
+    /// queuing `FRAME_BYTES` of index records. The caller must then save the index and call this function again.
     pub(super) fn mark_some_flushed(&mut self) -> bool {
         let limit = self.unsaved.len() + FRAME_BYTES;
         let is_elsewhere = |known: &IndexEntry| known.stamp.is_some_and(|stamp| stamp.device != self.device);
@@ -361,15 +361,15 @@ impl<F: FileSystem> Index<F> {
         let written = self.append(disk, indexed_events, false);
         self.unfinished.retain(|path| !paths.contains(path));
         written?;
-        // The index file marks these paths as being changed. Queue their current entries, so that the next save clears the marks. These
-        // entries stay correct if the planned change does not happen.
+        // The index file has just marked these paths as being changed. Queue the paths' current entries, so that the next save clears the
+        // marks. If the planned change does not happen, the queued entries are still correct.
         paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
         Ok(())
     }
 
-    /// Records in the index file that an entry is about to be renamed to `path`. After a crash, this record shows which version the user
-    /// could have seen. Other unsaved records are not written yet, because they would clear the marks with which `begin_install` has
-    /// flagged paths as being changed.
+    /// Records in the index file that a temporary file is about to be renamed to `path`. After a crash, this record shows which version the
+    /// user could have seen. Writes only this record: `begin_install` has marked paths in the index file as being changed, and writing the
+    /// other unsaved records would clear those marks too early.
     ///
     /// # Errors
     /// Returns disk errors. The caller must then leave the path unchanged.
@@ -406,7 +406,7 @@ impl<F: FileSystem> Index<F> {
         self.is_count_stale = true;
     }
 
-    /// Writes the unsaved changes to the index file. `indexed_events` is the number of events that the index includes, if known. If
+    /// Writes the unsaved changes to the index file. `indexed_events` is how many events of the event log the index reflects, if known. If
     /// `is_shutdown` is true, also writes the marker for a clean shutdown.
     ///
     /// # Errors

@@ -1,4 +1,4 @@
-//! The options and the application state of a Raft node in a script, and the state that all nodes share.
+//! State for Raft scripts: each node's options and application state, and the state that all nodes share.
 
 use std::collections::BTreeMap;
 

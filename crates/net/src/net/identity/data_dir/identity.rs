@@ -29,13 +29,13 @@ pub(super) struct Identity {
     pub(super) incarnation: RandomId,
     pub(super) file: FileId,
     pub(super) members: BTreeMap<String, String>,
-    /// True if this node is an initial member of its cluster. Such a node must contact its peers before it first takes part, and
-    /// `peers.json` records whether it has done so. This field is false if an older netbelt version created the directory.
+    /// True if this node is an initial member of its cluster. Such a node must contact its peers before it first takes part in the cluster.
+    /// `peers.json` records whether that contact has happened. Always false in a directory that an older netbelt version created.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub(super) founding: bool,
 }
 
-/// Identifies a file in the file system. A copy has a different inode or a different creation time.
+/// Identifies a file in the file system. A copy of the file has a different inode or a different creation time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct FileId {
     pub(super) inode: u64,

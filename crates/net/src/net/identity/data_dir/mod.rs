@@ -1,4 +1,4 @@
-//! Opens and locks a data directory, and checks which node owns it.
+//! Opens and locks a data directory, and checks which node owns it. The directory contains:
 //!
 //! ```text
 //! DIR/netbelt.json   {"format":2,"protocol":2,"netbelt":"0.1.0","tool":"raft-node","id":"n1","incarnation":"5f..",
@@ -12,7 +12,7 @@
 //! DIR/before-9f../   the content from before `raft-node --force-new-cluster`, see `remains`
 //! ```
 //!
-//! `file` holds the inode and creation time of netbelt.json. They differ in a copy of the directory, so a copy can be detected.
+//! The JSON field `file` holds the inode and creation time of netbelt.json. If the actual values differ, the directory is a copy.
 //!
 //! # Versions
 //!
@@ -133,8 +133,8 @@ impl DataDir {
         &self.identity.members
     }
 
-    /// Returns true if this node is a member of a new cluster and must wait, at its first start, until its peers confirm that they are new
-    /// too.
+    /// Returns true if this node is an initial member of a new cluster. At its first start, such a node must wait until its peers confirm
+    /// that they are new too.
     pub const fn is_founding(&self) -> bool {
         self.identity.founding
     }

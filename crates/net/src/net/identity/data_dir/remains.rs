@@ -74,14 +74,14 @@ impl Remains {
         Ok(ready.join(LOG))
     }
 
-    /// Deletes the prepared replacement files and leaves the directory's content unchanged.
+    /// Cancels a replacement: deletes the files that were written for it, and leaves the data directory's content unchanged.
     pub fn give_up(self) {
         let _ = fs::remove_dir_all(self.path.join(STAGING)); // on failure, the next `take` removes the files
     }
 
-    /// Replaces the directory's content with the log that the caller has written to the path from `new_log`. That log then defines the
-    /// cluster's members, and `incarnation` becomes the directory's id. The old content moves to the subdirectory `before`. Returns the
-    /// path of that subdirectory.
+    /// Replaces the directory's content with a new log. The caller must have written this log at the path that `new_log` returned. The new
+    /// log defines the cluster's members, and `incarnation` becomes the directory's id. The old content moves to a subdirectory whose name
+    /// is the parameter `before`. Returns the path of that subdirectory.
     ///
     /// # Errors
     /// If an I/O operation fails. The directory is then either unchanged, or the next process to open it completes the replacement.

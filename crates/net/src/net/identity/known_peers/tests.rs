@@ -129,7 +129,7 @@ fn member_is_accepted_again_if_its_removal_is_rolled_back() {
     known.meet("n2", &hello(None, 7), ANY).unwrap();
 }
 
-/// If a member is removed and added again while this node is down, this node sees only the final configuration.
+/// A member may be removed and added again with a new data directory while this node is down. This node sees only the final configuration.
 #[test]
 fn cluster_configuration_overrides_stored_peer_identity() {
     let dir = tempfile::tempdir().unwrap();
@@ -219,7 +219,7 @@ fn new_node_starts_after_all_peers_confirm_its_identity() {
     receive_hello(&known, "n3", &new_node_hello(8, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new() && known.hello("n2", None).knows.is_some_and(|knows| knows.incarnation == RandomId(7)));
     assert!(known.refusal().is_some_and(|why| why.contains("waits for n2") && why.contains("docs/nodes.md")));
-    // After a restart, the node needs new confirmations from all peers, but still knows the ids of their data directories.
+    // A restart discards the peers' confirmations that the cluster is new, but keeps the ids of the peers' data directories.
     let known = waiting(dir.path(), false);
     receive_hello(&known, "n2", &new_node_hello(7, Some(OWN_INCARNATION.0))).unwrap();
     assert!(known.is_new());
@@ -252,7 +252,7 @@ fn new_cluster_does_not_start_if_any_node_has_data() {
         assert!(why.contains(text), "{why}");
     }
     assert!(known.is_new());
-    // Second case: n4 has data but is not a listed peer, for example because it joined later. It must still prevent a new cluster.
+    // Second case: n4 has data but is not a listed peer (it may have joined later). Its data must still stop a new cluster from forming.
     let dir = tempfile::tempdir().unwrap();
     let known = waiting(dir.path(), true);
     drop(known.meet("n4", &hello(Some(99), 9), None).unwrap_err());
@@ -292,8 +292,8 @@ fn new_node_keeps_waiting_if_peer_runs_old_version() {
     assert!(known.refusal().is_some_and(|why| why.contains("n2 has data of cluster")));
 }
 
-/// A node sends the ids of only its last 256 starts. If it restarted more often between two connections, its data directory must still not
-/// be mistaken for an outdated copy.
+/// A node sends the ids of only its last 256 starts. It may restart more than 256 times between two connections to a peer. Even then, the
+/// peer must not mistake the node's data directory for an outdated copy.
 #[test]
 fn peer_is_accepted_after_hundreds_of_restarts() {
     let (dir, mine) = (tempfile::tempdir().unwrap(), tempfile::tempdir().unwrap());
