@@ -138,7 +138,7 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
         let node = Server::start(net.on(2, &command));
         let warning = node.process.err.line_with("n1:7003 cannot reach this node");
         assert!(
-            warning.contains("10.99.0.1:7001 is on another machine") && warning.contains("INSECURE=1"),
+            warning.contains("10.99.0.1:7003 is on another machine") && warning.contains("INSECURE=1"),
             "{warning}"
         );
     }
