@@ -49,6 +49,9 @@ pub fn announce(
         let temporary =
             file.with_file_name(format!(".{}.{}", std::process::id(), file.file_name().unwrap_or_default().display()));
         let written = fs::write(&temporary, json + "\n").and_then(|()| fs::rename(&temporary, file));
+        if written.is_err() {
+            let _ = fs::remove_file(&temporary); // the file does not exist if it could not be created
+        }
         written.map_err(|error| Failure::local(format!("cannot write --ready-file {}: {error}", file.display())))?;
     }
     output.result(&ready, || match &ready.id {

@@ -631,3 +631,14 @@ fn node_logs_to_stderr_unless_quiet_option_is_set() {
     quiet.stop();
     assert_eq!(quiet.process.err.text(), "");
 }
+
+#[test]
+fn no_temporary_file_remains_if_ready_file_cannot_be_written() {
+    let dir = tempfile::tempdir().unwrap();
+    let ready_file = dir.path().join("ready");
+    fs::create_dir(&ready_file).unwrap(); // a file cannot replace a directory
+    let mut command = Command::new(env!("CARGO_BIN_EXE_tcp-echo"));
+    command.args(["serve", "--listen", "127.0.0.1:0", "--ready-file"]).arg(&ready_file);
+    run(command).expect(6).expect_stderr(&["cannot write --ready-file"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+}
