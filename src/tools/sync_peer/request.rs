@@ -91,8 +91,8 @@ enum RequestState {
     Done(Response),
 }
 
-/// Confirms the deletion of up to `files` files. Deletions that already await confirmation count first. The rest of the number applies to
-/// deletions that the next scan finds.
+/// Confirms deletions. `files` is the maximum number to confirm. The deletions that already await confirmation are confirmed first. If
+/// there are fewer than `files`, the remaining allowance applies to the deletions that the next scan finds.
 fn confirm_deletes(engine: &mut Engine<Disk>, files: usize) {
     let held = engine.doubtful_deletes().unwrap_or_default();
     engine.allow_held(files);

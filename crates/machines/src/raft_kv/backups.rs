@@ -27,7 +27,7 @@ impl RaftKv {
 
     pub(super) fn next_chunk(&mut self, now: Time, id: RequestId, view: ViewId, out: &mut Effects<Self>) {
         let answer = if let Some(deadline) = self.snapshots.backups.get_mut(&view) {
-            *deadline = now + BACKUP_IDLE_TIMEOUT; // The timer keeps its old deadline. When it fires, it is restarted.
+            *deadline = now + BACKUP_IDLE_TIMEOUT; // the running timer fires early, and is then set to this deadline
             let chunk = self.state.next_chunk(view);
             if chunk.is_none() {
                 self.forget_backup(view);

@@ -390,8 +390,9 @@ pub enum Reason {
     /// An operator has promoted this node.
     Promoted,
     /// Another leader has a higher term, or has the same term and an id that the election rule prefers.
+    /// With `Rule::Vote`, every higher term has this reason.
     OtherLeader,
-    /// This leader received a higher term from a node that follows no leader.
+    /// This leader received a higher term, and knows of no leader in that term.
     HigherTerm,
     /// A peer has newer writes than this leader, and does not follow this leader.
     Behind,
@@ -423,7 +424,7 @@ pub enum Timer {
     Heartbeat,
     /// Expires if a follower receives nothing from its leader, or if a candidate does not get enough votes in time.
     Election,
-    /// Makes the leader append all pending writes as one batch. Expires as soon as the node has processed all queued inputs.
+    /// This timer fires once the node has processed all queued inputs. The leader then appends all pending writes as one batch.
     Flush,
     /// Sends the new commit offset to the followers.
     Note,

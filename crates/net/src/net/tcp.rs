@@ -106,7 +106,7 @@ pub fn failed(addr: &str, timeout: Duration, source: io::Error) -> ConnectError 
     }
 }
 
-/// Listens on the first usable address in `addrs`. If none is usable, returns the last error, which shows the text `listen` as the address.
+/// Listens on the first usable address in `addrs`. If none is usable, returns the last error. `listen` names the address in errors.
 /// A socket on `[::]` also accepts IPv4.
 pub fn bind(listen: &str, addrs: &[SocketAddr]) -> Result<TcpListener, BindError> {
     bind_first(listen, addrs, bind_to)

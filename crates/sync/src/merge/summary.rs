@@ -9,7 +9,7 @@ use netbelt_machines::wire::{Wire, WireError, take};
 
 /// A sample of the event ids that a peer has, grouped by author. Another peer uses it to find the last event that both peers have, or a
 /// slightly older one. This works because an author's events form chains, and a peer never has an event without its predecessors. For each
-/// chain, the sample holds the last event and the events 1, 2, 4, 8, ... positions before the last.
+/// of the newest `MAX_BRANCHES` chains, the sample holds the last event and the events 1, 2, 4, 8, ... positions before the last.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
