@@ -67,7 +67,7 @@ impl TcpNode {
 
     /// Waits until the node reports that the largest number it knows has increased, and returns this event.
     async fn next_event(&mut self) -> Raised {
-        timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
+        timeout(TIMEOUT, self.events.recv()).await.expect("the node reports an event in time").unwrap()
     }
 
     /// Stops the node abruptly, like a crash, and frees its port.

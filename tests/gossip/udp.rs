@@ -46,7 +46,7 @@ impl UdpNode {
 
     /// Waits for the node's next `Raised` event, which reports that the node has learned a larger number.
     async fn next_event(&mut self) -> Raised {
-        timeout(TIMEOUT, self.events.recv()).await.expect("it hears of it").unwrap()
+        timeout(TIMEOUT, self.events.recv()).await.expect("the node reports an event in time").unwrap()
     }
 
     /// Stops the node abruptly, like a crash, and frees its port.

@@ -616,7 +616,7 @@ impl<F: FileSystem> Fetches<F> {
             Some(bytes) => shared.disk.write_at(&file, bytes, 0).map(|()| true),
             None => self.copy_from_local_file(shared, *content, &temp, &file),
         };
-        // Flushing reopens the file, so its owner must be able to read and write it. If `mode` forbids that, use 0o600 for now. This is
+        // Flushing reopens the file, so its owner must be able to read and write it. If `mode` forbids that, use 0o600 temporarily. This is
         // safe, because other users cannot enter the temporary directory.
         let ready = if mode & 0o600 == 0o600 { *mode } else { 0o600 };
         let written =

@@ -237,7 +237,7 @@ impl Installer {
     }
 
     /// Records a planned rename in the index file, and then calls `act` to perform it. After a crash, this record shows which version was
-    /// installed. The installed file is no evidence, because the user may replace it before the next [`Index::save`].
+    /// installed. The file on the disk cannot show this, because the user may replace it before the next [`Index::save`].
     ///
     /// [`Index::save`]: super::index::Index::save
     fn place<F: FileSystem>(

@@ -103,6 +103,6 @@ mod tests {
             .filter(|number| record_if_new(&mut logged, &format!("x{number}"), "no"))
             .count();
         assert_eq!((new_names, logged.len()), (MAX_REJECTED_NAMES - 1, MAX_REJECTED_NAMES));
-        assert!(record_if_new(&mut logged, "n2", "no"), "a name that is known is told of all the same");
+        assert!(record_if_new(&mut logged, "n2", "no"), "a full table must still report known names");
     }
 }
