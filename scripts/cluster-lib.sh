@@ -125,6 +125,7 @@ up() {
         fail "no leader within $((${patience:-100} / 10)) s"
     fi
     echo "$size nodes in $dir, leader $(leader)"
+    echo "watch them: $(how_to_call "$bin" belt-view) --web $(addresses)" >&2
     started='' new='' outside=$dir
 }
 

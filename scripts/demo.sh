@@ -95,3 +95,5 @@ for exercise in basics faults lag election; do
 done
 echo
 echo "demo: all steps passed"
+echo "To watch a cluster of your own, type this line, and open http://127.0.0.1:7070:"
+echo "  ./scripts/raft-cluster.sh up 3 && $(how_to_call "$NETBELT_BIN" belt-view) --web 127.0.0.1:7001"

@@ -76,6 +76,11 @@ find_tools() {
     export NETBELT_BIN
 }
 
+# how_to_call DIR TOOL: prints the name of TOOL if it is on the PATH, and otherwise its path in DIR.
+how_to_call() {
+    if command -v "$2" >/dev/null; then echo "$2"; else echo "${1#"$PWD/"}/$2"; fi
+}
+
 # Builds the load generator benches/write_load.rs and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
 find_load() {
     [ -z "${WRITE_LOAD:-}" ] || return 0

@@ -11,7 +11,8 @@ use crate::tools;
 pub type Program = fn() -> ExitCode;
 
 /// The name and main function of every tool, for an executable that contains all tools.
-pub const ALL: [(&str, Program); 13] = [
+pub const ALL: [(&str, Program); 14] = [
+    ("belt-view", belt_view),
     ("bully-elect", bully_elect),
     ("dht-get", dht_get),
     ("dht-node", dht_node),
@@ -26,6 +27,11 @@ pub const ALL: [(&str, Program); 13] = [
     ("udp-send", udp_send),
     ("worker-pool", worker_pool),
 ];
+
+#[must_use]
+pub fn belt_view() -> ExitCode {
+    main::<tools::belt_view::Args>()
+}
 
 #[must_use]
 pub fn bully_elect() -> ExitCode {

@@ -2,6 +2,7 @@
 
 mod append;
 mod backup_target;
+pub mod belt_view;
 pub mod bully_elect;
 mod dht;
 pub mod dht_get;
@@ -11,9 +12,11 @@ mod health;
 mod invocation;
 pub mod netsim;
 mod node;
+mod node_status;
 pub mod raft_ctl;
 pub mod raft_node;
 pub mod replica_node;
+mod screen;
 mod status_table;
 pub mod sync_peer;
 pub mod tcp_echo;

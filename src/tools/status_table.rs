@@ -2,15 +2,13 @@
 
 use std::time::Duration;
 
-use hyper::body::Bytes;
-use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
+use super::node_status;
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, escape};
 use crate::defaults::STATUS_TIMEOUT;
-use crate::http::client::Client;
 
 /// Layout of the status table of one tool.
 pub(super) struct StatusTable {
@@ -132,17 +130,7 @@ fn details(addr: &str, answer: &Result<Value, String>) -> Option<String> {
 }
 
 async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, String> {
-    let request = async {
-        let mut client = Client::connect(addr, tool).await.map_err(|error| error.to_string())?;
-        let answer = client.ask(Method::GET, "/status", Bytes::new(), &[], timeout).await;
-        let answer = answer.map_err(|error| error.to_string())?;
-        if answer.status != StatusCode::OK {
-            return Err(format!("{addr} answered with status {}", answer.status));
-        }
-        let status: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        let is_one = status["role"].is_string() && status.get(own_field).is_some();
-        if is_one { Ok(status) } else { Err(format!("{addr} is not a node of {tool}")) }
-    };
-    let late = |_| Err(format!("{addr} did not answer within {}", humantime::format_duration(timeout)));
-    tokio::time::timeout(timeout, request).await.unwrap_or_else(late)
+    let status = node_status::fetch(addr, tool, timeout).await.map_err(|error| error.why)?;
+    let is_one = status["role"].is_string() && status.get(own_field).is_some();
+    if is_one { Ok(status) } else { Err(format!("{addr} is not a node of {tool}")) }
 }

@@ -28,4 +28,5 @@ mod transcripts;
 mod udp;
 mod upgrades;
 mod usage;
+mod view;
 mod watch;

@@ -5,7 +5,7 @@ use std::path::Path;
 use std::process::Command;
 
 use crate::common::{
-    ProcessResult, TestNode, bully_elect, dht_get, dht_node, dht_put, netsim, node_in, raft_ctl, raft_node,
+    ProcessResult, TestNode, belt_view, bully_elect, dht_get, dht_node, dht_put, netsim, node_in, raft_ctl, raft_node,
     replica_node, run, sync_peer, tcp_echo, udp_listen, udp_send, worker_pool,
 };
 
@@ -37,6 +37,7 @@ fn every_tool() -> Vec<(Command, String)> {
         dht_put(),
         dht_get(),
         sync_peer(),
+        belt_view(),
     ];
     let with_name = |tool: Command| {
         let name = Path::new(tool.get_program()).file_name().unwrap().to_str().unwrap().to_owned();

@@ -16,7 +16,8 @@ use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Bully, Event, Promise, Term};
 use crate::cli::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::{CONNECT_TIMEOUT, DRAIN};
-use crate::http::bully::{Api, BullyProtocol, NodeInfo, PROTOCOL, name_of};
+use crate::http::bully::{Api, BullyProtocol, NodeInfo, PROTOCOL, Publisher, name_of};
+use crate::http::feed::Feed;
 use crate::http::roster::Roster;
 use crate::net::advertise::ServerAddress;
 use crate::net::disk::{self, Log, Options};
@@ -62,7 +63,9 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let roster = Roster::<BullyProtocol>::new(name, args.settings(), boot, addrs, known.clone(), links.clone());
     let roster = Arc::new(roster);
     let (events, event_receiver) = mpsc::unbounded_channel();
+    let feed = Feed::default();
     let on_event = {
+        let mut publisher = Publisher::new(feed.clone(), args.id, args.rule, machine.term());
         let reporter = reporter.clone();
         let known = known.clone();
         move |event: Event| {
@@ -70,6 +73,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
                 known.has_seen_term(term.0);
             }
             reporter.event(&event);
+            publisher.on_event(event);
             let _ = events.send(event); // fails only if the supervisor has stopped
         }
     };
@@ -87,7 +91,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         disk: disk_metrics,
         epoch: driver.epoch(),
     };
-    let server = Api::new(handle.clone(), info).serve(listener, stop.clone());
+    let server = Api::with_feed(handle.clone(), info, feed).serve(listener, stop.clone());
     tokio::spawn(Arc::clone(&roster).follow(ServerAddress::Listening(addr)));
     tokio::spawn(warn_if_unreachable(
         ServerAddress::Listening(addr),

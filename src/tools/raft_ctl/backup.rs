@@ -161,8 +161,7 @@ async fn open(cluster: &Cluster, stale: bool) -> Result<Stream, Failure> {
 async fn by_newest_entry(cluster: &Cluster) -> Vec<String> {
     let mut nodes = Vec::new();
     for node in &cluster.nodes {
-        let newest =
-            status::fetch(cluster, node, STATUS_TIMEOUT).await.ok().and_then(|status| status::last_entry(&status));
+        let newest = status::fetch(node, STATUS_TIMEOUT).await.ok().and_then(|status| status::last_entry(&status));
         nodes.push((newest, node.clone()));
     }
     nodes.sort_by(|(a, _), (b, _)| b.cmp(a));

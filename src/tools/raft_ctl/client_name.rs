@@ -129,8 +129,8 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
 async fn store_version(cluster: &Cluster) -> Option<u64> {
     let mut answers = JoinSet::new();
     for node in &cluster.nodes {
-        let (cluster, node) = (cluster.clone(), node.clone());
-        answers.spawn(async move { status::fetch(&cluster, &node, VERSION_TIMEOUT).await });
+        let node = node.clone();
+        answers.spawn(async move { status::fetch(&node, VERSION_TIMEOUT).await });
     }
     while let Some(answer) = answers.join_next().await {
         if let Ok(Ok(version)) = answer.map(|status| status.map(|status| status["version"].as_u64()))

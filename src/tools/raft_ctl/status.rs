@@ -5,16 +5,15 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io::IsTerminal;
 use std::time::{Duration, SystemTime};
 
-use hyper::StatusCode;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::cluster::{Cluster, Request, cell};
+use super::cluster::{Cluster, SERVER, cell};
 use crate::cli::signals::{self, Signals};
 use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_TIMEOUT;
-use crate::http::client::ClientError;
+use crate::tools::node_status::{self, StatusError};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -133,13 +132,6 @@ static HEADINGS: std::sync::LazyLock<String> = std::sync::LazyLock::new(|| {
 
 /// The result of the status request to each node, by address.
 type Nodes = BTreeMap<String, Result<Value, StatusError>>;
-
-#[derive(Debug)]
-pub(super) struct StatusError {
-    /// True if the request timed out.
-    is_stuck: bool,
-    why: String,
-}
 
 fn json_of(addr: &str, status: &Result<Value, StatusError>) -> Value {
     match status {
@@ -264,8 +256,7 @@ async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     loop {
         for addr in pending.drain(..) {
             if requested.insert(addr.clone()) {
-                let cluster = cluster.clone();
-                answers.spawn(async move { (addr.clone(), fetch(&cluster, &addr, timeout).await) });
+                answers.spawn(async move { (addr.clone(), fetch(&addr, timeout).await) });
             }
         }
         let Some(answer) = answers.join_next().await else { return nodes };
@@ -276,23 +267,10 @@ async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
     }
 }
 
-pub(super) async fn fetch(cluster: &Cluster, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
-    let status_error = |why: String| StatusError { is_stuck: false, why };
-    let no_answer = || StatusError {
-        is_stuck: true,
-        why: format!("{addr} did not answer within {}", humantime::format_duration(timeout)),
-    };
-    let request = Request::get("/status", false);
-    let answer = match tokio::time::timeout(timeout, cluster.send_to_node(addr, &request, timeout)).await {
-        Ok(Ok(answer)) => answer,
-        Ok(Err(ClientError::TimedOut { .. })) | Err(_) => return Err(no_answer()),
-        Ok(Err(error)) => return Err(status_error(error.to_string())),
-    };
-    if answer.status != StatusCode::OK {
-        return Err(status_error(format!("{addr} answers {}", answer.status)));
-    }
-    let status = serde_json::from_slice(&answer.body);
-    status.map_err(|error| status_error(format!("{addr} is not a raft-node: {error}")))
+pub(super) async fn fetch(addr: &str, timeout: Duration) -> Result<Value, StatusError> {
+    let status = node_status::fetch(addr, SERVER, timeout).await?;
+    let why = || format!("{addr} is not a {SERVER}: its status is not a JSON object");
+    if status.is_object() { Ok(status) } else { Err(StatusError { is_stuck: false, why: why() }) }
 }
 
 #[cfg(test)]

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use crate::cli::Output;
 use crate::cli::events::Events;
 use crate::defaults::DRAIN;
-use crate::http::replica::feed::Feed;
+use crate::http::feed::Feed;
 use crate::http::replica::{ReplicaProtocol, event_json, minority_leader_warning};
 use crate::http::roster::Roster;
 use crate::node_id::NodeId;

@@ -34,7 +34,6 @@ mod rate;
 mod recent_notices;
 mod report;
 mod request;
-mod screen;
 mod status;
 mod synchronise;
 mod top;

@@ -14,12 +14,12 @@ use super::device_names::DeviceNames;
 use super::home::Home;
 use super::paths::display_path;
 use super::request::Request;
-use super::screen::Screen;
 use super::synchronise::send_request;
 use crate::cli::escape::harmless;
 use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::tools::counted;
+use crate::tools::screen::Screen;
 
 /// Interval between status requests.
 const POLL_INTERVAL: Duration = Duration::from_millis(250);

@@ -17,6 +17,7 @@ use std::time::{Duration, Instant};
 
 use serde_json::Value;
 
+pub(crate) mod browser;
 pub(crate) mod children;
 pub(crate) mod cluster;
 pub(crate) mod electors;
@@ -48,6 +49,10 @@ const VARIABLES: [&str; 14] = [
 
 pub(crate) fn raft_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_raft-node")))
+}
+
+pub(crate) fn belt_view() -> Command {
+    clean(Command::new(env!("CARGO_BIN_EXE_belt-view")))
 }
 
 pub(crate) fn raft_ctl() -> Command {

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use super::message::{Ballot, Body, Event, Message, Timer};
 use super::progress::Flow;
+use super::reason::Reason;
 use super::record::{HardState, Record};
 use super::role::{Follower, Role};
 use super::state::Raft;
@@ -26,6 +27,11 @@ impl Raft {
 
     /// Starts an election (Raft §5.2). If the node is not a voter or its disk has stalled, it stays a follower and restarts the timer.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
+        match self.role {
+            Role::Follower(Follower { leader: Some(_), .. }) => self.reason = Reason::HeartbeatTimeout,
+            Role::Follower(_) if self.reason != Reason::Start => self.reason = Reason::NoLeader,
+            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_) => {}
+        }
         match self.role {
             Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. }
                 if self.may_campaign() && !self.disk_stands_still(now) =>

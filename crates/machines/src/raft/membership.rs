@@ -3,6 +3,7 @@
 use super::configuration::{Change, Configuration, Refusal};
 use super::message::{Body, Event, Ticket};
 use super::progress::{CatchingUp, Flow, Progress};
+use super::reason::Reason;
 use super::role::{Leader, Role};
 use super::state::Raft;
 use super::types::{Entry, Payload, Position};
@@ -116,6 +117,7 @@ impl Raft {
             if let Some(successor) = self.best_follower() {
                 self.send(successor, Body::TimeoutNow, out);
             }
+            self.reason = Reason::Removed;
             self.become_follower(self.term(), None, out);
         }
     }

@@ -43,6 +43,7 @@ mod message;
 pub mod progress;
 mod read_index;
 mod reads;
+mod reason;
 pub mod record;
 mod replication;
 mod role;
@@ -60,6 +61,7 @@ pub use configuration::{Change, Configuration, Member, Refusal};
 pub use message::{
     Append, AppendOutcome, Ballot, Body, Command, Event, InstallSnapshot, Message, RoleName, Round, Ticket, Timer,
 };
+pub use reason::Reason;
 pub use record::{Checkpoint, HardState, Record, Recovered, Recovery};
 pub use state::{Counters, Raft};
 pub use types::{Entry, Index, Payload, Position, Term};
@@ -84,6 +86,7 @@ impl Raft {
         }
         if term > self.term() && !is_prevote && !is_prevote_grant {
             // A node that sees a newer term becomes a follower (Raft, Figure 2, all servers).
+            self.reason = Reason::HigherTerm;
             self.become_follower(term, None, out);
         }
         if term < self.term() && !(mutant!("old_leader_followed") && matches!(body, Body::Append(_))) {

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use super::message::{Append, AppendOutcome, Body, Event, Message, Round, Ticket, Timer};
 use super::progress::{Flow, Progress};
 use super::reads::LeaderReads;
+use super::reason::Reason;
 use super::role::{Leader, Role};
 use super::state::Raft;
 use super::types::{Entry, Index, Payload, Position};
@@ -180,9 +181,11 @@ impl Raft {
             && self.disk_stands_still(now)
             && !mutant!("leads_with_a_disk_that_stands_still")
         {
+            self.reason = Reason::DiskStalled;
             return self.become_follower(self.term(), None, out);
         }
         if self.config.check_quorum && !mutant!("no_check_quorum") && !self.configuration().is_majority(&responsive) {
+            self.reason = Reason::LostMajority;
             return self.become_follower(self.term(), None, out);
         }
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
@@ -372,6 +375,7 @@ impl Raft {
                 self.become_follower(self.term(), Some((from, now)), out);
             }
         }
+        self.reason = Reason::LeaderHeard;
         self.timeouts.reset_failed_elections();
         out.set_timer(Timer::Election, self.election_timeout());
         true

@@ -9,6 +9,7 @@ use super::config::{Config, ConfigError};
 use super::log::Log;
 use super::message::{Body, Message, RoleName, Ticket, Timer};
 use super::progress::Progress;
+use super::reason::Reason;
 use super::record::{HardState, Record, Recovery, Stored};
 use super::role::{Follower, Role};
 use super::timeouts::AdaptiveTimeouts;
@@ -31,6 +32,7 @@ pub struct Raft {
     /// The snapshot that is being written to disk, if any.
     pub(super) pending_snapshot: Option<PendingSnapshot>,
     pub(super) role: Role,
+    pub(super) reason: Reason,
     /// Reads that the leader has confirmed. Each group of reads waits until this node has applied the given index.
     pub(super) pending_reads: Vec<(Index, Vec<Ticket>)>,
     /// Id for the next `ReadIndex` request. The counter is never reset, even when the leader changes.
@@ -104,6 +106,7 @@ impl Raft {
             snapshot,
             pending_snapshot: None,
             role,
+            reason: Reason::Start,
             pending_reads: Vec::new(),
             next_read_request_id,
             timeouts: AdaptiveTimeouts::default(),
@@ -143,6 +146,11 @@ impl Raft {
             Role::Candidate { .. } => RoleName::Candidate,
             Role::Leader(_) => RoleName::Leader,
         }
+    }
+
+    /// Returns the reason for the latest change of role or leader.
+    pub const fn reason(&self) -> Reason {
+        self.reason
     }
 
     pub fn leader(&self) -> Option<NodeId> {

@@ -4,6 +4,7 @@ use std::collections::BTreeMap;
 
 use super::configuration::Refusal;
 use super::message::{Ballot, Body, Event, Ticket};
+use super::reason::Reason;
 use super::role::{Role, Transfer};
 use super::state::Raft;
 use crate::node_id::NodeId;
@@ -82,6 +83,7 @@ impl Raft {
         let follows =
             matches!(&self.role, Role::Follower(follower) if follower.leader.is_none_or(|(id, _)| id == from));
         if follows && self.may_campaign() {
+            self.reason = Reason::HandedOver;
             self.campaign(now, Ballot::Vote, true, out);
         }
     }

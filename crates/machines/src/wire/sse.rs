@@ -93,6 +93,7 @@ impl Parser {
             let (field, value) = line.split_once(':').unwrap_or((line, ""));
             let value = value.strip_prefix(' ').unwrap_or(value);
             match field {
+                "id" if value == GONE => {} // the event `gone` precedes this id
                 "id" => self.message.id = Some(value.parse().map_err(|_| SseError::Id)?),
                 "event" => value.clone_into(&mut self.message.event),
                 "data" => value.clone_into(&mut self.message.data),
@@ -151,6 +152,13 @@ mod tests {
             parser.push(&bytes);
             while let Ok(Some(_)) = parser.next_message() {}
         }
+    }
+
+    #[test]
+    fn stream_that_ends_with_gone_is_no_error() {
+        let mut parser = Parser::new(100);
+        parser.push(b"event: gone\ndata: {}\n\nid: gone\n\n");
+        assert_eq!(messages(&mut parser), [Message { id: None, event: GONE.to_owned(), data: "{}".to_owned() }]);
     }
 
     #[test]

@@ -4,6 +4,8 @@
 //!
 //! - [`server`]: accepts connections and limits their number, duration and header size.
 //! - `events`, `hangup`: send server-sent events, and detect when the client disconnects.
+//! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
+//! - [`page`]: serves one HTML page with a feed.
 //! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
 //! - `partition`: simulates a network partition.
@@ -20,15 +22,18 @@ pub mod bully;
 pub mod client;
 mod dial_outcome;
 mod events;
+pub mod feed;
 mod handshake;
 mod hangup;
 mod hello;
 pub mod kv;
+mod leadership;
 pub mod loader;
 pub mod machine;
 mod memory;
 mod metrics;
 mod origin;
+pub mod page;
 mod partition;
 mod peers;
 mod pending;

@@ -31,6 +31,11 @@ pub(super) fn check<B>(
     if is_plain(request, addr) || upgrade::is_from_peer(request, protocol) {
         return Ok(());
     }
+    check_client(request, on_loopback, names)
+}
+
+/// Like [`check`], but for a server that has no peers.
+pub(super) fn check_client<B>(request: &Request<B>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
     let headers = request.headers();
     let host = host_of(request)?;
     let site = headers.get_all(SEC_FETCH_SITE).iter().find(|site| *site != "same-origin" && *site != "none");

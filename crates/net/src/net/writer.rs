@@ -1,5 +1,6 @@
 //! Writes log records on a separate thread, so that the state machine keeps running. Each batch takes one write and one `fdatasync`.
 
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
@@ -113,6 +114,8 @@ pub struct DiskMetrics {
     pub snapshots: Counter,
     /// Start time of the batch in flight, if any.
     busy_since: Arc<Mutex<Option<tokio::time::Instant>>>,
+    /// Microseconds that the latest batch took to become durable. Zero before the first batch.
+    last_fsync_us: Arc<AtomicU64>,
 }
 
 impl Default for DiskMetrics {
@@ -123,6 +126,7 @@ impl Default for DiskMetrics {
             segments: Gauge::default(),
             snapshots: Counter::default(),
             busy_since: Arc::default(),
+            last_fsync_us: Arc::default(),
         }
     }
 }
@@ -133,6 +137,11 @@ impl DiskMetrics {
         self.busy_since().map(|since| since.elapsed()).unwrap_or_default()
     }
     netbelt_machines::renamed!(in_hand(self: &Self) -> Duration => Self::pending_write_time);
+
+    /// Returns the microseconds that the latest batch took to become durable, or `None` before the first batch.
+    pub fn last_fsync_us(&self) -> Option<u64> {
+        Some(self.last_fsync_us.load(Ordering::Relaxed)).filter(|us| *us > 0)
+    }
 
     /// Returns an error message if the current write has taken so long that the disk counts as stalled.
     pub fn stall_reason(&self) -> Option<String> {
@@ -228,7 +237,9 @@ impl<R: Wire> Thread<R> {
             #[expect(clippy::disallowed_methods, reason = "a metric; nothing is decided by it")]
             let started = Instant::now();
             let result = self.write(&records, metrics);
-            metrics.fsync_seconds.observe(started.elapsed().as_secs_f64());
+            let took = started.elapsed();
+            metrics.fsync_seconds.observe(took.as_secs_f64());
+            metrics.last_fsync_us.store((took.as_micros() as u64).max(1), Ordering::Relaxed);
             metrics.segments.set(i64::try_from(self.log.segments()).unwrap_or(i64::MAX));
             metrics.batch_entries.observe(records.iter().map(self.kind.entries).sum::<usize>() as f64);
             if report.send(result).is_err() {

@@ -34,8 +34,11 @@ impl Line {
     }
 
     pub(super) fn words(&self, name: &str) -> Vec<String> {
-        let words = self.facts.get(name).and_then(Value::as_array);
-        words.into_iter().flatten().filter_map(Value::as_str).map(str::to_owned).collect()
+        self.list(name).filter_map(Value::as_str).map(str::to_owned).collect()
+    }
+
+    pub(super) fn list(&self, name: &str) -> impl Iterator<Item = &Value> {
+        self.facts.get(name).and_then(Value::as_array).into_iter().flatten()
     }
 
     pub(super) fn flag(&self, name: &str) -> Option<bool> {

@@ -1,6 +1,7 @@
 //! `netsim draw`: draws a trace as a space-time diagram.
 //!
 //! - `line` parses one line of a trace, `reader` builds a `timeline` from the lines, and `columns` positions the steps of a script.
+//! - `recording` converts the output of `belt-view --json` into the lines of a trace.
 //! - `idle` removes heartbeats that change nothing, and `window` selects the part that is drawn.
 //! - `picture` computes the layout, `svg` and `legend` draw it, and `colour` defines the light and dark themes.
 //! - `page` builds an HTML page that steps through the diagram.
@@ -22,6 +23,7 @@ mod lookup;
 mod page;
 mod picture;
 mod reader;
+mod recording;
 mod svg;
 mod timeline;
 mod window;
@@ -42,6 +44,7 @@ use timeline::Axis;
     netsim draw f8.jsonl --html > f8.html         # forward, back, click a message\n  \
     netsim draw f8.jsonl --from 18 --to 31 > part.svg      # lines of the script\n  \
     netsim raft --seed 28 --nodes 3 --faults crash,delay --trace - | netsim draw - > run.svg\n  \
+    belt-view --json --duration 30s 127.0.0.1:7001 | netsim draw - > cluster.svg\n  \
     dht-get NAME --trace --json | netsim draw - > lookup.svg\n\n\
 A picture has room for a few hundred arrows. It says what it leaves out.")]
 pub(super) struct Options {

@@ -6,6 +6,7 @@ use std::io::{self, BufRead};
 use super::columns::Columns;
 use super::line::{EntryLine, Line, MAX_LANES};
 use super::lookup::Hop;
+use super::recording::Recording;
 use super::timeline::{
     Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, MAX_LOG_ENTRIES, Mark, MarkKind, Partition, Role, Timeline,
 };
@@ -33,6 +34,7 @@ pub(super) enum Trace {
 
 pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     let mut reader: Option<Reader> = None;
+    let mut recording = None;
     let mut hops = Vec::new();
     for number in 1.. {
         let mut text = String::new();
@@ -45,16 +47,30 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
             None if line.event == "hop" => hops.extend(Hop::read(&line).map_err(wrong)?),
             None if !hops.is_empty() => {} // ignore the other output of `dht-get`
             None if line.event == "trace" => reader = Some(Reader::new(&line)),
+            None if line.event == "state" => {
+                recording = Some(Recording::new(&line));
+                reader = Some(Reader::new(&line));
+            }
             None => {
                 return Err(wrong(
                     "the first line is neither {\"event\":\"trace\",..} nor {\"event\":\"hop\",..}".to_owned(),
                 ));
+            }
+            Some(reader) if let Some(recording) = &mut recording => {
+                recording.convert(&line).iter().try_for_each(|line| reader.handle_line(line)).map_err(wrong)?;
             }
             Some(reader) => reader.handle_line(&line).map_err(wrong)?,
         }
     }
     if !hops.is_empty() {
         return Ok(Trace::Lookup(hops));
+    }
+    if let Some((reader, recording)) = reader.as_mut().zip(recording) {
+        reader.timeline.names = recording.names;
+        reader
+            .timeline
+            .notes
+            .push("A recording has no messages. A crash means that the node did not answer belt-view.".to_owned());
     }
     reader.and_then(Reader::finish).map(Trace::Run).ok_or(TraceError::Empty)
 }
@@ -111,6 +127,10 @@ impl Reader {
             "pause" => self.pause(line, at)?,
             "cut" | "join" | "heal" => self.change_links(line, at)?,
             "line" => self.script(line, at),
+            "note" => {
+                let text = line.word("text").unwrap_or_default().to_owned();
+                self.mark(at, MarkKind::Other { node: line.id()?, text });
+            }
             "persist" => {} // not drawn
             "role" => self.role(line, line.id()?, at),
             _ => self.look(line, at),

@@ -4,6 +4,7 @@
 //! |---|---|
 //! | `GET /status` | `{"nodeId","role","term","leaderId","peers":[{"id","alive",..}],..}`, see `status` |
 //! | `GET /leader` | `{"leaderId","term"}`: 200 on the leader, 503 on every other node |
+//! | `GET /events` | a stream of the node's events, see `events` |
 //! | `GET /health`, `GET /readyz` | 200 if a leader is known, otherwise 503 with the reason |
 //! | `GET /livez` | 200 as long as the process responds |
 //! | `GET /metrics` | OpenMetrics |
@@ -11,10 +12,12 @@
 //!
 //! Errors have the body `{"error": ...}`. Cross-origin browser requests are rejected, see `http::origin`.
 
+mod events;
 mod protocol;
 mod routes;
 mod status;
 
+pub use events::Publisher;
 pub use protocol::{BullyProtocol, PROTOCOL, name_of};
 pub use routes::Api;
 pub use status::{CommandState, NodeInfo};

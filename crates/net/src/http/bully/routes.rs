@@ -11,6 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::protocol::BullyProtocol;
 use super::status::{HEALTHY, NodeInfo};
+use crate::http::feed::Feed;
 use crate::http::machine::inspect_with_timeout;
 use crate::http::memory::Memory;
 use crate::http::peers::{self, Streams};
@@ -28,18 +29,26 @@ pub struct Api(Arc<BullyApi>);
 struct BullyApi {
     handle: Handle<Bully>,
     info: NodeInfo,
+    feed: Feed,
     memory: Memory,
     streams: Arc<Streams>,
 }
 
 impl Api {
+    /// Creates an API whose route `/events` has no events.
     pub fn new(node: Handle<Bully>, info: NodeInfo) -> Self {
-        Self(Arc::new(BullyApi { handle: node, info, memory: Memory::default(), streams: Arc::default() }))
+        Self::with_feed(node, info, Feed::default())
+    }
+
+    /// Creates an API whose route `/events` serves `feed`. A [`Publisher`](super::Publisher) fills the feed.
+    pub fn with_feed(node: Handle<Bully>, info: NodeInfo, feed: Feed) -> Self {
+        Self(Arc::new(BullyApi { handle: node, info, feed, memory: Memory::default(), streams: Arc::default() }))
     }
 
     /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
     /// server is compiled only once instead of in each tool.
     pub fn serve(self, listener: TcpListener, stop: CancellationToken) -> JoinHandle<()> {
+        self.0.feed.end_at(stop.clone());
         tokio::spawn(server::serve(listener, self, stop))
     }
 }
@@ -64,8 +73,9 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
         (&Method::GET, "/status") => {
             let info = node.info.clone();
             let status = inspect_with_timeout(&node.handle, move |machine| info.status(machine)).await?;
-            Ok(json(StatusCode::OK, &status))
+            Ok(json(StatusCode::OK, &node.feed.with_times(status, node.info.disk.as_ref())))
         }
+        (&Method::GET, "/events") => node.feed.start(&request),
         (&Method::GET, "/leader") => {
             let info = node.info.clone();
             let of = move |machine: &Bully| (info.is_leader(machine), machine.leader(), machine.term());
@@ -97,9 +107,10 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
         (&Method::GET, upgrade::PATH) => Ok(peers::accept(request, &node.info.roster, &node.streams, &node.handle)),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
         (_, "/cut") if node.info.may_cut => Err(Refusal::method("POST", "use POST /cut {\"peers\":[\"ID\"]}")),
-        (_, path @ ("/status" | "/leader" | "/health" | "/livez" | "/readyz" | "/metrics" | upgrade::PATH)) => {
-            Err(Refusal::method("GET, HEAD", &format!("use GET {path}")))
-        }
+        (
+            _,
+            path @ ("/status" | "/events" | "/leader" | "/health" | "/livez" | "/readyz" | "/metrics" | upgrade::PATH),
+        ) => Err(Refusal::method("GET, HEAD", &format!("use GET {path}"))),
         _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
     }
 }

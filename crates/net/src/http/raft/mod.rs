@@ -10,6 +10,7 @@
 //! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
 //! | `GET /watch?prefix=&after=` | a stream of changes, see `watch` |
+//! | `GET /events` | a stream of the node's events, see `events` |
 //! | `GET /status`, `GET /debug`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
 //! | `GET /livez` | 200 as long as the process responds |
 //!
@@ -25,6 +26,7 @@
 
 mod answers;
 pub mod backup;
+mod events;
 mod keys;
 mod member_rows;
 mod members;

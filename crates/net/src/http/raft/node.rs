@@ -7,8 +7,10 @@ use hyper::StatusCode;
 use tokio::sync::Semaphore;
 
 use super::answers::{RequestResult, unwrap_answer};
+use super::events;
 use super::status::NodeInfo;
 use super::subscribers::Subscribers;
+use crate::http::feed::Feed;
 use crate::http::kv::watchers::Watchers;
 use crate::http::machine::{Halted, Machine, SideEffect};
 use crate::http::memory::Memory;
@@ -29,6 +31,7 @@ pub(super) struct RaftApi {
     pub(super) machine: Machine<RaftKv, RequestResult>,
     pub(super) info: NodeInfo,
     pub(super) watchers: Watchers,
+    pub(super) feed: Feed,
     pub(super) backups: Arc<Semaphore>,
     pub(super) memory: Memory,
     pub(super) peer_streams: Arc<Streams>,
@@ -42,11 +45,14 @@ impl RaftApi {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        let Subscribers { requests, published_version, shutdown } = subscribers;
+        let Subscribers { requests, published_version, shutdown, feed } = subscribers;
+        let events = events::publish(handle.clone(), Arc::clone(&info.members), feed.clone());
+        tokio::spawn(shutdown.clone().run_until_cancelled_owned(events));
         Self {
             watchers: Watchers::new(handle.clone(), RaftKv::changes, published_version.subscribe(), shutdown),
             machine: Machine::new(handle, requests, first_request, halted, info.disk.clone()),
             info,
+            feed,
             backups: Arc::new(Semaphore::new(MAX_BACKUPS)),
             memory: Memory::default(),
             peer_streams: Arc::default(),

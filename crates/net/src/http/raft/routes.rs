@@ -120,6 +120,7 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
         }
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
+        (&Method::GET, "/events") => node.feed.start(&request),
         (&Method::POST, "/snapshot") => snapshot(node, &request).await,
         (&Method::GET, "/status") => status(node, false).await,
         (&Method::GET, "/debug") => status(node, true).await,
@@ -147,7 +148,15 @@ async fn route(node: &Arc<RaftApi>, request: Request<Incoming>) -> Result<Reply,
         }
         (
             _,
-            path @ ("/watch" | "/status" | "/debug" | "/health" | "/livez" | "/readyz" | "/metrics" | upgrade::PATH),
+            path @ ("/watch"
+            | "/events"
+            | "/status"
+            | "/debug"
+            | "/health"
+            | "/livez"
+            | "/readyz"
+            | "/metrics"
+            | upgrade::PATH),
         ) => Err(Refusal::method("GET, HEAD", &format!("use GET {path}"))),
         _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
     }
@@ -165,7 +174,7 @@ async fn status(node: &RaftApi, with_store: bool) -> Result<Reply, Refusal> {
     let info = node.info.clone();
     let halted = node.machine.halted.get().cloned();
     let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), with_store)).await?;
-    Ok(json(StatusCode::OK, &status))
+    Ok(json(StatusCode::OK, &node.feed.with_times(status, Some(&node.info.disk))))
 }
 
 async fn health(node: &RaftApi) -> Result<Reply, Refusal> {

@@ -6,6 +6,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 
 use super::answers::RequestResult;
+use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::Event;
@@ -18,6 +19,7 @@ pub struct Subscribers {
     pub(super) published_version: Arc<watch::Sender<u64>>,
     /// Cancelled when no more changes will be published.
     pub(super) shutdown: CancellationToken,
+    pub(super) feed: Feed,
 }
 
 impl Subscribers {
@@ -47,8 +49,9 @@ impl Subscribers {
         self.dismiss_watchers();
     }
 
-    /// Ends all watch streams, so that the clients reconnect to another node.
+    /// Ends all watch streams and event streams, so that the clients reconnect to another node.
     pub fn dismiss_watchers(&self) {
         self.shutdown.cancel();
+        self.feed.end();
     }
 }

@@ -24,7 +24,6 @@ mod answers;
 mod cors;
 mod dump;
 pub mod event_json;
-pub mod feed;
 mod keys;
 mod node;
 mod pages;
@@ -34,6 +33,7 @@ mod status;
 mod subscribers;
 mod values;
 
+pub use super::feed;
 pub use routes::Api;
 #[expect(deprecated, reason = "exports the old name")]
 pub use status::goes_on_alone;

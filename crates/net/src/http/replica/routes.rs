@@ -202,7 +202,7 @@ fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
 async fn status(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
     let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref())).await?;
-    Ok(json(StatusCode::OK, &status))
+    Ok(json(StatusCode::OK, &node.subscribers.feed.with_times(status, Some(&node.info.disk))))
 }
 
 async fn health(node: &ReplicaApi) -> Result<Reply, Refusal> {

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::feed::Feed;
+use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_machines::replica::{Answer, RequestError, RequestId};
 

@@ -6,12 +6,13 @@
 //! data: {"event":"role","role":"leader","term":3,"leader":"node-1","reason":"heartbeat-timeout"}
 //! ```
 //!
-//! The data is the same as the node's output with `--json`. A new stream starts with the next event. A client resumes an interrupted stream
+//! A new stream starts with the next event. A client resumes an interrupted stream
 //! with `Last-Event-ID` or `?after=`. The node keeps the latest `FEED_EVENTS` events. If a client requests older events or falls too far
 //! behind, the stream ends with `event: gone`. The client should then read `/status` before it reconnects.
 
 use std::collections::VecDeque;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::BytesMut;
 use hyper::body::{Bytes, Incoming};
@@ -24,9 +25,11 @@ use tokio_util::sync::CancellationToken;
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::kv::dispatcher::WATCH_KEEP_ALIVE;
+use crate::http::leadership::{Leadership, TimedStatus};
 use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
+use crate::net::writer::DiskMetrics;
 use netbelt_machines::defaults::{CLIENT_STALL, MAX_WATCHERS};
 use netbelt_machines::wire::sse;
 
@@ -47,30 +50,55 @@ struct Latest {
     /// Id of the first event in `events`.
     first: u64,
     events: VecDeque<Bytes>,
+    /// Maximum length of `events`.
+    capacity: usize,
+    leadership: Leadership,
 }
 
 /// Error: the requested events were discarded, or date from before the node restarted.
 struct Gone;
 
+/// Creates a feed whose first event id is the current time in microseconds. That id exceeds the ids from before a restart, and is small
+/// enough for a JavaScript number.
+impl Default for Feed {
+    fn default() -> Self {
+        #[expect(clippy::disallowed_methods, reason = "names events; nothing is decided by it")]
+        let now = SystemTime::now().duration_since(UNIX_EPOCH);
+        Self::new(now.map_or(1, |since| since.as_micros() as u64))
+    }
+}
+
 impl Feed {
     /// Creates an empty feed whose event ids start at `first`.
     pub fn new(first: u64) -> Self {
+        let latest =
+            Latest { first, events: VecDeque::new(), capacity: FEED_EVENTS, leadership: Leadership::default() };
         Self {
-            latest: Arc::new(Mutex::new(Latest { first, events: VecDeque::new() })),
+            latest: Arc::new(Mutex::new(latest)),
             last_id: Arc::new(watch::Sender::new(first.saturating_sub(1))),
             slots: Arc::new(Semaphore::new(MAX_WATCHERS)),
             shutdown: CancellationToken::new(),
         }
     }
 
+    /// Creates an empty feed that keeps the latest `events` events, and serves at most `streams` clients at a time.
+    pub fn with_limits(events: usize, streams: usize) -> Self {
+        let feed = Self { slots: Arc::new(Semaphore::new(streams)), ..Self::default() };
+        feed.latest().capacity = events;
+        feed
+    }
+
     /// Publishes an event with the name `event` and the data `json`.
     pub fn tell(&self, event: &str, json: &Value) {
         let mut latest = self.latest();
+        if event == "role" {
+            latest.leadership.on_role_event(json);
+        }
         let id = latest.first + latest.events.len() as u64;
         let mut out = BytesMut::new();
         sse::put(&mut out, Some(id), event, json);
         latest.events.push_back(out.freeze());
-        if latest.events.len() > FEED_EVENTS {
+        if latest.events.len() > latest.capacity {
             latest.events.pop_front();
             latest.first += 1;
         }
@@ -83,8 +111,33 @@ impl Feed {
         self.shutdown.cancel();
     }
 
-    /// Handles `GET /events`.
+    /// Starts a task that ends the feed when `stop` is cancelled.
+    pub(super) fn end_at(&self, stop: CancellationToken) {
+        let feed = self.clone();
+        tokio::spawn(async move {
+            stop.cancelled().await;
+            feed.end();
+        });
+    }
+
+    /// Adds the duration of the current leadership and of the latest fsync to the body of `/status`.
+    pub(super) fn with_times<S>(&self, status: S, disk: Option<&DiskMetrics>) -> TimedStatus<S> {
+        self.latest().leadership.with_times(status, disk)
+    }
+
+    /// Handles `GET /events`. A new stream starts with the next event.
     pub(super) fn start(&self, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+        let newest = *self.last_id.borrow();
+        self.start_after(request, newest)
+    }
+
+    /// Handles `GET /events`. A new stream starts with the oldest event that the feed still has.
+    pub(super) fn replay(&self, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+        let oldest = self.latest().first;
+        self.start_after(request, oldest.saturating_sub(1))
+    }
+
+    fn start_after(&self, request: &Request<Incoming>, default_after: u64) -> Result<Reply, Refusal> {
         let parameters = Parameters::parse(request.uri().query(), &["after"])?;
         if self.shutdown.is_cancelled() {
             return Err(Stopped.into());
@@ -98,8 +151,7 @@ impl Feed {
             return Ok(events::stop_reconnecting());
         }
         let after = events::resume_after(request.headers(), parameters.get("after"))?;
-        let after = after.unwrap_or_else(|| *self.last_id.borrow());
-        Ok(self.stream(after, slot))
+        Ok(self.stream(after.unwrap_or(default_after), slot))
     }
 
     fn stream(&self, after: u64, slot: OwnedSemaphorePermit) -> Reply {

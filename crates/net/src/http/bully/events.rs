@@ -1,0 +1,43 @@
+//! Converts the events of the election into the events of `GET /events`.
+
+use serde_json::json;
+
+use crate::http::feed::Feed;
+use netbelt_machines::bully::{Event, Id, Reason, RoleName, Rule, Term};
+
+/// Publishes the events of one node.
+#[derive(Debug)]
+pub struct Publisher {
+    feed: Feed,
+    id: Id,
+    rule: Rule,
+    /// The term of the latest leader. A candidate reports this term, because the term of its election is not known yet.
+    term: Term,
+}
+
+impl Publisher {
+    /// Creates the publisher of node `id`, which starts in `term`.
+    pub const fn new(feed: Feed, id: Id, rule: Rule, term: Term) -> Self {
+        Self { feed, id, rule, term }
+    }
+
+    pub fn on_event(&mut self, event: Event) {
+        match event {
+            Event::Election { reason } => self.role(RoleName::Candidate, self.term, None, reason),
+            Event::Leader { leader, term, reason } => {
+                let role = if leader == self.id { RoleName::Leader } else { RoleName::Follower };
+                self.role(role, term, Some(leader), reason);
+            }
+            Event::StepDown { term, reason } => self.role(RoleName::Follower, term, None, reason),
+            Event::PeerDown { peer } => self.feed.tell("peer_down", &json!({ "event": "peer_down", "peer": peer.0 })),
+            Event::PeerUp { peer } => self.feed.tell("peer_up", &json!({ "event": "peer_up", "peer": peer.0 })),
+        }
+    }
+
+    fn role(&mut self, role: RoleName, term: Term, leader: Option<Id>, reason: Reason) {
+        self.term = term;
+        let (role, leader, reason) = (role.as_str(), leader.map(|leader| leader.0), reason.name(self.rule));
+        let event = json!({ "event": "role", "role": role, "term": term.0, "leader": leader, "reason": reason });
+        self.feed.tell("role", &event);
+    }
+}

@@ -1,0 +1,7 @@
+//! `belt-view`: see [`netbelt::tools::belt_view`].
+
+use std::process::ExitCode;
+
+fn main() -> ExitCode {
+    netbelt::programs::belt_view()
+}

@@ -1,0 +1,86 @@
+//! Shows frames as text: a table, and the full-screen view.
+
+use std::collections::VecDeque;
+use std::io;
+
+use console::{Alignment, Style, measure_text_width, pad_str};
+use tokio_util::sync::CancellationToken;
+
+use super::frame::{Frame, Health, Row};
+use crate::cli::Failure;
+use crate::tools::screen::Screen;
+
+/// Maximum number of events that the full-screen view keeps. No terminal has more rows.
+const MAX_EVENTS: usize = 200;
+const HEADINGS: [&str; 8] = ["NODE", "ADDRESS", "STATE", "TERM", "LEADER", "COMMIT", "LAG", "FSYNC"];
+
+pub(super) struct FullScreen {
+    screen: Screen,
+    colours: bool,
+    /// The lines of the latest events, newest first.
+    events: VecDeque<String>,
+}
+
+impl FullScreen {
+    /// Opens the view. Cancels `quit` when the user presses q.
+    pub(super) fn open(quit: CancellationToken, colours: bool) -> Result<Self, Failure> {
+        let mut screen = Screen::open(quit).map_err(|error| terminal_error(&error))?;
+        screen.draw(vec!["Waiting for the nodes".to_owned()]).map_err(|error| terminal_error(&error))?;
+        Ok(Self { screen, colours, events: VecDeque::new() })
+    }
+
+    pub(super) fn draw(&mut self, frame: &Frame) -> Result<(), Failure> {
+        frame.events.iter().for_each(|event| self.events.push_front(timed_line(&event.ts, &event.text)));
+        self.events.truncate(MAX_EVENTS);
+        let mut lines = table(frame, self.colours);
+        lines.extend([String::new(), "Events, newest first, in UTC. q ends the view.".to_owned()]);
+        lines.extend(self.events.iter().cloned());
+        self.screen.draw(lines).map_err(|error| terminal_error(&error))
+    }
+}
+
+/// Returns the lines of the headline, the table of nodes, and the notes.
+pub(super) fn table(frame: &Frame, colours: bool) -> Vec<String> {
+    let style = Style::new().force_styling(colours).bold();
+    let style = match frame.health {
+        Health::Ok => style.green(),
+        Health::Degraded => style.yellow(),
+        Health::Down => style.red(),
+    };
+    let mut lines = vec![style.apply_to(&frame.headline).to_string()];
+    lines.extend(frame.tenure.clone());
+    lines.push(String::new());
+    let rows: Vec<_> = [HEADINGS.map(str::to_owned)].into_iter().chain(frame.nodes.iter().map(cells)).collect();
+    let width = |column: usize| rows.iter().map(|row| measure_text_width(&row[column])).max().unwrap_or(0);
+    for row in &rows {
+        let cells = row.iter().enumerate().map(|(column, cell)| pad_str(cell, width(column), Alignment::Left, None));
+        lines.push(cells.collect::<Vec<_>>().join("  ").trim_end().to_owned());
+    }
+    lines.extend(frame.notes.first().map(|_| String::new()));
+    lines.extend(frame.notes.iter().cloned());
+    lines
+}
+
+/// Puts the time of day from the RFC 3339 timestamp `ts` before `text`.
+pub(super) fn timed_line(ts: &str, text: &str) -> String {
+    format!("{}  {text}", ts.split(['T', 'Z']).nth(1).unwrap_or(ts))
+}
+
+fn cells(row: &Row) -> [String; 8] {
+    let or_dash = |cell: Option<String>| cell.unwrap_or_else(|| "-".to_owned());
+    let number = |number: Option<u64>| or_dash(number.map(|number| number.to_string()));
+    [
+        row.name.clone(),
+        row.addr.clone(),
+        row.state.clone(),
+        number(row.term),
+        or_dash(row.leader.clone()),
+        number(row.commit),
+        number(row.lag),
+        or_dash(row.last_fsync_us.map(|us| format!("{:.2} ms", us as f64 / 1000.0))),
+    ]
+}
+
+fn terminal_error(error: &io::Error) -> Failure {
+    Failure::local(format!("cannot use the terminal: {error}. Use --once, --json or --web"))
+}

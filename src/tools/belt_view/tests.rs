@@ -1,0 +1,158 @@
+//! Tests of the conclusions that the view draws from the status of the nodes.
+
+use std::time::{Duration, SystemTime};
+
+use serde_json::{Value, json};
+
+use super::cluster::Cluster;
+use super::event::Moment;
+use super::frame::{Frame, Health};
+use super::report::Report;
+
+const NOW: Moment = Moment { start: SystemTime::UNIX_EPOCH, elapsed: Duration::ZERO };
+
+fn addr(number: u64) -> String {
+    format!("127.0.0.1:700{number}")
+}
+
+/// Returns the status of a raft-node of the first release, in a cluster of three.
+fn raft(number: u64, term: u64, leader: Option<u64>) -> Value {
+    let member = |number| json!({ "id": format!("n{number}"), "addr": addr(number), "voter": true });
+    json!({
+        "nodeId": format!("n{number}"), "state": if leader == Some(number) { "leader" } else { "follower" }, "term": term,
+        "leaderId": leader.map(|leader| format!("n{leader}")), "commitIndex": 10, "members": ([1, 2, 3].map(member)),
+    })
+}
+
+fn answer(cluster: &mut Cluster, addr: &str, status: &Value) {
+    cluster.on_status(addr, Ok(Box::new(Report::of(status).unwrap())), NOW);
+}
+
+/// Returns a cluster whose nodes 1, 2, .. have answered with `statuses`. Only the address of node 1 is given.
+fn cluster_of(statuses: &[Value]) -> Cluster {
+    let mut cluster = Cluster::new(&[addr(1)]);
+    (1..).zip(statuses).for_each(|(number, status)| answer(&mut cluster, &addr(number), status));
+    cluster
+}
+
+fn frame(cluster: &mut Cluster) -> Frame {
+    let events = cluster.take_events(NOW);
+    Frame::of(cluster, NOW, events)
+}
+
+fn texts(cluster: &mut Cluster) -> Vec<String> {
+    cluster.take_events(NOW).into_iter().map(|event| event.text).collect()
+}
+
+#[test]
+fn headline_counts_the_failures_that_are_tolerated() {
+    let mut cluster = cluster_of(&[1, 2, 3].map(|number| raft(number, 6, Some(3))));
+    let healthy = frame(&mut cluster);
+    assert_eq!(
+        (&*healthy.headline, healthy.health),
+        ("n3 leads term 6; 3 of 3 nodes answer, 1 more may fail", Health::Ok)
+    );
+    cluster.on_status(&addr(1), Err("refused".to_owned()), NOW);
+    assert_eq!(frame(&mut cluster).headline, "n3 leads term 6; 2 of 3 nodes answer, no more may fail");
+    cluster.on_status(&addr(3), Err("refused".to_owned()), NOW);
+    answer(&mut cluster, &addr(2), &raft(2, 6, None));
+    let down = frame(&mut cluster);
+    assert_eq!((&*down.headline, down.health), ("No leader; 1 of 3 nodes answers (n2), 2 are needed", Health::Down));
+    assert_eq!((&*down.nodes[2].state, down.nodes[2].commit), ("down", Some(10)));
+}
+
+#[test]
+fn newest_term_wins_and_other_nodes_are_named() {
+    let frame = frame(&mut cluster_of(&[raft(1, 5, Some(1)), raft(2, 6, Some(3)), raft(3, 6, Some(3))]));
+    assert_eq!(frame.headline, "n3 leads term 6; 3 of 3 nodes answer, no more may fail; n1 disagrees");
+    assert_eq!(frame.notes, ["n1 disagrees: it claims to lead term 5"]);
+}
+
+#[test]
+fn entries_that_a_follower_has_are_no_lag() {
+    let mut leader = raft(1, 2, Some(1));
+    leader["commitIndex"] = json!(50);
+    (leader["members"][1]["matchIndex"], leader["members"][2]["matchIndex"]) = (json!(50), json!(20));
+    let frame = frame(&mut cluster_of(&[leader, raft(2, 2, Some(1)), raft(3, 2, Some(1))]));
+    assert_eq!(frame.nodes.iter().map(|row| row.lag).collect::<Vec<_>>(), [Some(0), Some(0), Some(30)]);
+}
+
+#[test]
+fn learner_does_not_count_for_the_majority() {
+    let mut statuses = [1, 2, 3].map(|number| raft(number, 2, Some(1)));
+    statuses[0]["members"][2]["voter"] = json!(false);
+    let frame = frame(&mut cluster_of(&statuses));
+    assert_eq!((frame.may_fail, &*frame.nodes[2].state), (Some(0), "learner"));
+}
+
+#[test]
+fn needed_nodes_depend_on_rule_and_replication() {
+    let needed = |rule: &str, replication: &str, min_replicas: u64| {
+        let status = json!({
+            "nodeId": "a", "role": "leader", "term": 1, "guarantee": "", "peers": [{}, {}, {}, {}], "rule": rule,
+            "replication": replication, "minReplicas": min_replicas,
+        });
+        Report::of(&status).unwrap().needed
+    };
+    let found = [
+        needed("lowest", "async", 1),
+        needed("vote", "async", 1),
+        needed("lowest", "sync", 1),
+        needed("vote", "semi-sync", 3),
+    ];
+    assert_eq!(found, [1, 3, 2, 4]);
+}
+
+#[test]
+fn node_with_two_addresses_is_shown_once() {
+    let published = ["127.0.0.1:3001".to_owned(), "127.0.0.1:3002".to_owned()];
+    let mut cluster = Cluster::new(&published);
+    answer(&mut cluster, &published[0], &raft(1, 2, Some(1)));
+    answer(&mut cluster, &published[1], &raft(2, 2, Some(1)));
+    assert_eq!(cluster.addrs().collect::<Vec<_>>(), ["127.0.0.1:3001", "127.0.0.1:3002", "127.0.0.1:7003"]);
+}
+
+#[test]
+fn removed_member_leaves_the_view() {
+    let mut cluster = cluster_of(&[1, 2, 3].map(|number| raft(number, 2, Some(1))));
+    let mut leader = raft(1, 2, Some(1));
+    leader["members"].as_array_mut().unwrap().pop();
+    answer(&mut cluster, &addr(1), &leader);
+    assert_eq!(frame(&mut cluster).headline, "n1 leads term 2; 2 of 2 nodes answer, no more may fail");
+}
+
+#[test]
+fn node_of_another_cluster_is_not_counted() {
+    let mut statuses = [raft(1, 2, Some(1)), raft(2, 9, Some(2))];
+    (statuses[0]["clusterId"], statuses[1]["clusterId"]) = (json!("a"), json!("b"));
+    let frame = frame(&mut cluster_of(&statuses));
+    assert_eq!(frame.leader.as_deref(), Some("n1"));
+    assert!(frame.notes[0].contains("belongs to another cluster than n1"), "{:?}", frame.notes);
+}
+
+#[test]
+fn late_poll_does_not_undo_an_event() {
+    let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
+    assert_eq!(texts(&mut cluster), ["n1 follows n2 in term 1"]);
+    answer(&mut cluster, &addr(1), &raft(1, 1, Some(2)));
+    let elected = json!({ "event": "role", "role": "leader", "term": 2, "leader": "n1", "reason": "handed-over" });
+    cluster.on_event(&addr(1), &elected, NOW);
+    for status in [raft(1, 1, Some(2)), raft(1, 2, Some(1)), raft(1, 2, Some(1))] {
+        answer(&mut cluster, &addr(1), &status);
+    }
+    assert_eq!(texts(&mut cluster), ["n1 leads term 2: the previous leader handed over"]);
+}
+
+#[test]
+fn polls_report_the_roles_of_a_node_without_events() {
+    let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
+    (0..3).for_each(|_| answer(&mut cluster, &addr(1), &raft(1, 2, Some(1))));
+    assert_eq!(texts(&mut cluster), ["n1 follows n2 in term 1", "n1 leads term 2"]);
+}
+
+#[test]
+fn control_characters_from_a_node_are_escaped() {
+    let mut status = raft(1, 1, Some(1));
+    status["warnings"] = json!(["\x1b[2Jgone\n"]);
+    assert_eq!(frame(&mut cluster_of(&[status])).notes, ["n1 warns: \\x1b[2Jgone\\n"]);
+}

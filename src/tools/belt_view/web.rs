@@ -1,0 +1,113 @@
+//! `belt-view --web`: serves the page, and sends it one message per frame.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use hyper::header::HeaderValue;
+use serde_json::{Value, json};
+use sha2::{Digest, Sha256};
+use tokio::sync::watch;
+
+use super::args::Args;
+use super::frame::Frame;
+use super::probe::POLL_INTERVAL;
+use super::watcher::Watcher;
+use crate::cli::{Failure, Output, ready, signals};
+use crate::http::feed::Feed;
+use crate::http::page::Page;
+use crate::tools::at;
+use crate::tools::node::Listen;
+
+const NAME: &str = "belt-view";
+const PAGE: &str = include_str!("page.html");
+/// The text in [`PAGE`] that is replaced by the current frame.
+const PLACEHOLDER: &str = "FIRST_FRAME";
+/// How far the slider of the page goes back.
+const HISTORY: Duration = Duration::from_secs(600);
+/// Maximum number of open pages. Each new page receives the whole history, which has a few megabytes.
+const MAX_PAGES: usize = 32;
+/// Number of recent events that are written into the page.
+const EMBEDDED_EVENTS: usize = 20;
+
+pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) -> Result<(), Failure> {
+    let stop = signals::stop_token()?;
+    let ready_file = args.ready_file.as_deref();
+    let (listen, insecure) = (args.listen.as_deref(), args.insecure);
+    let place = Listen { tool: NAME, listen, port: None, default_port: 7070, insecure, ready_file };
+    let (listener, addr) = place.start(|_| Ok(())).await?;
+    let Some(first) = stop.run_until_cancelled(watcher.next_frame()).await else { return Ok(()) };
+    let mut history = History::default();
+    history.push(&first);
+
+    let latest = history.latest.subscribe();
+    let page = Page {
+        html: Box::new(move || html(&latest.borrow())),
+        content_security_policy: content_security_policy(),
+        feed: history.feed.clone(),
+        names: listen.and_then(|listen| listen.rsplit_once(':')).map(|(host, _)| host.to_owned()).into_iter().collect(),
+    };
+    page.serve(listener, stop.clone());
+    ready::announce(output, NAME, None::<&str>, addr, ready_file)?;
+    tracing::info!("open http://{addr} in a browser");
+    let end = watcher.end_after(args.duration);
+    loop {
+        tokio::select! {
+            frame = watcher.next_frame() => history.push(&frame),
+            () = stop.cancelled() => return Ok(()),
+            () = at(end) => return Ok(()),
+        }
+    }
+}
+
+/// The frames of the last ten minutes.
+struct History {
+    feed: Feed,
+    /// The latest frame, with `recent_events` instead of its own events.
+    latest: watch::Sender<Value>,
+    recent_events: VecDeque<Value>,
+}
+
+impl Default for History {
+    fn default() -> Self {
+        let feed = Feed::with_limits(HISTORY.div_duration_f64(POLL_INTERVAL) as usize, MAX_PAGES);
+        Self { feed, latest: watch::Sender::default(), recent_events: VecDeque::new() }
+    }
+}
+
+impl History {
+    fn push(&mut self, frame: &Frame) {
+        let events =
+            frame.events.iter().map(|event| json!({ "event": event.event, "ts": event.ts, "text": event.text }));
+        let events: Vec<_> = events.collect();
+        let mut message = json!(frame);
+        message["events"] = json!(events);
+        self.feed.tell("frame", &message);
+        self.recent_events.extend(events);
+        self.recent_events.drain(..self.recent_events.len().saturating_sub(EMBEDDED_EVENTS));
+        message["events"] = json!(self.recent_events);
+        self.latest.send_replace(message);
+    }
+}
+
+/// Returns the page with `frame` in it. Each `<` is escaped, so that no text from a node can end the element that holds the frame.
+fn html(frame: &Value) -> String {
+    PAGE.replacen(PLACEHOLDER, &frame.to_string().replace('<', "\\u003c"), 1)
+}
+
+/// Allows only the page's own script and style, and requests to its own server.
+fn content_security_policy() -> HeaderValue {
+    let hash = |element: &str| {
+        let (_, rest) = PAGE.split_once(&format!("<{element}>")).expect("the page has the element");
+        let (content, _) = rest.split_once(&format!("</{element}>")).expect("the element ends");
+        STANDARD.encode(Sha256::digest(content))
+    };
+    let policy = format!(
+        "default-src 'none'; script-src 'sha256-{}'; style-src 'sha256-{}'; connect-src 'self'; img-src data:; base-uri 'none'; \
+         form-action 'none'; frame-ancestors 'none'",
+        hash("script"),
+        hash("style")
+    );
+    HeaderValue::try_from(policy).expect("the policy is ASCII")
+}

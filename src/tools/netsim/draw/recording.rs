@@ -1,0 +1,51 @@
+//! Converts a recording of a live cluster, as `belt-view --json` prints it, into the lines of a trace.
+
+use serde_json::{Value, json};
+
+use super::line::Line;
+
+/// The names of the nodes, in the order of their lanes.
+pub(super) struct Recording {
+    pub(super) names: Vec<String>,
+}
+
+impl Recording {
+    /// Starts with the nodes of the recording's first line.
+    pub(super) fn new(first: &Line) -> Self {
+        let nodes = first.list("nodes").filter_map(|node| node["name"].as_str());
+        Self { names: nodes.map(str::to_owned).collect() }
+    }
+
+    /// Returns the lines of a trace for one line of the recording.
+    pub(super) fn convert(&mut self, line: &Line) -> Vec<Line> {
+        let to_line = |mut json: Value| {
+            json["time_us"] = json!(line.time_us);
+            serde_json::from_value(json).ok()
+        };
+        let Some(name) = line.word("node") else {
+            return to_line(json!({ "event": "time" })).into_iter().collect(); // only extends the time axis
+        };
+        let id = self.lane(name);
+        let mark = |text: &str| json!({ "event": "note", "id": id, "text": text });
+        let lines = match line.event.as_str() {
+            "down" => vec![json!({ "event": "crash", "id": id })],
+            "up" => vec![json!({ "event": "start", "id": id })],
+            "role" => {
+                let (state, term) = (line.word("state"), line.number("term"));
+                let role =
+                    json!({ "event": "role", "id": id, "state": state, "term": term, "voters": self.names.len() });
+                let reason = line.word("reason").filter(|_| state != Some("follower") || line.word("leader").is_none());
+                [role].into_iter().chain(reason.map(mark)).collect()
+            }
+            _ => line.word("text").map(mark).into_iter().collect(),
+        };
+        lines.into_iter().filter_map(to_line).collect()
+    }
+
+    fn lane(&mut self, name: &str) -> usize {
+        1 + self.names.iter().position(|known| known == name).unwrap_or_else(|| {
+            self.names.push(name.to_owned());
+            self.names.len() - 1
+        })
+    }
+}

@@ -1,0 +1,78 @@
+//! Tests of `GET /events`, and of the times in `/status`.
+
+use std::net::SocketAddr;
+
+use serde_json::Value;
+
+use crate::common::cluster::{Cluster, status};
+use crate::common::electors::Electors;
+use crate::common::http::{self, Http};
+use crate::common::replicas::Replicas;
+use crate::common::{eventually, raft_ctl, run};
+
+struct Events(Http);
+
+impl Events {
+    fn open(addr: SocketAddr) -> Self {
+        let mut connection = Http::connect(addr).unwrap();
+        connection.send(http::request("GET", "/events", &[], b"")).unwrap();
+        assert!(connection.line().unwrap().contains("200"));
+        Self(connection)
+    }
+
+    /// Reads up to the next event that `is_it` accepts, and returns that event.
+    fn until(&mut self, is_it: impl Fn(&Value) -> bool) -> Value {
+        let lines = std::iter::repeat_with(|| self.0.line().unwrap());
+        let mut events = lines.filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok());
+        events.find(|event| is_it(event)).unwrap()
+    }
+}
+
+#[test]
+fn raft_node_gives_the_reason_for_each_change_of_role() {
+    let mut cluster = Cluster::with_election_timeout("2s..3s");
+    let first = cluster.leader();
+    let (second, third) = ((first + 1) % 3, (first + 2) % 3);
+    let (mut at_first, mut at_second) = (Events::open(cluster.addr(first)), Events::open(cluster.addr(second)));
+    let mut transfer = raft_ctl();
+    transfer.args(["--nodes", &cluster.addr(first).to_string(), "transfer", &Cluster::id(second)]);
+    run(transfer).expect(0);
+    assert_eq!(at_second.until(|event| event["role"] == "leader")["reason"], "handed-over");
+    assert_eq!(status(cluster.addr(second)).unwrap()["electionReason"], "handed-over");
+    assert_eq!(at_first.until(|event| event["leader"] == Cluster::id(second))["reason"], "leader-heard");
+
+    cluster.kill(first);
+    assert_eq!(at_second.until(|event| event["event"] == "peer_down")["peer"], Cluster::id(first));
+    cluster.kill(third);
+    assert_eq!(at_second.until(|event| event["role"] == "follower")["reason"], "lost-majority");
+    assert!(status(cluster.addr(second)).unwrap()["leaderForMs"].is_null());
+    assert_eq!(at_second.until(|event| event["role"] == "candidate")["reason"], "no-leader");
+    cluster.restart(first);
+    assert_eq!(at_second.until(|event| event["event"] == "peer_up")["peer"], Cluster::id(first));
+}
+
+#[test]
+fn bully_elect_gives_the_reason_for_an_election() {
+    let mut electors = Electors::of(3, &[]).started();
+    electors.wait_for(3);
+    let mut events = Events::open(electors.addr(2));
+    electors.kill(3);
+    let elected = events.until(|event| event["role"] == "leader");
+    assert!(["heartbeat-timeout", "lower-id-asked"].contains(&elected["reason"].as_str().unwrap()), "{elected}");
+    assert_eq!(elected["leader"], 2);
+    assert!(electors.status(2).unwrap()["leaderForMs"].is_u64());
+    assert_eq!(electors.stop(2), Some(0));
+    assert!(events.0.until_closed().is_ok());
+}
+
+#[test]
+fn status_shows_age_of_leadership_and_last_fsync() {
+    let (raft, replicas) = (Cluster::of_three(), Replicas::of_three(&[]));
+    for addr in [raft.addr(raft.leader()), replicas.addr(replicas.put_at_leader("key", "1"))] {
+        eventually("a leader that has led for a while", || {
+            let status = status(addr).unwrap();
+            let has_times = status["leaderForMs"].as_u64() > Some(300) && status["lastFsyncUs"].as_u64() > Some(0);
+            if has_times { Ok(()) } else { Err(status) }
+        });
+    }
+}
