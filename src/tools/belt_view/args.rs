@@ -20,7 +20,8 @@ use crate::cli::{Common, args};
         belt-view --web 127.0.0.1:7001 127.0.0.1:7002     # open http://127.0.0.1:7070\n  \
         belt-view --once 127.0.0.1:4001\n  \
         belt-view --json --duration 30s 127.0.0.1:7001 | netsim draw - > cluster.svg\n\n\
-        Exit codes: 0 done, 2 wrong command line, 3 with --once: no leader answers, 6 the port is in use"
+        Exit codes: 0 done, 2 wrong command line, 3 with --once: the cluster does not work,\n\
+        6 problem with the port or the output"
 )]
 pub struct Args {
     /// Addresses of one or more nodes; belt-view finds the other members

@@ -1,6 +1,7 @@
 //! The latest state of each node. The list of nodes follows the members that the cluster reports.
 
 use std::cmp::Reverse;
+use std::collections::BTreeSet;
 
 use serde_json::Value;
 
@@ -14,6 +15,8 @@ pub(super) struct Cluster {
     nodes: Vec<Node>,
     /// Events that are not in a frame yet.
     events: Vec<Event>,
+    /// The ids of the members at the latest frame.
+    member_ids: BTreeSet<String>,
 }
 
 #[derive(Default)]
@@ -72,12 +75,15 @@ impl Node {
         // The stream reports a new role with its reason, and usually before a poll does. A poll causes an event only if the previous poll
         // found the same role and the stream was silent since then. A late response therefore cannot undo an event of the stream.
         let is_repeated = self.polled_role.replace(report.role.clone()).is_some_and(|role| role == report.role);
-        let is_settled = is_repeated || self.shown_role.is_none();
         self.id = Some(report.id.clone());
         if self.failure.take().is_some() {
             events.push(Event::up(now, self.name()));
+            self.shown_role = None;
         }
-        if is_settled {
+        if self.shown_role.is_none() {
+            self.shown_role = Some(report.role.clone());
+            events.push(Event::first_role(now, self.name(), &report.role));
+        } else if is_repeated {
             events.extend(self.show_role(&report.role, report.election_reason.as_deref(), now));
         }
         self.last_answer = Some((report, now));
@@ -88,7 +94,7 @@ impl Node {
         if self.failure.is_none() {
             events.push(Event::down(now, self.name(), &why));
         }
-        (self.failure, self.shown_role) = (Some(why), None);
+        self.failure = Some(why);
     }
 }
 
@@ -100,7 +106,7 @@ impl Cluster {
                 nodes.push(Node { addr: addr.clone(), is_given: true, ..Node::default() });
             }
         }
-        Self { nodes, events: Vec::new() }
+        Self { nodes, events: Vec::new(), member_ids: BTreeSet::new() }
     }
 
     pub(super) fn nodes(&self) -> &[Node] {
@@ -136,7 +142,7 @@ impl Cluster {
     }
 
     pub(super) fn on_event(&mut self, addr: &str, event: &Value, now: Moment) {
-        let node = self.nodes.iter_mut().find(|node| node.addr == addr && node.report().is_some());
+        let node = self.nodes.iter_mut().find(|node| node.addr == addr && node.last_report().is_some());
         let Some(node) = node else { return };
         node.stream_events += 1;
         if node.stream_events > MAX_EVENTS_PER_FRAME {
@@ -156,6 +162,17 @@ impl Cluster {
         for node in &mut self.nodes {
             let skipped = std::mem::take(&mut node.stream_events).saturating_sub(MAX_EVENTS_PER_FRAME);
             self.events.extend((skipped > 0).then(|| Event::skipped(now, node.name(), skipped)));
+        }
+        let members = self.reference().into_iter().flat_map(|report| &report.members);
+        let ids: BTreeSet<_> = members.filter_map(|member| member.id.clone()).collect();
+        let changed = ids.symmetric_difference(&self.member_ids).filter(|_| !self.member_ids.is_empty());
+        self.events.extend(changed.map(|id| Event::membership(now, id, ids.contains(id))));
+        self.member_ids = ids;
+        // A node can fail before another node has reported its id.
+        for event in &mut self.events {
+            if let Some(node) = self.nodes.iter().find(|node| node.addr == event.node) {
+                event.node = node.name().to_owned();
+            }
         }
         std::mem::take(&mut self.events)
     }

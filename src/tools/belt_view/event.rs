@@ -7,10 +7,10 @@ use serde_json::{Map, Value, json};
 
 use super::report::{self, Role};
 
-/// A point in time, measured with the monotonic clock from the start of the program.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Moment {
-    pub(super) start: SystemTime,
+    pub(super) wall_clock: SystemTime,
+    /// Time since the start of the program, on the monotonic clock.
     pub(super) elapsed: Duration,
 }
 
@@ -20,7 +20,7 @@ impl Moment {
     }
 
     pub(super) fn timestamp(self) -> String {
-        humantime::format_rfc3339_millis(self.start + self.elapsed).to_string()
+        humantime::format_rfc3339_millis(self.wall_clock).to_string()
     }
 }
 
@@ -39,46 +39,67 @@ impl Event {
     pub(super) fn role(now: Moment, node: &str, role: &Role, reason: Option<&str>) -> Self {
         let Role { name, term, leader } = role;
         let fact = match (name.as_str(), leader) {
-            ("leader", _) => format!("{node} leads term {term}"),
-            ("candidate", _) => format!("{node} asks for votes"),
-            ("follower", Some(leader)) => format!("{node} follows {leader} in term {term}"),
-            ("follower", None) => format!("{node} has no leader in term {term}"),
-            (other, _) => format!("{node} is {other} in term {term}"),
+            ("leader", _) => format!("leads term {term}"),
+            ("candidate", _) => "starts an election".to_owned(),
+            ("follower", Some(leader)) => format!("follows {} in term {term}", spoken(leader)),
+            ("follower", None) => format!("has no leader in term {term}"),
+            (other, _) => format!("is {other} in term {term}"),
         };
         // The sentence about a follower omits the reason, because the sentence about its leader has it.
-        let text = match reason.filter(|_| role.is_leader() || leader.is_none()) {
+        let fact = match reason.filter(|_| role.is_leader() || leader.is_none()) {
             Some(reason) => format!("{fact}: {}", explain(reason)),
             None => fact,
         };
-        Self::new("role", now, node, json!({ "state": name, "term": term, "leader": leader, "reason": reason }), text)
+        Self::new("role", now, node, json!({ "state": name, "term": term, "leader": leader, "reason": reason }), &fact)
+    }
+
+    /// Reports the role that a node has at its first answer. The node may have had this role for a long time.
+    pub(super) fn first_role(now: Moment, node: &str, role: &Role) -> Self {
+        let event = Self::role(now, node, role, None);
+        Self { text: format!("first status: {}", event.text), ..event }
     }
 
     pub(super) fn down(now: Moment, node: &str, why: &str) -> Self {
-        Self::new("down", now, node, json!({ "why": why }), format!("{node} does not answer: {why}"))
+        Self { text: failure_text(node, why), ..Self::new("down", now, node, json!({ "why": why }), "") }
     }
 
     pub(super) fn up(now: Moment, node: &str) -> Self {
-        Self::new("up", now, node, json!({}), format!("{node} answers again"))
+        Self::new("up", now, node, json!({}), "answers again")
+    }
+
+    pub(super) fn membership(now: Moment, node: &str, is_member: bool) -> Self {
+        let (event, fact) = if is_member { ("joined", "joined the cluster") } else { ("removed", "left the cluster") };
+        Self::new(event, now, node, json!({}), fact)
     }
 
     pub(super) fn skipped(now: Moment, node: &str, count: usize) -> Self {
-        let text = format!("{node} sent too many events: {count} are not shown");
-        Self::new("skipped", now, node, json!({ "count": count }), text)
+        Self::new(
+            "skipped",
+            now,
+            node,
+            json!({ "count": count }),
+            &format!("sent too many events: {count} are not shown"),
+        )
     }
 
     /// Converts an event of a node's stream, other than `role`. Returns `None` if the event has no name.
     pub(super) fn from_stream(now: Moment, node: &str, event: &Value) -> Option<Self> {
         let name = report::text(&event["event"])?;
         let peer = report::text(&event["peer"]).unwrap_or_default();
-        let (name, fields, text) = match name.as_str() {
-            "peer_up" => ("peer_up", json!({ "peer": peer }), format!("{node} has contact with {peer}")),
-            "peer_down" => ("peer_down", json!({ "peer": peer }), format!("{node} lost contact with {peer}")),
-            _ => ("other", json!({ "name": name }), format!("{node} reports {name}: {}", facts(event))),
+        let other = |fact| ("other", json!({ "name": name }), fact);
+        let (name, fields, fact) = match (name.as_str(), report::text(&event["warning"])) {
+            ("peer_up", _) => ("peer_up", json!({ "peer": peer }), format!("has contact with {}", spoken(&peer))),
+            ("peer_down", _) => ("peer_down", json!({ "peer": peer }), format!("lost contact with {}", spoken(&peer))),
+            ("warning", Some(warning)) => other(format!("warns: {warning}")),
+            ("warning", None) => other("has cleared its warning".to_owned()),
+            _ => other(format!("reports {name}: {}", facts(event))),
         };
-        Some(Self::new(name, now, node, fields, text))
+        Some(Self::new(name, now, node, fields, &fact))
     }
 
-    fn new(event: &str, now: Moment, node: &str, fields: Value, text: String) -> Self {
+    /// `fact` is the sentence without its subject, which is the node.
+    fn new(event: &str, now: Moment, node: &str, fields: Value, fact: &str) -> Self {
+        let text = format!("{} {fact}", spoken(node));
         let fields = if let Value::Object(fields) = fields { fields } else { Map::new() };
         Self {
             event: event.to_owned(),
@@ -88,6 +109,20 @@ impl Event {
             fields,
             text,
         }
+    }
+}
+
+/// Returns the name of a node for a sentence. A bare number, as `bully-elect` uses it, would read like a count.
+pub(super) fn spoken(name: &str) -> String {
+    if name.bytes().all(|byte| byte.is_ascii_digit()) { format!("node {name}") } else { name.to_owned() }
+}
+
+/// Describes a failed poll. If the node is known only by its address, the reason `why` already names it.
+pub(super) fn failure_text(node: &str, why: &str) -> String {
+    if node.contains(':') && why.contains(node) {
+        why.to_owned()
+    } else {
+        format!("{} does not answer: {why}", spoken(node))
     }
 }
 
@@ -116,8 +151,8 @@ pub(super) fn explain(reason: &str) -> &str {
         "state-differs" => "the data of the leader differs from that of the majority",
         "higher-id-started" => "a node with a higher id started",
         "lower-id-started" => "a node with a lower id started",
-        "higher-id-asked" => "a node with a higher id started an election",
-        "lower-id-asked" => "a node with a lower id started an election",
+        "higher-id-asked" => "a node with a higher id had no leader and started an election",
+        "lower-id-asked" => "a node with a lower id had no leader and started an election",
         "command-lost" => "the command of the leader failed",
         other => other,
     }

@@ -7,7 +7,8 @@ use serde::Serialize;
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Node};
-use super::event::{Event, Moment, explain};
+use super::event::{Event, Moment, explain, failure_text, spoken};
+use super::probe::POLL_INTERVAL;
 use super::report::{Report, Role};
 use crate::tools::counted;
 
@@ -23,7 +24,7 @@ pub(super) struct Frame {
     pub(super) health: Health,
     pub(super) leader: Option<String>,
     pub(super) term: Option<u64>,
-    /// Number of further voters that may fail. `None` if too few voters work.
+    /// Number of further voters that may fail. `None` if there is no leader, or if too few voters work.
     pub(super) may_fail: Option<usize>,
     /// A sentence about how long the leader has led, and why it was elected.
     pub(super) tenure: Option<String>,
@@ -40,7 +41,7 @@ pub(super) struct Frame {
 pub(super) enum Health {
     /// All members answer and follow one leader.
     Ok,
-    /// The cluster works, but a member does not answer or disagrees.
+    /// The cluster works, but a member does not answer, is not healthy, or disagrees.
     Degraded,
     /// The cluster has no leader that answers, or too few voters.
     Down,
@@ -65,6 +66,8 @@ pub(super) struct Row {
     #[serde(skip)]
     is_member: bool,
     #[serde(skip)]
+    is_healthy: bool,
+    #[serde(skip)]
     is_working_voter: bool,
 }
 
@@ -75,10 +78,14 @@ impl Frame {
         let mut nodes: Vec<_> = cluster.nodes().iter().collect();
         nodes.sort_by_key(|node| (node.name().len(), node.name())); // n2 before n10
         let agreed = agreed_role(&nodes);
-        let rows: Vec<_> = nodes.iter().map(|node| Row::of(node, cluster, agreed, now)).collect();
         let leader = agreed.and_then(|role| role.leader.clone());
         let leader_report = nodes.iter().filter_map(|node| node.report()).find(|own| Some(&own.id) == leader.as_ref());
-        let needed = cluster.reference().map_or(1, |report| report.needed);
+        let newest =
+            leader_report.or_else(|| nodes.iter().filter_map(|node| node.last_report()).max_by_key(|one| one.commit));
+        let rows: Vec<_> =
+            nodes.iter().map(|node| Row { lag: lag(node, newest), ..Row::of(node, cluster, agreed, now) }).collect();
+        let working_voters = rows.iter().filter(|row| row.is_working_voter).count();
+        let needed = cluster.reference().map_or(1, |report| report.quorum_size);
         let mut frame = Self {
             time_us: now.time_us(),
             ts: now.timestamp(),
@@ -87,7 +94,7 @@ impl Frame {
             health: Health::Down,
             leader,
             term: agreed.map(|role| role.term),
-            may_fail: rows.iter().filter(|row| row.is_working_voter).count().checked_sub(needed),
+            may_fail: agreed.and(working_voters.checked_sub(needed)),
             tenure: leader_report.filter(|report| report.role.is_leader()).and_then(tenure),
             notes: notes(&nodes, &rows),
             nodes: rows,
@@ -97,7 +104,7 @@ impl Frame {
         frame
     }
 
-    pub(super) fn has_answering_leader(&self) -> bool {
+    fn has_answering_leader(&self) -> bool {
         self.nodes.iter().any(|row| Some(&row.name) == self.leader.as_ref() && row.state == "leader")
     }
 
@@ -115,7 +122,7 @@ impl Frame {
     fn health(&self) -> Health {
         if !self.has_answering_leader() || self.may_fail.is_none() {
             Health::Down
-        } else if self.members().any(|row| row.state == DOWN || row.disagrees) {
+        } else if self.members().any(|row| !row.is_healthy || row.disagrees) {
             Health::Degraded
         } else {
             Health::Ok
@@ -128,11 +135,13 @@ impl Frame {
         }
         let is_down = |leader: &str| !self.nodes.iter().any(|row| row.name == leader && row.state != DOWN);
         let leader = match self.leader.as_ref().zip(self.term) {
-            Some((leader, term)) if is_down(leader) => format!("{leader} leads term {term} but does not answer"),
-            Some((leader, term)) => format!("{leader} leads term {term}"),
+            Some((leader, term)) if is_down(leader) => {
+                format!("{} leads term {term} but does not answer", spoken(leader))
+            }
+            Some((leader, term)) => format!("{} leads term {term}", spoken(leader)),
             None => "No leader".to_owned(),
         };
-        let answering: Vec<_> = self.members().filter(|row| row.state != DOWN).map(|row| row.name.as_str()).collect();
+        let answering: Vec<_> = self.members().filter(|row| row.state != DOWN).map(|row| spoken(&row.name)).collect();
         let verb = if answering.len() == 1 { "answers" } else { "answer" };
         let count = format!("{} of {} {verb}", answering.len(), counted(self.members().count() as u64, "node"));
         let margin = match self.may_fail {
@@ -140,15 +149,20 @@ impl Frame {
             Some(more) => format!(", {more} more may fail"),
             None if answering.is_empty() => String::new(),
             None if answering.len() < needed => format!(" ({}), {needed} are needed", answering.join(", ")),
-            None => format!(", but fewer than {needed} work"),
+            None if self.leader.is_some() => ", but the leader has too few healthy followers".to_owned(),
+            None => String::new(),
         };
-        let dissenters: Vec<_> = self.nodes.iter().filter(|row| row.disagrees).map(|row| row.name.as_str()).collect();
-        let dissent = match dissenters[..] {
-            [] => String::new(),
-            [one] => format!("; {one} disagrees"),
-            _ => format!("; {} disagree", dissenters.join(", ")),
+        let dissent = |leads: bool, verbs: [&str; 2]| {
+            let rows = self.nodes.iter().filter(|row| row.disagrees && (row.state == "leader") == leads);
+            let names: Vec<_> = rows.map(|row| spoken(&row.name)).collect();
+            if names.is_empty() {
+                String::new()
+            } else {
+                format!("; {} {}", names.join(", "), verbs[usize::from(names.len() > 1)])
+            }
         };
-        format!("{leader}; {count}{margin}{dissent}")
+        let rivals = dissent(true, ["is a second leader", "are leaders too"]);
+        format!("{leader}{rivals}; {count}{margin}{}", dissent(false, ["disagrees", "disagree"]))
     }
 }
 
@@ -160,13 +174,17 @@ impl Row {
         let is_learner = member.is_some_and(|member| !member.is_voter);
         let state = match node.report() {
             None => DOWN,
+            Some(_) if !is_member => "non-member",
             Some(report) if report.role.name == "follower" && is_learner => "learner",
             Some(report) => &report.role.name,
         };
         let differs =
             |(own, agreed): (&Report, &Role)| (own.role.term, &own.role.leader) != (agreed.term, &agreed.leader);
-        let disagrees = is_member && node.report().zip(agreed).is_some_and(differs);
-        let silence = node.last_answer.as_ref().filter(|_| state == DOWN).map(|(_, at)| now.elapsed - at.elapsed);
+        let silence = node.last_answer.as_ref().map(|(_, at)| now.elapsed - at.elapsed);
+        // The last status of a node that has begun to hang is outdated, although its poll has not timed out yet.
+        let is_current = silence.is_some_and(|silence| silence < 2 * POLL_INTERVAL);
+        let disagrees = is_member && is_current && node.report().zip(agreed).is_some_and(differs);
+        let is_healthy = node.report().is_some_and(|report| report.is_healthy);
         Self {
             name: node.name().to_owned(),
             addr: node.addr.clone(),
@@ -174,36 +192,42 @@ impl Row {
             term: last.map(|report| report.role.term),
             leader: last.and_then(|report| report.role.leader.clone()),
             commit: last.and_then(|report| report.commit),
-            lag: lag(node, cluster),
+            lag: None,
             last_fsync_us: last.and_then(|report| report.last_fsync_us),
-            silent_ms: silence.map(|silence| silence.as_millis() as u64),
+            silent_ms: silence.filter(|_| state == DOWN).map(|silence| silence.as_millis() as u64),
             disagrees,
             is_member,
-            is_working_voter: is_member && !is_learner && !disagrees && !matches!(state, DOWN | "halted"),
+            is_healthy,
+            is_working_voter: is_member && is_healthy && !is_learner && !disagrees,
         }
     }
 }
 
-/// Returns the role that names the leader of the newest term. If one term has several leaders, the one with the most followers wins.
+/// Returns the role that names the leader of the newest term. If one term has several leaders, the leader with the most followers wins. A
+/// leader does not count if it reports that it has stepped down, or if most nodes are in a newer term.
 fn agreed_role<'a>(nodes: &[&'a Node]) -> Option<&'a Role> {
-    let roles = || nodes.iter().filter_map(|node| Some(&node.report()?.role)).filter(|role| role.leader.is_some());
-    let support =
-        |role: &Role| roles().filter(|other| (other.term, &other.leader) == (role.term, &role.leader)).count();
-    roles().min_by_key(|role| Reverse((role.term, support(role))))
+    let reports = || nodes.iter().filter_map(|node| node.report());
+    let count = |is_it: &dyn Fn(&Role) -> bool| reports().filter(|report| is_it(&report.role)).count();
+    let is_deposed = |role: &Role| {
+        let own = reports().find(|report| Some(&report.id) == role.leader.as_ref());
+        own.is_some_and(|own| own.role.term >= role.term && !own.role.is_leader())
+            || 2 * count(&|other| other.term > role.term) > reports().count()
+    };
+    let support = |role: &Role| count(&|other| (other.term, &other.leader) == (role.term, &role.leader));
+    let roles = reports().map(|report| &report.role).filter(|role| role.leader.is_some() && !is_deposed(role));
+    roles.min_by_key(|role| Reverse((role.term, support(role))))
 }
 
-/// Compares the node with the node that has committed the most. A follower learns of a commit later than its leader, so entries that the
-/// leader knows to be on the follower do not count as lag.
-fn lag(node: &Node, cluster: &Cluster) -> Option<u64> {
-    let reports = cluster.nodes().iter().filter_map(Node::last_report);
-    let newest = reports.max_by_key(|report| (report.role.term, report.commit, report.role.is_leader()))?;
-    let replicated = newest.member(node.name()).and_then(|member| member.replicated).filter(|index| *index > 0);
-    let own = node.last_report().and_then(|report| report.commit).max(replicated)?;
-    Some(newest.commit?.saturating_sub(own))
+/// Compares the node with `newest`, which is the leader or else the node that has committed the most. A follower learns of a commit later
+/// than its leader, so entries that the leader knows to be on the follower do not count as lag.
+fn lag(node: &Node, newest: Option<&Report>) -> Option<u64> {
+    let match_index = newest?.member(node.name()).and_then(|member| member.match_index);
+    let own = node.last_report()?.commit?.max(match_index.unwrap_or(0));
+    Some(newest?.commit?.saturating_sub(own))
 }
 
 fn tenure(leader: &Report) -> Option<String> {
-    let fact = format!("{} has led for {}", leader.id, duration(leader.leader_for_ms?));
+    let fact = format!("{} has led for {}", spoken(&leader.id), duration(leader.leader_for_ms?));
     Some(match &leader.election_reason {
         Some(reason) => format!("{fact}. It was elected because {}.", explain(reason)),
         None => format!("{fact}."),
@@ -212,9 +236,9 @@ fn tenure(leader: &Report) -> Option<String> {
 
 fn notes(nodes: &[&Node], rows: &[Row]) -> Vec<String> {
     let states = nodes.iter().zip(rows).filter_map(|(node, row)| state_note(node, row));
-    let mut problems: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
+    let mut problems: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for report in nodes.iter().filter_map(|node| node.report()) {
-        report.problems.iter().for_each(|problem| problems.entry(problem).or_default().push(&report.id));
+        report.problems.iter().for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
     }
     let problems = problems.into_iter().map(|(problem, ids)| {
         format!("{} {}: {problem}", ids.join(", "), if ids.len() == 1 { "warns" } else { "warn" })
@@ -223,14 +247,16 @@ fn notes(nodes: &[&Node], rows: &[Row]) -> Vec<String> {
 }
 
 fn state_note(node: &Node, row: &Row) -> Option<String> {
-    let (name, term) = (&row.name, row.term.unwrap_or(0));
+    let (name, term) = (spoken(&row.name), row.term.unwrap_or(0));
     Some(match (&node.failure, row.silent_ms, &row.leader) {
         (Some(why), Some(ms), _) => format!("{name} has not answered for {}: {why}", duration(ms)),
-        (Some(why), None, _) => format!("{name} does not answer: {why}"),
+        (Some(why), None, _) => failure_text(&row.name, why),
         (None, ..) if !row.is_member => format!("{name} is not a member of the cluster"),
         (None, ..) if !row.disagrees => return None,
-        (None, _, Some(leader)) if leader == name => format!("{name} disagrees: it claims to lead term {term}"),
-        (None, _, Some(leader)) => format!("{name} disagrees: it follows {leader} in term {term}"),
+        (None, _, Some(leader)) if *leader == row.name => {
+            format!("{name} disagrees: it reports that it leads term {term}")
+        }
+        (None, _, Some(leader)) => format!("{name} disagrees: it follows {} in term {term}", spoken(leader)),
         (None, _, None) => format!("{name} disagrees: it has no leader in term {term}"),
     })
 }

@@ -26,7 +26,7 @@ mod watcher;
 mod web;
 
 pub use args::Args;
-use frame::Frame;
+use frame::{Frame, Health};
 use terminal::FullScreen;
 use watcher::Watcher;
 
@@ -57,7 +57,7 @@ impl Tool for Args {
 async fn once(mut watcher: Watcher, colours: bool, output: &Output) -> Result<(), Failure> {
     let frame = watcher.next_frame().await;
     print_state(&frame, "state", colours, output)?;
-    if frame.has_answering_leader() { Ok(()) } else { Err(Failure::new(Kind::NoLeader, "")) }
+    if frame.health == Health::Down { Err(Failure::new(Kind::NoLeader, "")) } else { Ok(()) }
 }
 
 async fn full_screen(mut watcher: Watcher, colours: bool, duration: Option<Duration>) -> Result<(), Failure> {
@@ -97,7 +97,7 @@ async fn print_lines(
                 (Signal::Interval, Some(frame)) => print_state(frame, "interval", colours, output)?,
                 (Signal::Interval, None) => {}
             },
-            () = super::at(end) => break None,
+            () = super::at(end), if latest.is_some() => break None,
             () = &mut closed => return Ok(()),
         }
     };

@@ -23,7 +23,9 @@ pub(super) struct Report {
     /// All members of the cluster, including this node.
     pub(super) members: Vec<Member>,
     /// Number of voters that the cluster needs to work.
-    pub(super) needed: usize,
+    pub(super) quorum_size: usize,
+    /// False if the node cannot work even with a leader, for example because its disk has stalled.
+    pub(super) is_healthy: bool,
     /// The node's warnings, and the reason why it is not healthy.
     pub(super) problems: Vec<String>,
     pub(super) leader_for_ms: Option<u64>,
@@ -46,7 +48,7 @@ pub(super) struct Member {
     pub(super) addr: Option<String>,
     pub(super) is_voter: bool,
     /// Index of the last entry that the member has, as far as the leader knows.
-    pub(super) replicated: Option<u64>,
+    pub(super) match_index: Option<u64>,
 }
 
 impl Report {
@@ -55,7 +57,7 @@ impl Report {
         let tool = [("commitIndex", "raft-node"), ("guarantee", "replica-node"), ("quorum", "bully-elect")];
         let (_, tool) = tool.into_iter().find(|(field, _)| status.get(field).is_some())?;
         let (id, members) = (text(&status["nodeId"])?, members(status));
-        let health = text(&status["health"]).filter(|health| health != "ok" && health != "no leader");
+        let health = text(&status["health"]).filter(|health| health != "ok" && !health.starts_with("no leader"));
         let warnings = list(&status["warnings"]).take(MAX_WARNINGS).filter_map(text);
         Some(Self {
             tool,
@@ -63,7 +65,8 @@ impl Report {
             cluster_id: text(&status["clusterId"]),
             role: Role::of(status, "leaderId")?,
             commit: status["commitIndex"].as_u64().or(status["offset"].as_u64()),
-            needed: needed(status, members.iter().filter(|member| member.is_voter).count()),
+            is_healthy: health.is_none(),
+            quorum_size: quorum_size(status, members.iter().filter(|member| member.is_voter).count()),
             members,
             problems: health.into_iter().chain(warnings).collect(),
             leader_for_ms: status["leaderForMs"].as_u64(),
@@ -116,16 +119,16 @@ fn members(status: &Value) -> Vec<Member> {
             id: text(&row["id"]),
             addr: text(&row["addr"]).and_then(|addr| args::node_address(&addr).ok()),
             is_voter: row["voter"] != false,
-            replicated: row["matchIndex"].as_u64().or(from_lag),
+            match_index: row["matchIndex"].as_u64().or(from_lag),
         }
     };
-    let itself = Member { id: text(&status["nodeId"]), addr: None, is_voter: true, replicated: None };
+    let itself = Member { id: text(&status["nodeId"]), addr: None, is_voter: true, match_index: None };
     let itself = status["peers"].is_array().then_some(itself);
     let listed = list(&status["members"]).chain(list(&status["peers"])).map(member);
     itself.into_iter().chain(listed).take(MAX_NODES).collect()
 }
 
-fn needed(status: &Value, voters: usize) -> usize {
+fn quorum_size(status: &Value, voters: usize) -> usize {
     let needs_majority = status["members"].is_array() || status["quorum"] == true || status["rule"] == "vote";
     let to_elect = if needs_majority { majority(voters) } else { 1 };
     let needs_copies = status["replication"] != "async" || !status["lagTimeoutMs"].is_null();

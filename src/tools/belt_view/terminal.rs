@@ -35,6 +35,8 @@ impl FullScreen {
         let mut lines = table(frame, self.colours);
         lines.extend([String::new(), "Events, newest first, in UTC. q ends the view.".to_owned()]);
         lines.extend(self.events.iter().cloned());
+        let (_, columns) = self.screen.size();
+        let lines = lines.iter().flat_map(|line| wrapped(line, columns)).collect();
         self.screen.draw(lines).map_err(|error| terminal_error(&error))
     }
 }
@@ -58,6 +60,18 @@ pub(super) fn table(frame: &Frame, colours: bool) -> Vec<String> {
     }
     lines.extend(frame.notes.first().map(|_| String::new()));
     lines.extend(frame.notes.iter().cloned());
+    lines
+}
+
+/// Breaks `line` at spaces into lines of at most `columns` columns.
+pub(super) fn wrapped(line: &str, columns: usize) -> Vec<String> {
+    let mut lines = vec![String::new()];
+    for word in line.split_inclusive(' ') {
+        match lines.last_mut() {
+            Some(last) if measure_text_width(last) + measure_text_width(word.trim_end()) <= columns => *last += word,
+            _ => lines.push(format!("  {word}")),
+        }
+    }
     lines
 }
 

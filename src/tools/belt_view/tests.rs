@@ -9,7 +9,7 @@ use super::event::Moment;
 use super::frame::{Frame, Health};
 use super::report::Report;
 
-const NOW: Moment = Moment { start: SystemTime::UNIX_EPOCH, elapsed: Duration::ZERO };
+const NOW: Moment = Moment { wall_clock: SystemTime::UNIX_EPOCH, elapsed: Duration::ZERO };
 
 fn addr(number: u64) -> String {
     format!("127.0.0.1:700{number}")
@@ -64,8 +64,8 @@ fn headline_counts_the_failures_that_are_tolerated() {
 #[test]
 fn newest_term_wins_and_other_nodes_are_named() {
     let frame = frame(&mut cluster_of(&[raft(1, 5, Some(1)), raft(2, 6, Some(3)), raft(3, 6, Some(3))]));
-    assert_eq!(frame.headline, "n3 leads term 6; 3 of 3 nodes answer, no more may fail; n1 disagrees");
-    assert_eq!(frame.notes, ["n1 disagrees: it claims to lead term 5"]);
+    assert_eq!(frame.headline, "n3 leads term 6; n1 is a second leader; 3 of 3 nodes answer, no more may fail");
+    assert_eq!(frame.notes, ["n1 disagrees: it reports that it leads term 5"]);
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn needed_nodes_depend_on_rule_and_replication() {
             "nodeId": "a", "role": "leader", "term": 1, "guarantee": "", "peers": [{}, {}, {}, {}], "rule": rule,
             "replication": replication, "minReplicas": min_replicas,
         });
-        Report::of(&status).unwrap().needed
+        Report::of(&status).unwrap().quorum_size
     };
     let found = [
         needed("lowest", "async", 1),
@@ -117,7 +117,9 @@ fn removed_member_leaves_the_view() {
     let mut cluster = cluster_of(&[1, 2, 3].map(|number| raft(number, 2, Some(1))));
     let mut leader = raft(1, 2, Some(1));
     leader["members"].as_array_mut().unwrap().pop();
+    cluster.take_events(NOW);
     answer(&mut cluster, &addr(1), &leader);
+    assert_eq!(texts(&mut cluster), ["n3 left the cluster"]);
     assert_eq!(frame(&mut cluster).headline, "n1 leads term 2; 2 of 2 nodes answer, no more may fail");
 }
 
@@ -133,7 +135,7 @@ fn node_of_another_cluster_is_not_counted() {
 #[test]
 fn late_poll_does_not_undo_an_event() {
     let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
-    assert_eq!(texts(&mut cluster), ["n1 follows n2 in term 1"]);
+    assert_eq!(texts(&mut cluster), ["first status: n1 follows n2 in term 1"]);
     answer(&mut cluster, &addr(1), &raft(1, 1, Some(2)));
     let elected = json!({ "event": "role", "role": "leader", "term": 2, "leader": "n1", "reason": "handed-over" });
     cluster.on_event(&addr(1), &elected, NOW);
@@ -147,7 +149,7 @@ fn late_poll_does_not_undo_an_event() {
 fn polls_report_the_roles_of_a_node_without_events() {
     let mut cluster = cluster_of(&[raft(1, 1, Some(2))]);
     (0..3).for_each(|_| answer(&mut cluster, &addr(1), &raft(1, 2, Some(1))));
-    assert_eq!(texts(&mut cluster), ["n1 follows n2 in term 1", "n1 leads term 2"]);
+    assert_eq!(texts(&mut cluster), ["first status: n1 follows n2 in term 1", "n1 leads term 2"]);
 }
 
 #[test]
@@ -155,4 +157,42 @@ fn control_characters_from_a_node_are_escaped() {
     let mut status = raft(1, 1, Some(1));
     status["warnings"] = json!(["\x1b[2Jgone\n"]);
     assert_eq!(frame(&mut cluster_of(&[status])).notes, ["n1 warns: \\x1b[2Jgone\\n"]);
+}
+
+#[test]
+fn deposed_leader_is_not_shown_as_the_leader() {
+    let outvoted = [raft(1, 5, Some(1)), raft(2, 6, None), raft(3, 6, None)];
+    let stepped_down = [raft(1, 5, None), raft(2, 5, Some(1)), raft(3, 5, Some(1))];
+    for statuses in [outvoted, stepped_down] {
+        assert_eq!(frame(&mut cluster_of(&statuses)).headline, "No leader; 3 of 3 nodes answer");
+    }
+}
+
+#[test]
+fn node_with_stalled_disk_does_not_count() {
+    let mut statuses = [1, 2, 3].map(|number| raft(number, 2, Some(1)));
+    statuses[2]["health"] = json!("the disk has not finished a write for 3.0 s");
+    let frame = frame(&mut cluster_of(&statuses));
+    assert_eq!((frame.may_fail, frame.health), (Some(0), Health::Degraded));
+}
+
+#[test]
+fn isolated_node_with_higher_term_shows_its_lag() {
+    let mut statuses = [raft(1, 2, Some(1)), raft(2, 2, Some(1)), raft(3, 9, None)];
+    statuses[2]["commitIndex"] = json!(4);
+    let frame = frame(&mut cluster_of(&statuses));
+    assert_eq!((frame.nodes[2].lag, frame.nodes[2].disagrees), (Some(6), true));
+}
+
+#[test]
+fn node_that_is_down_from_the_start_gets_its_name() {
+    let mut cluster = Cluster::new(&[addr(1), addr(2)]);
+    cluster.on_status(&addr(1), Err("refused".to_owned()), NOW);
+    answer(&mut cluster, &addr(2), &raft(2, 2, Some(2)));
+    assert_eq!(cluster.take_events(NOW)[0].node, "n1");
+}
+
+#[test]
+fn long_line_is_wrapped_at_spaces() {
+    assert_eq!(super::terminal::wrapped("n1 leads term 2", 8), ["n1 leads ", "  term 2"]);
 }

@@ -21,20 +21,18 @@ pub(super) struct Watcher {
     updates: mpsc::Receiver<(String, Update)>,
     frames: Interval,
     start: Instant,
-    start_time: SystemTime,
 }
 
 impl Watcher {
     /// Starts to poll the nodes at `addrs`.
     pub(super) fn start(addrs: &[String]) -> Self {
-        #[expect(clippy::disallowed_methods, reason = "the user wants to know the time of each event")]
-        let (start, start_time) = (Instant::now(), SystemTime::now());
+        let start = Instant::now();
         let (sender, updates) = mpsc::channel(QUEUE);
         let (cluster, mut probes) = (Cluster::new(addrs), Probes::new(sender, start));
         probes.set(cluster.addrs());
         let mut frames = tokio::time::interval_at(start + FRAME_DELAY, POLL_INTERVAL);
         frames.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Self { cluster, probes, updates, frames, start, start_time }
+        Self { cluster, probes, updates, frames, start }
     }
 
     /// Waits for the next frame. The first frame waits until each node has answered or timed out. Cancelling the future loses nothing.
@@ -70,6 +68,8 @@ impl Watcher {
     }
 
     fn now(&self) -> Moment {
-        Moment { start: self.start_time, elapsed: self.elapsed() }
+        #[expect(clippy::disallowed_methods, reason = "the user wants to know the time of each event")]
+        let wall_clock = SystemTime::now();
+        Moment { wall_clock, elapsed: self.elapsed() }
     }
 }

@@ -36,7 +36,13 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
     let ready_file = args.ready_file.as_deref();
     let (listen, insecure) = (args.listen.as_deref(), args.insecure);
     let place = Listen { tool: NAME, listen, port: None, default_port: 7070, insecure, ready_file };
-    let (listener, addr) = place.start(|_| Ok(())).await?;
+    let may_be_exposed = |addr| {
+        let why = format!(
+            "other machines can reach {addr}, and the page has no password. Listen on 127.0.0.1, or pass --insecure"
+        );
+        if insecure { Ok(()) } else { Err(Failure::usage(why)) }
+    };
+    let (listener, addr) = place.start(may_be_exposed).await?;
     let Some(first) = stop.run_until_cancelled(watcher.next_frame()).await else { return Ok(()) };
     let mut history = History::default();
     history.push(&first);
@@ -67,21 +73,26 @@ struct History {
     /// The latest frame, with `recent_events` instead of its own events.
     latest: watch::Sender<Value>,
     recent_events: VecDeque<Value>,
+    /// Timestamp of the first frame. The page detects from it that belt-view was restarted.
+    start: Option<String>,
 }
 
 impl Default for History {
     fn default() -> Self {
         let feed = Feed::with_limits(HISTORY.div_duration_f64(POLL_INTERVAL) as usize, MAX_PAGES);
-        Self { feed, latest: watch::Sender::default(), recent_events: VecDeque::new() }
+        Self { feed, latest: watch::Sender::default(), recent_events: VecDeque::new(), start: None }
     }
 }
 
 impl History {
     fn push(&mut self, frame: &Frame) {
-        let events =
-            frame.events.iter().map(|event| json!({ "event": event.event, "ts": event.ts, "text": event.text }));
+        let events = frame
+            .events
+            .iter()
+            .map(|event| json!({ "event": event.event, "time_us": event.time_us, "ts": event.ts, "text": event.text }));
         let events: Vec<_> = events.collect();
         let mut message = json!(frame);
+        message["start"] = json!(self.start.get_or_insert_with(|| frame.ts.clone()));
         message["events"] = json!(events);
         self.feed.tell("frame", &message);
         self.recent_events.extend(events);

@@ -22,9 +22,13 @@ impl Events {
 
     /// Reads up to the next event that `is_it` accepts, and returns that event.
     fn until(&mut self, is_it: impl Fn(&Value) -> bool) -> Value {
-        let lines = std::iter::repeat_with(|| self.0.line().unwrap());
-        let mut events = lines.filter_map(|line| serde_json::from_str(line.strip_prefix("data: ")?).ok());
-        events.find(|event| is_it(event)).unwrap()
+        let mut seen = String::new();
+        eventually("an event", || {
+            let line = self.0.line().unwrap();
+            seen += &line;
+            let event = line.strip_prefix("data: ").and_then(|data| serde_json::from_str(data).ok());
+            event.filter(&is_it).ok_or_else(|| seen.clone())
+        })
     }
 }
 

@@ -51,6 +51,7 @@ fn browser_shows_failover_and_loss_of_majority() {
     let phone = json!({ "width": 360, "height": 700, "deviceScaleFactor": 1, "mobile": true });
     browser.call("Emulation.setDeviceMetricsOverride", &phone);
     assert_eq!(browser.evaluate("document.documentElement.scrollWidth"), 360);
+    assert_eq!(browser.evaluate("table.scrollWidth - table.clientWidth"), 0);
     assert!(page.stop().success());
     browser.wait_for("#banner", &["belt-view does not answer"]);
 }
@@ -66,7 +67,7 @@ fn texts_from_a_node_stay_text() {
     browser.call("Network.setBlockedURLs", &json!({ "urls": ["*/events"] }));
     browser.open(&format!("http://{}/", page.addr));
     browser.wait_for("h1", &["<b>n1</b> leads term 1"]);
-    for part in ["#notes", "#tenure", "#events"] {
+    for part in ["#notes", "#tenure"] {
         browser.wait_for(part, &[MARKUP]);
     }
     browser.call("Network.setBlockedURLs", &json!({ "urls": [] }));
@@ -102,7 +103,11 @@ fn million_events_leave_memory_flat() {
     eprintln!("bytes of program and page: {before:?}, then {after:?}");
     // The history of ten minutes grows with the duration of the test. Eight bytes per event would exceed the limits.
     assert!(after.0 < before.0 + 7_000_000 && after.1 < before.1 + 3_000_000, "{before:?}, then {after:?}");
-    assert!(browser.evaluate("document.querySelectorAll('#events li').length").as_u64() <= Some(100));
+
+    // belt-view passes on only a part of a flood. Give the page a million events directly, as it would get them in a day.
+    let day = "for (let n = 0; n < 100000; n++) receive({ ...latest, events: Array.from({ length: 10 }, () => ({ ...events[0] })) }); \
+        draw(); [frames.length, events.length, document.querySelectorAll('#events li').length]";
+    assert_eq!(browser.evaluate(day), json!([2400, 1000, 100]));
 }
 
 #[test]

@@ -31,33 +31,33 @@ fn view_names_the_second_leader_of_a_split_brain() {
     electors.cut(3, &[1, 2]);
     electors.cut(2, &[3]);
     electors.cut(1, &[3]);
-    shows(electors.addr(1), "\n3 disagrees: it claims to lead term ");
+    shows(electors.addr(1), "; node 3 is a second leader; ");
 }
 
 #[test]
 fn recording_of_a_failover_can_be_drawn() {
-    let mut cluster = Cluster::of_three();
+    let mut cluster = Cluster::with_election_timeout("2s..3s");
     let first = cluster.leader();
     let mut recorder = Process::start(view(cluster.addr(first), &["--json"]));
     recorder.out.line_with("3 of 3 nodes answer");
     cluster.kill(first);
     let second = Cluster::id(cluster.leader());
-    recorder.out.line_with("no heartbeat arrived from the previous leader");
-    recorder.out.line_with(&format!(r#""headline":"{second} leads"#));
+    recorder.out.line_with(&format!(r#""text":"{second} leads term"#));
+    recorder.out.line_with(r#""event":"down""#);
     recorder.signal("INT");
     assert_eq!(recorder.wait_for_exit().code(), Some(130));
     assert_eq!(recorder.out.events().last().unwrap()["interrupted"], true);
     let mut draw = netsim();
     draw.args(["draw", "-"]);
     let picture = run_with(draw, recorder.out.text()).expect(0).stdout;
-    for word in [">n1<", ">n3<", "crash", "leader", "heartbeat-timeout"] {
+    for word in [">n1<", ">n3<", ">crash", "leader, term", &format!(" s: {second} leads term")] {
         assert!(picture.contains(word), "{word}: {picture}");
     }
 }
 
 #[test]
-fn paused_node_does_not_delay_the_view() {
-    let cluster = Cluster::of_three();
+fn paused_node_is_down_until_it_continues() {
+    let cluster = Cluster::with_election_timeout("2s..3s");
     let leader = cluster.leader();
     let paused = cluster.node((leader + 1) % 3);
     let viewer = Process::start(view(cluster.addr(leader), &[]));

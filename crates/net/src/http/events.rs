@@ -30,10 +30,9 @@ pub(super) fn resume_after(headers: &HeaderMap, after: Option<&str>) -> Result<O
         (Some(Err(_)), _) => Some("invalid text"),
         (None, after) => after,
     };
-    resume
-        .map(str::parse)
-        .transpose()
-        .map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, "after and Last-Event-ID must be a version, such as 42"))
+    resume.map(str::parse).transpose().map_err(|_| {
+        Refusal::new(StatusCode::BAD_REQUEST, "after and Last-Event-ID must be a version or an event id, such as 42")
+    })
 }
 
 /// Returns a response that streams `events`. The permit `slot` limits the number of streams and is held until the connection closes.

@@ -238,6 +238,13 @@ mod tests {
     use super::*;
 
     #[test]
+    fn feed_keeps_only_as_many_events_as_its_limit() {
+        let feed = Feed::with_limits(3, 1);
+        (0..10).for_each(|number| feed.tell("frame", &number.into()));
+        assert_eq!(feed.latest().events.len(), 3);
+    }
+
+    #[test]
     fn stream_cannot_resume_if_events_were_discarded() {
         let feed = Feed::new(100);
         assert!(feed.after(99).is_ok_and(|(part, through)| part.is_empty() && through == 99));

@@ -53,7 +53,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
             }
             None => {
                 return Err(wrong(
-                    "the first line is neither {\"event\":\"trace\",..} nor {\"event\":\"hop\",..}".to_owned(),
+                    "the first line is neither {\"event\":\"trace\",..} nor {\"event\":\"hop\",..} nor {\"event\":\"state\",..}".to_owned(),
                 ));
             }
             Some(reader) if let Some(recording) = &mut recording => {
@@ -66,11 +66,7 @@ pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
         return Ok(Trace::Lookup(hops));
     }
     if let Some((reader, recording)) = reader.as_mut().zip(recording) {
-        reader.timeline.names = recording.names;
-        reader
-            .timeline
-            .notes
-            .push("A recording has no messages. A crash means that the node did not answer belt-view.".to_owned());
+        (reader.timeline.names, reader.timeline.notes) = (recording.names, recording.notes);
     }
     reader.and_then(Reader::finish).map(Trace::Run).ok_or(TraceError::Empty)
 }

@@ -4,16 +4,23 @@ use serde_json::{Value, json};
 
 use super::line::Line;
 
-/// The names of the nodes, in the order of their lanes.
+/// Maximum number of elections that are listed below the picture.
+const MAX_LISTED_ELECTIONS: usize = 8;
+
 pub(super) struct Recording {
+    /// The names of the nodes, in the order of their lanes.
     pub(super) names: Vec<String>,
+    /// The lines below the picture: an explanation, and the first elections with their reasons.
+    pub(super) notes: Vec<String>,
 }
 
 impl Recording {
     /// Starts with the nodes of the recording's first line.
     pub(super) fn new(first: &Line) -> Self {
         let nodes = first.list("nodes").filter_map(|node| node["name"].as_str());
-        Self { names: nodes.map(str::to_owned).collect() }
+        let legend =
+            "A recording has no messages. A cross: the node stopped answering. A diamond: an event of the node.";
+        Self { names: nodes.map(str::to_owned).collect(), notes: vec![legend.to_owned()] }
     }
 
     /// Returns the lines of a trace for one line of the recording.
@@ -35,6 +42,10 @@ impl Recording {
                 let role =
                     json!({ "event": "role", "id": id, "state": state, "term": term, "voters": self.names.len() });
                 let reason = line.word("reason").filter(|_| state != Some("follower") || line.word("leader").is_none());
+                if state == Some("leader") && reason.is_some() && self.notes.len() <= MAX_LISTED_ELECTIONS {
+                    self.notes
+                        .extend(line.word("text").map(|text| format!("{:.3} s: {text}", line.time_us as f64 / 1e6)));
+                }
                 [role].into_iter().chain(reason.map(mark)).collect()
             }
             _ => line.word("text").map(mark).into_iter().collect(),

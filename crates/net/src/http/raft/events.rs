@@ -13,7 +13,7 @@ use netbelt_machines::node_id::NodeId;
 use netbelt_machines::raft::RoleName;
 use netbelt_machines::raft_kv::RaftKv;
 
-/// Interval at which the connections to the peers are checked. It is shorter than an election takes.
+/// Interval at which the connections to the peers are checked. A lost leader is thus reported before the next election.
 const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Publishes events until the driver of the node stops.
