@@ -2,7 +2,8 @@
 # Compares builds of netbelt with each other. The first build is the reference, and its tools generate the load for all builds.
 # Usage: benches/compare.sh DIR DIR...     (each DIR contains the tools of one build; name the first DIR twice to see the noise)
 # Environment: ROUNDS (15); TURNS in each round (6); LOADS (raft replica echo pool netsim); BENCH_DIR, the directory for the data (default:
-# target). If BENCH_DIR is in memory, the write rates vary less and depend more on the build.
+# target). If BENCH_DIR is in memory, the write rates vary less and depend more on the build. CLIENTS (1 64). KEYED, the
+# position of a DIR whose raft-node runs with a key file; the raft-ctl of that DIR then generates its load.
 #
 # The speed of a shared machine changes within seconds. Therefore the servers of all builds run at the same time, and receive load in short
 # turns. Each round starts new servers, because the memory layout of a process affects its speed.
@@ -43,6 +44,8 @@ rate() { jq "select(.event == \"summary\" and .errors == 0) | .$1"; }
 # Use new ports for each start, because the previous ports may still be in use for a while.
 port=$((20000 + $$ % 5000))
 addr() { echo "127.0.0.1:$((port + 3 * build + $1))"; }
+[ -z "${KEYED:-}" ] || "$(printf '%s\n' "$@" | sed -n "${KEYED}p")/raft-node" keygen >"$dir/key"
+is_keyed() { [ "$load" = raft ] && [ "$build" = "${KEYED:-}" ]; }
 # start_cluster TOOL NODES
 start_cluster() {
     for node in $(seq "$2"); do
@@ -55,7 +58,7 @@ start_cluster() {
 # await_cluster NODES
 await_cluster() {
     for node in $(seq "$1"); do
-        within 200 curl -sf "http://$(addr "$node")/readyz" || fail "the cluster of $bin is not ready"
+        within 200 curl -sfk "$(is_keyed && echo https || echo http)://$(addr "$node")/readyz" || fail "the cluster of $bin is not ready"
     done
 }
 # per_second COUNT COMMAND...: divides COUNT by the duration of the command.
@@ -86,7 +89,7 @@ await() {
 measure() {
     case $load in
     raft)
-        record "raft-node, $1, clients: $2" "$("$reference/raft-ctl" --nodes "$(addr 1),$(addr 2),$(addr 3)" bench --json \
+        record "raft-node, $1, clients: $2" "$("$client/raft-ctl" --nodes "$(addr 1),$(addr 2),$(addr 3)" bench --json \
             --clients "$2" --reads "$([ "$1" = reads ] && echo 1 || echo 0)" --value 256 --warm-up 20ms --duration 100ms | rate ops_per_s)"
         ;;
     replica) record "replica-node, writes, clients: $2" "$("$WRITE_LOAD" replica "$(addr 1)" "$2" 0.1 256 | cut -f 1)" ;;
@@ -106,6 +109,7 @@ builds=$#
 for_each_build() {
     for build in $(seq $builds | shuf); do
         bin=$(sed -n "${build}p" "$dir/builds")
+        if is_keyed; then export NETBELT_KEY_FILE="$dir/key" client="$bin"; else export NETBELT_KEY_FILE='' client="$reference"; fi
         "$@"
     done
 }
@@ -114,7 +118,7 @@ for round in $(seq "${ROUNDS:-15}"); do
     for load in $loads; do
         port=$((port + 3 * builds))
         case $load in
-        raft) kinds='writes:1 writes:64 reads:1 reads:64' ;;
+        raft) kinds=$(for clients in ${CLIENTS:-1 64}; do echo "writes:$clients reads:$clients"; done) ;;
         replica | echo) kinds='writes:1 writes:64' ;;
         *) kinds=jobs:2 ;;
         esac

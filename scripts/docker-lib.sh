@@ -55,7 +55,15 @@ run_compose() { $compose --project-name "$project" --file "$file" "$@"; }
 quietly() { "$@" >"$work/log" 2>&1 || { cat "$work/log" >&2 && fail "'$*' fails"; }; }
 # If `profile` is set, compose_up also starts the nodes of that compose profile.
 profile=''
-compose_up() { quietly run_compose ${profile:+--profile "$profile"} up -d; }
+compose_up() {
+    quietly run_compose ${profile:+--profile "$profile"} up -d
+    : >"$work/curl"
+    grep -q NETBELT_KEY_FILE "$file" || return 0
+    quietly docker cp "$(container_of node1):/key/belt.key" "$work/belt.key"
+    within_node node1 raft-node keygen --curl /key/belt.key | sed "s|/key/|$work/|" >"$work/curl"
+}
+# Runs curl with the key of the running nodes, if they have one. The settings then select https.
+request() { curl -K "$work/curl" "$@"; }
 # Removes the containers of all profiles.
 compose_down() { quietly run_compose --profile five down --timeout 5 "$@"; }
 container_of() { run_compose --profile five ps -q "$1"; }

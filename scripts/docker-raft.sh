@@ -7,9 +7,9 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/docker-lib.sh"
 begin_containers
 
-url() { echo "http://127.0.0.1:$((3000 + ${1#node}))"; }
-set_at() { curl -sS --fail --max-time 5 -d "{\"key\":\"$2\",\"value\":\"$3\"}" "$(url "$1")/kv"; }
-get_at() { curl -sS --fail --max-time 5 "$(url "$1")/kv/$2" | jq -r .value; }
+url() { echo "127.0.0.1:$((3000 + ${1#node}))"; }
+set_at() { request -sS --fail --max-time 5 -d "{\"key\":\"$2\",\"value\":\"$3\"}" "$(url "$1")/kv"; }
+get_at() { request -sS --fail --max-time 5 "$(url "$1")/kv/$2" | jq -r .value; }
 reads() { [ "$(get_at "$1" "$2")" = "$3" ]; }
 # Runs raft-ctl inside the node's container, so that the query also works while the container is disconnected.
 leader_at() { within_node "$1" raft-ctl --nodes 127.0.0.1:3000 leader --timeout 2s; }
@@ -29,6 +29,7 @@ check "$leader takes a write" set_at "$leader" colour green
 for node in node1 node2 node3; do
     check "$node reads it" reads $node colour green
 done
+check "a client without the key is refused" not curl -sS --fail --max-time 5 "$(url node1)/kv/colour"
 check "a follower takes a write, too" set_at "$(another "$leader")" shape round
 check "and the leader reads it" reads "$leader" shape round
 
@@ -81,7 +82,7 @@ done
 compose_down -v
 compose_up
 check "after 'down -v' a new cluster starts" within 300 leader_at node1
-is_missing() { [ "$(curl -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/kv/$2")" = 404 ]; }
+is_missing() { [ "$(request -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/kv/$2")" = 404 ]; }
 check "and it is empty" within 300 is_missing node1 colour
 
 step "The compose file of the Raft lesson"

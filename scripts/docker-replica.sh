@@ -7,12 +7,12 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/docker-lib.sh"
 begin_containers
 
-url() { echo "http://127.0.0.1:$((4000 + ${1#node}))"; }
-status() { curl -sS --fail --max-time 5 "$(url "$1")/status"; }
+url() { echo "127.0.0.1:$((4000 + ${1#node}))"; }
+status() { request -sS --fail --max-time 5 "$(url "$1")/status"; }
 follows() { [ "$(status "$1" | jq -r .leaderId)" = "$2" ]; }
 all_follow() { for node in node1 node2 node3; do follows $node "$1" || return 1; done; }
-put() { curl -sS --fail --max-time 5 -X PUT -H 'Content-Type: application/json' -d "\"$3\"" "$(url "$1")/key/$2"; }
-reads() { [ "$(curl -sS --fail --max-time 5 "$(url "$1")/key/$2" | jq -r .value)" = "$3" ]; }
+put() { request -sS --fail --max-time 5 -X PUT -H 'Content-Type: application/json' -d "\"$3\"" "$(url "$1")/key/$2"; }
+reads() { [ "$(request -sS --fail --max-time 5 "$(url "$1")/key/$2" | jq -r .value)" = "$3" ]; }
 healthy() { [ "$(docker inspect --format '{{.State.Health.Status}}' "$(container_of "$1")")" = healthy ]; }
 
 # exercise FILE: runs the exercises with the nodes of this compose file.
@@ -25,7 +25,7 @@ exercise() {
         check "$node reads it" within 100 reads $node name Alice
     done
     check "a follower rejects a write" not put node2 name Eve
-    refusal=$(curl -sS --max-time 5 -X PUT -d '"Eve"' "$(url node2)/key/name")
+    refusal=$(request -sS --max-time 5 -X PUT -d '"Eve"' "$(url node2)/key/name")
     check "and names the leader" [ "$(printf '%s' "$refusal" | jq -r .leaderId)" = node-1 ]
 
     quietly docker kill "$(container_of node1)"
@@ -53,7 +53,7 @@ check "the data is there" within 300 reads node3 name Carol
 compose_down -v
 compose_up
 check "after 'down -v' new nodes start" within 300 all_follow node-1
-is_missing() { [ "$(curl -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/key/$2")" = 404 ]; }
+is_missing() { [ "$(request -s --max-time 5 -o /dev/null -w '%{http_code}' "$(url "$1")/key/$2")" = 404 ]; }
 check "and they are empty" is_missing node1 name
 
 step "The compose file of the lesson on replicas"

@@ -50,7 +50,7 @@ pub fn address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Validates the address of a node, written as `HOST:PORT` or `http://HOST:PORT`. Returns `HOST:PORT`.
+/// Validates the address of a node, written as `HOST:PORT` or `http://HOST:PORT`, or with a key as `https://HOST:PORT`. Returns `HOST:PORT`.
 ///
 /// # Errors
 /// Fails like [`address`], and also if the URL has another scheme or a path.
@@ -59,6 +59,8 @@ pub fn node_address(text: &str) -> Result<String, String> {
     let rest = match text.split_once("://") {
         None => return address(text),
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
+        Some(("https", rest)) if super::origin::is_set("--key-file", "NETBELT_KEY_FILE") => rest,
+        Some(("https", rest)) => return Err(format!("'{text}' needs a key: pass --key-file, or write http://{rest}")),
         Some((scheme, rest)) => {
             return Err(format!("'{text}': nodes do not speak {scheme}: write http://{rest}"));
         }

@@ -10,6 +10,11 @@ pub fn name<'a>(option: &'a str, variable: &'a str) -> &'a str {
     if std::env::var_os(variable).is_some() && !is_on_command_line(option) { variable } else { option }
 }
 
+/// Returns true if the option is on the command line, or if its environment variable has a value.
+pub(super) fn is_set(option: &str, variable: &str) -> bool {
+    is_on_command_line(option) || std::env::var_os(variable).is_some_and(|value| !value.is_empty())
+}
+
 /// Rewrites `error` to mention the environment variable instead of the option, if the invalid value came from that variable.
 pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     command.build(); // arguments can be formatted only after `build`

@@ -9,6 +9,7 @@ use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::{Client, ClientError};
+use crate::tools::key_options::KeyFiles;
 
 pub(super) const HEALTH: &str = "health";
 
@@ -18,6 +19,8 @@ pub struct Options {
     /// The address of the node
     #[arg(value_name = "HOST:PORT", value_parser = args::node_address)]
     node: String,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 /// Builds the `health` subcommand of `tool`. `port` is the tool's default port, for the example in the help.
@@ -29,9 +32,12 @@ pub(super) fn command(tool: &str, port: u16) -> Command {
 
 /// Prints the health of a node, and fails unless the node is healthy.
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     let addr = &options.node;
     let answer = interruptible(async { Ok(fetch_health(tool, addr).await) }).await?;
-    let (status, body) = answer.map_err(|error| Failure::new(Kind::Unreachable, error.to_string()))?;
+    let (status, body) = answer.map_err(|error| {
+        Failure::new(if error.is_key_mismatch() { Kind::Peer } else { Kind::Unreachable }, error.to_string())
+    })?;
     let Some(health) = body["status"].as_str() else {
         return Err(Failure::new(Kind::Peer, format!("{addr} does not answer as a {tool}")));
     };

@@ -10,6 +10,8 @@ pub mod dht_node;
 pub mod dht_put;
 mod health;
 mod invocation;
+mod key_options;
+mod keygen;
 pub mod netsim;
 mod node;
 mod node_status;

@@ -35,7 +35,7 @@ pub(super) struct Listen<'a> {
     /// Port to use if neither `listen` nor `port` is set.
     pub(super) default_port: u16,
     /// True if other computers may connect to the node.
-    pub(super) insecure: bool,
+    pub(super) allows_other_machines: bool,
     /// Value of `--ready-file`.
     pub(super) ready_file: Option<&'a Path>,
 }
@@ -68,11 +68,11 @@ impl Listen<'_> {
     ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // Listen on all addresses, because the variable PORT together with --insecure is typical of a container. Try `[::]` first, and
+            // Listen on all addresses, because the variable PORT together with a key or --insecure is typical of a container. Try `[::]` first, and
             // fall back to 0.0.0.0 on a system without IPv6.
-            (None, Some(port)) if self.insecure => {
+            (None, Some(port)) if self.allows_other_machines => {
                 tracing::info!(
-                    "PORT with --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
+                    "PORT with --key-file or --insecure: this node listens on all addresses of the machine. To choose one, set --listen"
                 );
                 let every = [SocketAddr::from((Ipv6Addr::UNSPECIFIED, port)), (Ipv4Addr::UNSPECIFIED, port).into()];
                 (format!("port {port} of all addresses"), every.to_vec())
@@ -84,10 +84,10 @@ impl Listen<'_> {
         };
         if let Some(addr) = addrs.iter().find(|addr| !addr.ip().is_loopback()) {
             may_be_exposed(*addr)?;
-            if !self.insecure {
+            if !self.allows_other_machines {
                 return Err(Failure::usage(format!(
-                    "other machines can reach {addr}, and {} neither encrypts nor authenticates. Listen on 127.0.0.1, or pass \
-                     --insecure (INSECURE=1) on a network that you trust",
+                    "other machines can reach {addr}, and {0} neither encrypts nor authenticates without a key. Pass --key-file (see \
+                     {0} keygen --help), or --insecure (INSECURE=1) on a network that you trust",
                     self.tool
                 )));
             }

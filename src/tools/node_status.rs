@@ -12,7 +12,15 @@ use crate::http::client::{Client, ClientError};
 pub(super) struct StatusError {
     /// True if the request timed out.
     pub(super) is_stuck: bool,
+    /// True if the node and this process have no key in common.
+    pub(super) is_key_mismatch: bool,
     pub(super) why: String,
+}
+
+impl StatusError {
+    pub(super) const fn new(why: String) -> Self {
+        Self { is_stuck: false, is_key_mismatch: false, why }
+    }
 }
 
 /// Returns the status of the node at `addr`, or `Value::Null` if the response is not JSON. `tool` names the expected program in errors.
@@ -38,17 +46,22 @@ pub(super) async fn fetch_again(
         let response = client.ask(Method::GET, "/status", Bytes::new(), &[], timeout).await?;
         Ok((client, response))
     };
-    let failed = |why| Err(StatusError { is_stuck: false, why });
     match tokio::time::timeout(timeout, request).await {
         Ok(Ok((client, response))) if response.status == StatusCode::OK => {
             *connection = Some(client);
             Ok(serde_json::from_slice(&response.body).unwrap_or_default())
         }
-        Ok(Ok((_, response))) => failed(format!("{addr} answered with status {}", response.status)),
+        Ok(Ok((_, response))) => {
+            let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
+            let reason = body["error"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
+            Err(StatusError::new(format!("{addr} answered with status {}{reason}", response.status)))
+        }
         Ok(Err(ClientError::TimedOut { .. })) | Err(_) => {
             let why = format!("{addr} did not answer within {}", humantime::format_duration(timeout));
-            Err(StatusError { is_stuck: true, why })
+            Err(StatusError { is_stuck: true, ..StatusError::new(why) })
         }
-        Ok(Err(error)) => failed(error.to_string()),
+        Ok(Err(error)) => {
+            Err(StatusError { is_key_mismatch: error.is_key_mismatch(), ..StatusError::new(error.to_string()) })
+        }
     }
 }

@@ -15,6 +15,7 @@ mod hangup;
 mod hostile;
 mod install;
 mod kept;
+mod keys;
 mod lesson;
 mod links;
 mod netsim;

@@ -319,6 +319,12 @@ fn belt_view_manual_matches_real_output() {
 }
 
 #[test]
+fn first_minute_with_a_key_matches_real_output() {
+    let before = "mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns\n";
+    runs_as_written(&Page { path: "docs/keys.md", varies: &["key ([0-9a-f]{8})"], before, ..Page::default() });
+}
+
+#[test]
 fn bully_elect_manual_matches_real_output() {
     let after = &[
         (

@@ -6,6 +6,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::cli::{Common, args};
+use crate::tools::key_options::KeyFiles;
 
 /// Show a running cluster of raft-node, replica-node or bully-elect, in the terminal or in a browser
 ///
@@ -45,6 +46,8 @@ pub struct Args {
     /// Exit after this time
     #[arg(long, value_name = "DURATION", value_parser = args::duration)]
     pub(super) duration: Option<Duration>,
+    #[command(flatten)]
+    pub(super) keys: KeyFiles,
     #[command(flatten)]
     pub(super) common: Common,
 }

@@ -38,6 +38,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        self.keys.install()?;
         let watcher = Watcher::start(&self.nodes);
         if self.web {
             return web::serve(&self, watcher, output).await;

@@ -35,7 +35,8 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
     let stop = signals::stop_token()?;
     let ready_file = args.ready_file.as_deref();
     let (listen, insecure) = (args.listen.as_deref(), args.insecure);
-    let place = Listen { tool: NAME, listen, port: None, default_port: 7070, insecure, ready_file };
+    let place =
+        Listen { tool: NAME, listen, port: None, default_port: 7070, allows_other_machines: insecure, ready_file };
     let may_be_exposed = |addr| {
         let why = format!(
             "other machines can reach {addr}, and the page has no password. Listen on 127.0.0.1, or pass --insecure"

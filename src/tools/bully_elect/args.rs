@@ -10,6 +10,7 @@ use clap::Parser;
 use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
 use crate::cli::{Common, Failure, args, origin};
 use crate::http::roster::Settings;
+use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "bully-elect";
 
@@ -48,7 +49,7 @@ pub(super) struct Args {
     /// Address on which the node serves clients and peers; with port 0, the system chooses a free port [default: 127.0.0.1:7101]
     #[arg(long, env = "LISTEN", value_name = "HOST:PORT", value_parser = args::node_address)]
     pub(super) listen: Option<String>,
-    /// Port on which the node listens if --listen is not set: on 127.0.0.1, or with --insecure on every address
+    /// Port on which the node listens if --listen is not set: on 127.0.0.1, or with --key-file or --insecure on every address
     #[arg(long, env = "PORT", hide = true, value_parser = args::port)]
     pub(super) port: Option<u16>,
     /// Another node; repeat the option for each one. Every node must know all other nodes
@@ -97,9 +98,8 @@ pub(super) struct Args {
     /// Let clients simulate a network partition with POST /cut {"peers":["3"]}; only on a loopback address
     #[arg(long)]
     pub(super) cut: bool,
-    /// Accept connections from other machines, although the traffic is neither encrypted nor authenticated
-    #[arg(long, env = "INSECURE", value_parser = args::switch)]
-    pub(super) insecure: bool,
+    #[command(flatten)]
+    pub(super) security: Security,
     /// Also write the ready line to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(super) ready_file: Option<PathBuf>,

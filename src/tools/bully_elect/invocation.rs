@@ -8,6 +8,7 @@ use super::status::{StatusOptions, WaitOptions};
 use super::{serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::invocation::impl_parser;
+use crate::tools::keygen::{self, KEYGEN};
 
 #[derive(Debug)]
 pub struct Invocation {
@@ -18,6 +19,7 @@ pub struct Invocation {
 #[derive(Debug)]
 enum Action {
     Serve(Box<Args>),
+    Keygen(keygen::Options),
     Status(StatusOptions),
     Wait(WaitOptions),
     /// Run the guard of a node's command.
@@ -36,6 +38,7 @@ impl Invocation {
         Args::command()
             .subcommand(StatusOptions::augment_args(Command::new(STATUS)))
             .subcommand(WaitOptions::augment_args(Command::new(WAIT)))
+            .subcommand(keygen::command(NAME))
             .subcommand(GuardOptions::augment_args(Command::new(GUARD)).hide(true))
             .subcommand(LaunchOptions::augment_args(Command::new(LAUNCH)).hide(true))
     }
@@ -46,6 +49,7 @@ impl Invocation {
             Some((STATUS, of_status)) => Action::Status(StatusOptions::from_arg_matches(of_status)?),
             Some((GUARD, of_guard)) => Action::Guard(GuardOptions::from_arg_matches(of_guard)?),
             Some((LAUNCH, of_launch)) => Action::Launch(LaunchOptions::from_arg_matches(of_launch)?),
+            Some((KEYGEN, of_keygen)) => Action::Keygen(keygen::Options::from_arg_matches(of_keygen)?),
             Some((_, of_wait)) => Action::Wait(WaitOptions::from_arg_matches(of_wait)?),
             None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
@@ -66,6 +70,7 @@ impl Tool for Invocation {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.action {
             Action::Serve(args) => serve::run(*args, output).await,
+            Action::Keygen(options) => keygen::run(&options, output),
             Action::Status(options) => status::status(&options, output).await,
             Action::Wait(options) => status::wait(&options, output).await,
             Action::Guard(options) => guard::run(options).await,

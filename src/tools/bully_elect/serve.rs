@@ -44,6 +44,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         check_program(program)?; // a node that cannot run the command must not be elected
     }
     let (listener, addr) = bind(&args).await?;
+    args.security.install(name_of(args.id), addr, args.listen.as_deref().into_iter())?;
     let has_command = !args.command.is_empty();
     // If the leader runs a command, stdout is reserved for that command and events go to stderr. JSON events always go to stdout.
     let output = if has_command { &output.beside(args.common.quiet) } else { output };
@@ -188,7 +189,7 @@ async fn bind(args: &Args) -> Result<(TcpListener, SocketAddr), Failure> {
         listen: args.listen.as_deref(),
         port: args.port,
         default_port: 7101,
-        insecure: args.insecure,
+        allows_other_machines: args.security.allows_other_machines(),
         ready_file: args.ready_file.as_deref(),
     };
     let fault_option = [(args.cut, "--cut"), (!args.delay.is_zero(), "--delay"), (args.loss > 0.0, "--loss")];

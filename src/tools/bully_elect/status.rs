@@ -10,6 +10,7 @@ use crate::bully::{Id, InvalidId};
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, args};
 use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
+use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::StatusTable;
 
 /// Print the state of each node as a table
@@ -25,6 +26,8 @@ pub(super) struct StatusOptions {
     /// Addresses of the nodes
     #[arg(value_name = "HOST:PORT", required = true, value_parser = args::node_address)]
     nodes: Vec<String>,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 /// Wait until a node knows a leader, and print the ID of the leader
@@ -49,6 +52,8 @@ pub(super) struct WaitOptions {
     /// Time after which the command gives up
     #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = args::duration)]
     timeout: Duration,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 fn id(text: &str) -> Result<Id, String> {
@@ -87,11 +92,13 @@ const TABLE: StatusTable = StatusTable {
 
 /// Prints a row for each node.
 pub(super) async fn status(options: &StatusOptions, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     TABLE.print(&options.nodes, output).await
 }
 
 /// Waits until the node reports a leader. With `--leader`, waits for that specific leader.
 pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     interruptible(async {
         let deadline = Instant::now() + options.timeout;
         let (mut last, mut has_answered) = ("the time was too short for an answer".to_owned(), false);

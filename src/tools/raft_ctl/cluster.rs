@@ -170,6 +170,7 @@ pub(super) fn expect_ok(answer: &Response, key: &str) -> Result<Value, Failure> 
 
 pub(super) fn failure(error: &ClientError, is_change: bool) -> Failure {
     match error {
+        ClientError::Connect { .. } if error.is_key_mismatch() => Failure::new(Kind::Peer, error.to_string()),
         ClientError::Connect { .. } => {
             Failure::new(Kind::Unreachable, format!("{error}. Start raft-node there, or name others with --nodes"))
         }

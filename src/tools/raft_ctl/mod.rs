@@ -9,6 +9,8 @@ use crate::cli::escape::escaped;
 use crate::cli::signals::interruptible;
 use crate::cli::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
 use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT};
+use crate::tools::key_options::KeyFiles;
+use crate::tools::keygen;
 
 mod backup;
 mod bench;
@@ -28,6 +30,7 @@ use cluster::Cluster;
     name = "raft-ctl",
     version,
     propagate_version = true,
+    mut_arg("key_file", |option| option.global(true).help_heading(COMMON_OPTIONS)),
     after_help = "Examples:\n  \
         raft-ctl set colour green\n  \
         raft-ctl --nodes 127.0.0.1:7001,127.0.0.1:7002 get colour\n  \
@@ -58,6 +61,8 @@ pub struct Args {
     /// Maximum time to wait for an answer [default: 5s; status: 1s]
     #[arg(long, global = true, value_name = "DURATION", value_parser = request_timeout, help_heading = COMMON_OPTIONS)]
     timeout: Option<Duration>,
+    #[command(flatten)]
+    keys: KeyFiles,
     #[command(subcommand)]
     command: Command,
     #[command(flatten)]
@@ -160,6 +165,8 @@ enum Command {
     ///
     /// The benchmark writes the keys bench/0, bench/1, ... and does not delete them.
     Bench(bench::Options),
+    #[command(about = keygen::ABOUT, long_about = None, after_help = keygen::examples("raft-ctl"))]
+    Keygen(keygen::Options),
 }
 
 impl Tool for Args {
@@ -170,6 +177,9 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        if !matches!(self.command, Command::Keygen(_)) {
+            self.keys.install()?;
+        }
         let timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         let cluster = &Cluster { nodes: self.nodes, timeout, given_timeout: self.timeout };
         match self.command {
@@ -191,6 +201,7 @@ impl Tool for Args {
             Command::List { prefix, limit, keys, stale } => {
                 interruptible(keys::list(cluster, &prefix, limit, keys, stale, output)).await
             }
+            Command::Keygen(options) => keygen::run(&options, output),
             Command::Leader => {
                 let leader = interruptible(status::leader(cluster)).await?;
                 let json = json!({ "leader": leader.id, "addr": leader.addr });

@@ -51,9 +51,15 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
         warnings(&nodes).iter().try_for_each(|warning| output.line(warning))?;
     }
     if nodes.values().all(Result::is_err) {
+        fail_if_key_mismatch(&nodes)?;
         return Err(Failure::new(Kind::Unreachable, "no node answers. Start them, or name others with --nodes"));
     }
     Ok(())
+}
+
+fn fail_if_key_mismatch(nodes: &Nodes) -> Result<(), Failure> {
+    let mismatch = nodes.values().filter_map(|status| status.as_ref().err()).find(|error| error.is_key_mismatch);
+    mismatch.map_or(Ok(()), |error| Err(Failure::new(Kind::Peer, &error.why)))
 }
 
 /// Escape sequence that moves the cursor to the top left corner and clears the screen.
@@ -225,6 +231,7 @@ fn members_in(nodes: &Nodes) -> impl Iterator<Item = &Value> {
 pub(super) async fn leader(cluster: &Cluster) -> Result<Leader, Failure> {
     let statuses = fetch_all(cluster, STATUS_TIMEOUT).await;
     if statuses.values().all(Result::is_err) {
+        fail_if_key_mismatch(&statuses)?;
         let why = statuses.into_values().find_map(Result::err).map(|silence| silence.why).unwrap_or_default();
         let remedy = "start raft-node there, or name others with --nodes";
         return Err(Failure::new(Kind::Unreachable, format!("no node answers: {why} ({remedy})")));
@@ -270,7 +277,7 @@ async fn fetch_all(cluster: &Cluster, default_timeout: Duration) -> Nodes {
 pub(super) async fn fetch(addr: &str, timeout: Duration) -> Result<Value, StatusError> {
     let status = node_status::fetch(addr, SERVER, timeout).await?;
     let why = || format!("{addr} is not a {SERVER}: its status is not a JSON object");
-    if status.is_object() { Ok(status) } else { Err(StatusError { is_stuck: false, why: why() }) }
+    if status.is_object() { Ok(status) } else { Err(StatusError::new(why())) }
 }
 
 #[cfg(test)]

@@ -19,7 +19,7 @@ impl Args {
             listen: self.listen.as_deref(),
             port: self.port,
             default_port: 7001,
-            insecure: self.insecure,
+            allows_other_machines: self.security.allows_other_machines(),
             ready_file: self.ready_file.as_deref(),
         };
         let may_be_exposed = |addr| {

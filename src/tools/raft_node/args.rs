@@ -12,6 +12,7 @@ use crate::cli::{Common, Failure, args, origin};
 use crate::defaults::MIN_SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::raft::Config;
+use crate::tools::key_options::Security;
 use crate::tools::node::names;
 
 /// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
@@ -35,6 +36,9 @@ const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
         --peer n2=127.0.0.1:7002 --peer n3=127.0.0.1:7003\n  \
         raft-node --id n4 --listen 127.0.0.1:7004 --join 127.0.0.1:7001\n  \
         curl -d '{\"key\":\"a\",\"value\":\"1\"}' 127.0.0.1:7001/kv\n\n\
+        On several machines, with one key file for all:\n  \
+        raft-node keygen > belt.key\n  \
+        raft-node --id n1 --listen 10.0.0.1:7001 --peer n2=10.0.0.2:7001 --key-file belt.key\n\n\
         In a container:\n  \
         NODE_ID=node1 PORT=3000 PEER_IDS=node2:3000,node3:3000 INSECURE=1 raft-node\n\n\
         Exit codes: 0 stopped by a signal, 2 wrong command line, 6 problem with the port, the\n\
@@ -94,9 +98,8 @@ pub struct Args {
     /// Under load, poll for the next request for this long before sleeping; 0s turns this off
     #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = humantime::parse_duration)]
     pub(super) busy_poll: Duration,
-    /// Accept connections from other machines, although the traffic is neither encrypted nor authenticated
-    #[arg(long, env = "INSECURE", value_parser = args::switch)]
-    pub(super) insecure: bool,
+    #[command(flatten)]
+    pub(super) security: Security,
     /// Let raft-ctl cut disconnect this node from others, to try out a network partition; on loopback addresses only
     #[arg(long)]
     pub(super) cut: bool,

@@ -7,6 +7,7 @@ use super::dump;
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 use crate::tools::invocation::impl_parser;
+use crate::tools::keygen::{self, KEYGEN};
 
 #[derive(Debug)]
 pub enum Invocation {
@@ -14,6 +15,7 @@ pub enum Invocation {
     /// Back up a data directory.
     Dump(dump::Options, Common),
     Health(health::Options, Common),
+    Keygen(keygen::Options, Common),
 }
 
 impl_parser!(Invocation);
@@ -24,12 +26,16 @@ impl Invocation {
         Args::command()
             .subcommand(dump.about(dump::ABOUT).after_help(dump::AFTER_HELP))
             .subcommand(health::command(Args::NAME, 7001))
+            .subcommand(keygen::command(Args::NAME))
     }
 
     fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
         match matches.subcommand() {
             Some((HEALTH, of_health)) => {
                 Ok(Self::Health(health::Options::from_arg_matches(of_health)?, Common::from_arg_matches(matches)?))
+            }
+            Some((KEYGEN, of_keygen)) => {
+                Ok(Self::Keygen(keygen::Options::from_arg_matches(of_keygen)?, Common::from_arg_matches(matches)?))
             }
             Some((_, of_dump)) => {
                 Ok(Self::Dump(dump::Options::from_arg_matches(of_dump)?, Common::from_arg_matches(matches)?))
@@ -45,7 +51,7 @@ impl Tool for Invocation {
     fn common(&self) -> &Common {
         match self {
             Self::Serve(args) => args.common(),
-            Self::Dump(_, common) | Self::Health(_, common) => common,
+            Self::Dump(_, common) | Self::Health(_, common) | Self::Keygen(_, common) => common,
         }
     }
 
@@ -53,6 +59,7 @@ impl Tool for Invocation {
         match self {
             Self::Serve(args) => args.run(output).await,
             Self::Dump(options, _) => dump::run(&options, output).await,
+            Self::Keygen(options, _) => keygen::run(&options, output),
             Self::Health(options, _) => health::run(Args::NAME, &options, output).await,
         }
     }

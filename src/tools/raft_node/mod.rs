@@ -43,6 +43,7 @@ impl Tool for Args {
         let stop = signals::stop_token()?;
         self.check()?;
         if self.force_new_cluster {
+            self.security.keys.install()?;
             return force_new_cluster::run(Survivor::of(&self), output).await;
         }
         let (listener, addr) = self.bind().await?;
@@ -51,6 +52,7 @@ impl Tool for Args {
             ServerAddress::Said(at) => Some(at.clone()),
             ServerAddress::Listening(addr) => (!addr.ip().is_unspecified()).then(|| addr.to_string()),
         };
+        self.security.install(self.id, addr, self.listen.iter().chain(&advertised).map(String::as_str))?;
         let data_dir = self.data_dir();
         let is_new = std::fs::read_dir(&data_dir).map_or(true, |mut entries| entries.next().is_none());
         if is_new {

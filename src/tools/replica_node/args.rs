@@ -13,6 +13,7 @@ use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_BACKLOG, REPLICA_HASH_EVERY};
 use crate::http::roster::{CHANGES, Settings};
 use crate::node_id::NodeId;
 use crate::replica::{Config, Replication, Rule};
+use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "replica-node";
 
@@ -110,9 +111,8 @@ pub(super) struct Args {
     /// Let clients simulate a network partition with POST /cut {"peers":["node-3"]}; only on a loopback address
     #[arg(long)]
     pub(super) cut: bool,
-    /// Accept connections from other machines, although the traffic is neither encrypted nor authenticated
-    #[arg(long, env = "INSECURE", value_parser = args::switch)]
-    pub(super) insecure: bool,
+    #[command(flatten)]
+    pub(super) security: Security,
     /// Also write the ready line to this file, as JSON
     #[arg(long, value_name = "FILE")]
     pub(super) ready_file: Option<PathBuf>,

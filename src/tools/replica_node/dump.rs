@@ -9,6 +9,7 @@ use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use crate::http::client::{Client, ClientError};
 use crate::tools::encoded;
+use crate::tools::key_options::KeyFiles;
 
 /// Print all keys and values as JSON lines, for example as a backup
 #[derive(Clone, Debug, clap::Args)]
@@ -31,9 +32,12 @@ pub(super) struct Options {
     /// Print the data of the node itself, which can be older than the data of the leader
     #[arg(long)]
     local: bool,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     interruptible(async {
         let addr = if options.local {
             options.node.clone()
@@ -66,6 +70,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
 
 fn failed(error: &ClientError) -> Failure {
     let kind = match error {
+        ClientError::Connect { .. } if error.is_key_mismatch() => Kind::Peer,
         ClientError::Protocol { .. } => Kind::Peer,
         ClientError::Connect { .. } | ClientError::Lost { .. } | ClientError::TimedOut { .. } => Kind::Unreachable,
     };

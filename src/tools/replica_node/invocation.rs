@@ -7,6 +7,7 @@ use super::{dump, rejected, restore, serve, status};
 use crate::cli::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 use crate::tools::invocation::impl_parser;
+use crate::tools::keygen::{self, KEYGEN};
 
 #[derive(Debug)]
 pub struct Invocation {
@@ -17,6 +18,7 @@ pub struct Invocation {
 #[derive(Debug)]
 enum Action {
     Serve(Box<Args>),
+    Keygen(keygen::Options),
     /// Print the writes that a node has rolled back.
     Rejected(rejected::Options),
     Status(status::Options),
@@ -41,6 +43,7 @@ impl Invocation {
             .subcommand(restore::Options::augment_args(Command::new(RESTORE)))
             .subcommand(rejected::Options::augment_args(Command::new(REJECTED)))
             .subcommand(health::command(args::NAME, 4001))
+            .subcommand(keygen::command(args::NAME))
     }
 
     fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
@@ -50,6 +53,7 @@ impl Invocation {
             Some((DUMP, of_dump)) => Action::Dump(dump::Options::from_arg_matches(of_dump)?),
             Some((RESTORE, of_restore)) => Action::Restore(restore::Options::from_arg_matches(of_restore)?),
             Some((HEALTH, of_health)) => Action::Health(health::Options::from_arg_matches(of_health)?),
+            Some((KEYGEN, of_keygen)) => Action::Keygen(keygen::Options::from_arg_matches(of_keygen)?),
             Some((_, of_rejected)) => Action::Rejected(rejected::Options::from_arg_matches(of_rejected)?),
             None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
         };
@@ -67,6 +71,7 @@ impl Tool for Invocation {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.action {
             Action::Serve(args) => serve::run(*args, output).await,
+            Action::Keygen(options) => keygen::run(&options, output),
             Action::Status(options) => status::run(&options, output).await,
             Action::Dump(options) => dump::run(&options, output).await,
             Action::Restore(options) => restore::run(&options, output).await,

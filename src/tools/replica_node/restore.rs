@@ -24,6 +24,7 @@ use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output, args, escape};
 use crate::defaults::{REQUEST_TIMEOUT, RESTORE_WRITERS, WAIT_PAUSE};
 use crate::http::client::Client;
+use crate::tools::key_options::KeyFiles;
 use crate::tools::{counted, encoded};
 
 /// How long `replica-node restore` retries writing a key. This is longer than a failover, which takes about one election timeout.
@@ -54,6 +55,8 @@ pub(super) struct Options {
     /// writes only keys that do not exist
     #[arg(long)]
     force: bool,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 /// A line of a dump, or of a file of rolled-back writes.
@@ -94,6 +97,7 @@ struct Tally {
 
 /// Reads all files first, and then writes their keys to the leader.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     let mut writes = Writes::new();
     for file in &options.files {
         if file.as_os_str() == "-" {

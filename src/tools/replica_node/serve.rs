@@ -48,6 +48,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         tracing::warn!("{warning}");
     }
     let (listener, addr) = bind(&args).await?;
+    args.security.install(args.id, addr, args.listen.iter().chain(&args.advertise).map(String::as_str))?;
     let own = args.advertise.clone().unwrap_or_else(|| guess_advertised_addr(addr).to_string());
     let place = args.advertise.clone().map_or(ServerAddress::Listening(addr), ServerAddress::Said);
 
@@ -191,7 +192,7 @@ async fn bind(args: &Args) -> Result<(TcpListener, SocketAddr), Failure> {
         listen: args.listen.as_deref(),
         port: args.port,
         default_port: 4001,
-        insecure: args.insecure,
+        allows_other_machines: args.security.allows_other_machines(),
         ready_file: args.ready_file.as_deref(),
     };
     let may_be_exposed = |addr| {

@@ -5,6 +5,7 @@ use serde_json::Value;
 use super::args::NAME;
 use crate::cli::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
+use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::{StatusTable, text};
 
 /// Print the state of each node as a table
@@ -20,6 +21,8 @@ pub(super) struct Options {
     /// Addresses of the nodes
     #[arg(value_name = "HOST:PORT", required = true, value_parser = args::node_address)]
     nodes: Vec<String>,
+    #[command(flatten)]
+    keys: KeyFiles,
 }
 
 const TABLE: StatusTable = StatusTable {
@@ -58,6 +61,7 @@ const TABLE: StatusTable = StatusTable {
 
 /// Prints a row for each node.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
+    options.keys.install()?;
     TABLE.print(&options.nodes, output).await
 }
 

@@ -1,6 +1,7 @@
 //! Headless Chromium, controlled through a pipe with the DevTools protocol.
 
 use std::io::{BufRead, BufReader, Write};
+use std::path::Path;
 use std::process::{Child, ChildStdin, Command, Stdio};
 use std::sync::mpsc::{self, Receiver};
 
@@ -25,15 +26,21 @@ pub(crate) struct Browser {
 }
 
 impl Browser {
-    /// Starts Chromium with additional `flags`. Returns `None` if Chromium is not installed.
-    pub(crate) fn start(flags: &[&str]) -> Option<Self> {
+    /// Starts Chromium, which trusts the certificate in the file `authority`. Returns `None` if Chromium is not installed.
+    pub(crate) fn start(authority: Option<&Path>) -> Option<Self> {
         if Command::new("chromium").arg("--version").output().is_err() {
             eprintln!("SKIPPED: this test needs chromium");
             return None;
         }
         let profile = tempfile::tempdir().unwrap();
+        if let Some(authority) = authority {
+            let import = "mkdir -p .pki/nssdb && certutil -d sql:.pki/nssdb -N --empty-password && \
+                openssl x509 -in \"$0\" | certutil -d sql:.pki/nssdb -A -a -t C,, -n netbelt";
+            let imported = Command::new("sh").args(["-c", import]).arg(authority).current_dir(&profile).status();
+            assert!(imported.unwrap().success());
+        }
         let mut command = children::adopt(Command::new("sh"));
-        command.args(["-c", START, "sh", &format!("--user-data-dir={}", profile.path().display())]).args(flags);
+        command.args(["-c", START, "sh", &format!("--user-data-dir={}", profile.path().display())]);
         let mut child =
             command.env("HOME", profile.path()).stdin(Stdio::piped()).stdout(Stdio::piped()).spawn().unwrap();
         let (commands, output) = (child.stdin.take().unwrap(), BufReader::new(child.stdout.take().unwrap()));

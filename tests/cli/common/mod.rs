@@ -30,7 +30,7 @@ pub(crate) mod replicas;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
-const VARIABLES: [&str; 14] = [
+const VARIABLES: [&str; 15] = [
     "NODE_ID",
     "PEERS",
     "PORT",
@@ -40,6 +40,7 @@ const VARIABLES: [&str; 14] = [
     "ADVERTISE",
     "DATA_DIR",
     "INSECURE",
+    "NETBELT_KEY_FILE",
     "RAFT_NODES",
     "DHT_BOOTSTRAP",
     "RUST_LOG",

@@ -18,7 +18,7 @@ fn serve(node: SocketAddr) -> Server {
 
 #[test]
 fn browser_shows_failover_and_loss_of_majority() {
-    let Some(mut browser) = Browser::start(&[]) else { return };
+    let Some(mut browser) = Browser::start(None) else { return };
     let mut cluster = Cluster::with_election_timeout("2s..3s");
     let first = cluster.leader();
     let mut page = serve(cluster.addr(first));
@@ -59,7 +59,7 @@ fn browser_shows_failover_and_loss_of_majority() {
 #[test]
 fn texts_from_a_node_stay_text() {
     const MARKUP: &str = "</script><img src=x onerror=alert(1)><!--FIRST_FRAME";
-    let Some(mut browser) = Browser::start(&[]) else { return };
+    let Some(mut browser) = Browser::start(None) else { return };
     let node = FakeNode::start("<b>n1</b>", MARKUP);
     let page = serve(node.addr);
     // Without the event stream, the page shows the state that is written into it.
@@ -90,7 +90,7 @@ fn flood(stream: &mut TcpStream, count: usize, browser: &mut Browser) {
 
 #[test]
 fn million_events_leave_memory_flat() {
-    let Some(mut browser) = Browser::start(&[]) else { return };
+    let Some(mut browser) = Browser::start(None) else { return };
     let node = FakeNode::start("n1", "none");
     let page = serve(node.addr);
     let mut stream = node.stream();

@@ -8,14 +8,13 @@ use std::time::Duration;
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
 use hyper::body::{Bytes, Incoming};
 use hyper::client::conn::http1::SendRequest;
-use hyper::header::{CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
+use hyper::header::{AUTHORIZATION, CONTENT_TYPE, HOST, HeaderMap, HeaderValue};
 use hyper::{Method, Request, StatusCode};
 use hyper_util::rt::TokioIo;
 use thiserror::Error;
 
-use super::socket::{host_header, prepare};
-use crate::net::tcp;
-use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
+use super::dial::{self, Dialled, KeyMismatch};
+use super::reply::NEEDS_KEY;
 use netbelt_machines::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
 /// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
@@ -26,6 +25,7 @@ pub struct Client {
     addr: String,
     server: &'static str,
     host: HeaderValue,
+    authorization: Option<HeaderValue>,
     ends: Option<(SocketAddr, SocketAddr)>,
     sender: SendRequest<Full<Bytes>>,
 }
@@ -49,7 +49,7 @@ pub struct Stream {
 
 #[derive(Debug, Error)]
 pub enum ClientError {
-    /// Connecting failed, so no request was sent.
+    /// Connecting failed, or the server requires a key. The server has not executed a request.
     #[error("cannot connect to {addr}: {source}")]
     Connect { addr: String, source: io::Error },
     /// The connection failed after the request was sent. The server may have executed the request.
@@ -68,20 +68,25 @@ pub enum ClientError {
     },
 }
 
+impl ClientError {
+    /// Returns true if the server and this process have no key in common. The message of such an error names the remedy.
+    pub fn is_key_mismatch(&self) -> bool {
+        matches!(self, Self::Connect { source, .. } if KeyMismatch::in_error(source).is_some())
+    }
+}
+
 impl Client {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`, for error messages.
     pub async fn connect(addr: &str, server: &'static str) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
-        let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
-        let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into())).map_err(failed)?;
-        let host = host_header(&stream, addr);
-        let host = HeaderValue::try_from(host).map_err(|_| failed(io::ErrorKind::InvalidInput.into()))?;
-        prepare(&stream, CLIENT_STALL);
-        let ends = stream.local_addr().ok().zip(stream.peer_addr().ok());
+        let Dialled { stream, ends, host, authorization, .. } = dial::as_client(addr).await.map_err(failed)?;
+        let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
+        let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
+        authorization.iter_mut().for_each(|header| header.set_sensitive(true));
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (sender, connection) = handshake.map_err(|error| failed(io::Error::other(error)))?;
         tokio::spawn(connection);
-        Ok(Self { addr: addr.to_owned(), server, host, ends, sender })
+        Ok(Self { addr: addr.to_owned(), server, host, authorization, ends, sender })
     }
 
     /// Returns the local and the remote address, or `None` if the connection failed immediately after it was opened.
@@ -145,7 +150,7 @@ impl Client {
         }
     }
 
-    async fn send(&mut self, request: Request<Full<Bytes>>) -> Result<hyper::Response<Incoming>, ClientError> {
+    async fn send(&mut self, mut request: Request<Full<Bytes>>) -> Result<hyper::Response<Incoming>, ClientError> {
         let server = self.server;
         let failed = |addr: &str, source: hyper::Error| {
             if source.is_parse() {
@@ -156,7 +161,12 @@ impl Client {
         };
         let ready = self.sender.ready().await;
         ready.map_err(|source| failed(&self.addr, source))?;
-        self.sender.send_request(request).await.map_err(|source| failed(&self.addr, source))
+        request.headers_mut().extend(self.authorization.clone().map(|header| (AUTHORIZATION, header)));
+        let response = self.sender.send_request(request).await.map_err(|source| failed(&self.addr, source))?;
+        let Some(why) = response.headers().get(NEEDS_KEY).and_then(|why| why.to_str().ok()) else {
+            return Ok(response);
+        };
+        Err(ClientError::Connect { addr: self.addr.clone(), source: io::Error::other(KeyMismatch(why.to_owned())) })
     }
 }
 

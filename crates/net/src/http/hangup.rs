@@ -96,11 +96,23 @@ pub(super) struct HangupAware {
     stream: TcpStream,
     events: EventStream,
     is_buffer_limited: bool,
+    /// True if the connection carries TLS. The client then sends a closing message before the end of the stream.
+    is_encrypted: bool,
 }
 
 impl HangupAware {
     pub(super) const fn new(stream: TcpStream, events: EventStream) -> Self {
-        Self { stream, events, is_buffer_limited: false }
+        Self { stream, events, is_buffer_limited: false, is_encrypted: false }
+    }
+
+    /// Waits for the first byte without consuming it. Returns `None` if the client has closed the connection.
+    pub(super) async fn first_byte(&self) -> io::Result<Option<u8>> {
+        let mut byte = [0];
+        Ok((self.stream.peek(&mut byte).await? > 0).then_some(byte[0]))
+    }
+
+    pub(super) const fn set_encrypted(&mut self) {
+        self.is_encrypted = true;
     }
 
     /// Shrinks the kernel's send buffer if the connection carries an event stream. This limits the memory per client.
@@ -158,7 +170,8 @@ impl AsyncWrite for HangupAware {
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         if self.events.slot().is_some()
-            && let Poll::Ready(0) = self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]))?
+            && let Poll::Ready(length) = self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]))?
+            && (length == 0 || self.is_encrypted)
         {
             return Poll::Ready(Err(ErrorKind::ConnectionAborted.into()));
         }

@@ -9,15 +9,12 @@ use std::time::Duration;
 
 use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::TcpStream;
 use tokio::time::{Instant, Sleep};
 
 use super::client::ClientError;
 use super::client::MAX_ANSWER_BYTES;
+use super::dial::{self, ClientStream, Dialled};
 use super::request::MAX_HEADER_BYTES;
-use super::socket::{host_header, prepare};
-use crate::net::tcp;
-use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
 
 #[derive(Debug)]
 pub struct Connection {
@@ -36,12 +33,19 @@ pub struct Response<'a> {
     pub body: &'a [u8],
 }
 
-#[derive(Debug)]
 struct Socket {
-    stream: TcpStream,
-    host: String,
+    stream: ClientStream,
+    /// The header lines that every request has: the host, and the token if there is one.
+    headers: String,
     request: Vec<u8>,
     response: BytesMut,
+}
+
+/// Omits the request, because it can contain the token.
+impl std::fmt::Debug for Socket {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        f.debug_struct("Socket").finish_non_exhaustive()
+    }
 }
 
 /// Status and sizes parsed from a response head.
@@ -62,12 +66,12 @@ enum ExchangeError {
 impl Connection {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`. `timeout` applies to each response.
     pub async fn open(addr: &str, server: &'static str, timeout: Duration) -> Result<Self, ClientError> {
-        let stream = tokio::time::timeout(CONNECT_TIMEOUT, tcp::dial(addr)).await;
-        let stream = stream.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
-        let stream = stream.map_err(|source| ClientError::Connect { addr: addr.to_owned(), source })?;
-        prepare(&stream, CLIENT_STALL);
-        let host = host_header(&stream, addr);
-        let wire = Socket { stream, host, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
+        let dialled =
+            dial::as_client(addr).await.map_err(|source| ClientError::Connect { addr: addr.to_owned(), source });
+        let Dialled { stream, host, authorization, .. } = dialled?;
+        let authorization = authorization.map(|value| format!("authorization: {value}\r\n")).unwrap_or_default();
+        let headers = format!("host: {host}\r\n{authorization}");
+        let wire = Socket { stream, headers, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
         Ok(Self { addr: addr.to_owned(), server, wire, timeout, timer: Box::pin(tokio::time::sleep(timeout)) })
     }
 
@@ -76,9 +80,9 @@ impl Connection {
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn get(&mut self, path: &str, now: Instant) -> Result<Response<'_>, ClientError> {
-        let Socket { request, host, .. } = &mut self.wire;
+        let Socket { request, headers, .. } = &mut self.wire;
         request.clear();
-        write_head(request, format_args!("GET {path} HTTP/1.1\r\nhost: {host}\r\n\r\n"));
+        write_head(request, format_args!("GET {path} HTTP/1.1\r\n{headers}\r\n"));
         self.exchange(now).await
     }
 
@@ -99,13 +103,13 @@ impl Connection {
     }
 
     async fn send(&mut self, method: &str, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
-        let Socket { request, host, .. } = &mut self.wire;
+        let Socket { request, headers, .. } = &mut self.wire;
         request.clear();
         let len = body.len();
         write_head(
             request,
             format_args!(
-                "{method} {path} HTTP/1.1\r\nhost: {host}\r\ncontent-type: application/json\r\ncontent-length: {len}\r\n\r\n"
+                "{method} {path} HTTP/1.1\r\n{headers}content-type: application/json\r\ncontent-length: {len}\r\n\r\n"
             ),
         );
         request.extend_from_slice(body);
@@ -148,6 +152,7 @@ impl Socket {
     async fn exchange(&mut self) -> Result<Head, ExchangeError> {
         self.response.clear();
         self.stream.write_all(&self.request).await.map_err(ExchangeError::Lost)?;
+        self.stream.flush().await.map_err(ExchangeError::Lost)?;
         let mut head = None;
         loop {
             self.response.reserve(

@@ -9,6 +9,8 @@
 //! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
 //! - `partition`: simulates a network partition.
+//! - `accept`, `dial`: start TLS on incoming and outgoing connections.
+//! - `gate`, `refusal_log`: check the certificate of a peer and the token of a client, and log refusals.
 //! - `origin`: rejects cross-origin browser requests.
 //! - `peers`, [`upgrade`]: dial and accept peers by upgrading an HTTP connection to a peer link.
 //! - `hello`, `handshake`: exchange and verify the identities of nodes that have data directories.
@@ -18,11 +20,14 @@
 //!
 //! [`kv`] contains the code that all key-value stores share. [`raft`], [`bully`] and [`replica`] contain the routes of each protocol.
 
+mod accept;
 pub mod bully;
 pub mod client;
+mod dial;
 mod dial_outcome;
 mod events;
 pub mod feed;
+mod gate;
 mod handshake;
 mod hangup;
 mod hello;
@@ -38,6 +43,7 @@ mod partition;
 mod peers;
 mod pending;
 pub mod raft;
+mod refusal_log;
 mod replace;
 pub mod replica;
 pub mod reply;

@@ -152,7 +152,6 @@ fn is_origin_of(origin: &[u8], host: Authority<'_>) -> bool {
     let Some((scheme, authority)) = std::str::from_utf8(origin).ok().and_then(|origin| origin.split_once("://")) else {
         return false; // the origin `null` matches no host
     };
-    // The node serves only http, but a reverse proxy may serve https.
     let default_port = match scheme {
         "http" => 80,
         "https" => 443,

@@ -74,9 +74,7 @@ pub(super) async fn dial(
                 call.on_addr_advertised(own);
             }
             return match call.judge(status, response.headers()) {
-                Verdict::Accept => {
-                    upgrade::into_stream(addr, response).await.map(|stream| Some((stream, Session::Plain)))
-                }
+                Verdict::Accept => upgrade::into_stream(addr, response).await.map(Some),
                 Verdict::Skip => Ok(None),
                 Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),
                 Verdict::Reject(why) => {

@@ -6,12 +6,15 @@ use std::task::{Context, Poll};
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Frame, SizeHint};
-use hyper::header::{ALLOW, CONTENT_TYPE, HeaderValue, RETRY_AFTER};
+use hyper::header::{ALLOW, CONTENT_TYPE, HeaderName, HeaderValue, RETRY_AFTER};
 use hyper::{Response, StatusCode};
 use serde::Serialize;
 use tokio::sync::mpsc;
 
 use crate::net::driver::Stopped;
+
+/// Marks the response of a node with a key to a request without TLS. Its value is the explanation.
+pub(super) const NEEDS_KEY: HeaderName = HeaderName::from_static("netbelt-needs-key");
 
 pub type Reply = Response<Body>;
 

@@ -9,10 +9,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -20,11 +20,12 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
+use super::accept::{TLS_HANDSHAKE, accept};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
-use super::reply::Reply;
+use super::reply::{Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
-use super::upgrade;
+use super::{gate, upgrade};
 use crate::net::tcp::{Acceptor, most_connections};
 use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
@@ -103,7 +104,7 @@ async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: Can
         peeked = tokio::time::timeout(OVERFLOW_TIMEOUT, stream.peek(&mut head)) => peeked,
     };
     let len = peeked.ok().and_then(Result::ok).unwrap_or_default();
-    if is_priority_request(&head[..len]) {
+    if is_priority_request(&head[..len]) || head[0] == TLS_HANDSHAKE {
         serve_connection(stream, handle, ConnectionLimits::OVERFLOW, stop).await;
     } else {
         reject(stream).await;
@@ -123,11 +124,13 @@ struct ConnectionLimits {
     header_timeout: Duration,
     /// Whether the connection may send more than one request.
     keep_alive: bool,
+    /// Whether only `PRIORITY_PATHS` are served. With TLS, the path is known only after the handshake.
+    is_priority_only: bool,
 }
 
 impl ConnectionLimits {
-    const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true };
-    const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false };
+    const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true, is_priority_only: false };
+    const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false, is_priority_only: true };
 }
 
 /// An HTTP request handler. The server clones it for each connection.
@@ -145,11 +148,22 @@ async fn serve_connection<H: AsyncHandler>(
     prepare(&stream, CLIENT_STALL);
     let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let events = EventStream::default();
-    let stream = HangupAware::new(stream, events.clone());
+    let Ok(remote) = stream.peer_addr() else { return };
+    let accepted = accept(HangupAware::new(stream, events.clone()), remote.ip().to_canonical());
+    let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
+    let Some(Ok(Some((stream, caller)))) = accepted else { return };
     let service_events = events.clone();
-    let service = service_fn(move |request| {
+    let service = service_fn(move |request: Request<Incoming>| {
         let (handle, events) = (handle.clone(), service_events.clone());
         async move {
+            if let Some(refusal) = gate::refusal(&request, &caller) {
+                return Ok(refusal);
+            }
+            if limits.is_priority_only && !PRIORITY_PATHS.contains(&request.uri().path()) {
+                return Ok(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many connections")
+                    .retry_after(1)
+                    .into_reply());
+            }
             let mut reply = handle.answer(request, on_loopback).await;
             if let Some(slot) = reply.extensions_mut().remove::<Arc<StreamSlot>>() {
                 events.begin(slot);

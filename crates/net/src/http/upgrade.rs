@@ -33,13 +33,14 @@ use hyper_util::rt::TokioIo;
 use serde::Serialize;
 use thiserror::Error;
 use tokio::net::TcpStream;
+use tokio_util::either::Either;
 
-use super::reply::{Reply, error, json};
-use super::socket::prepare;
+use super::dial::{self, ClientStream, Dialled, KeyMismatch};
+use super::reply::{NEEDS_KEY, Reply, error, json};
 use crate::net::address::without_zone;
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
-use crate::net::tcp;
+use crate::net::session::Session;
 use netbelt_machines::defaults::CONNECT_TIMEOUT;
 use netbelt_machines::node_id::NodeId;
 
@@ -48,6 +49,9 @@ use netbelt_machines::node_id::NodeId;
 const PEER_STALL: Duration = Duration::from_secs(1);
 /// The path that peers dial.
 pub(super) const PATH: &str = "/peer";
+
+/// The code of a [`DialError::Refused`] that is caused by keys or certificates instead of an HTTP response.
+const KEY_REFUSAL: &str = "key";
 
 /// Maximum length of a peer's version string. A longer string is ignored.
 const MAX_VERSION_BYTES: usize = 64;
@@ -168,7 +172,7 @@ pub enum DialError {
     #[error("{addr}: {source}")]
     Http { addr: String, source: hyper::Error },
     /// The node at `addr` did not accept this node as a peer.
-    #[error("{addr} refused with {status}: {reason}")]
+    #[error("{}", refusal_text(addr, *status, reason, code.as_deref()))]
     Refused {
         addr: String,
         status: StatusCode,
@@ -179,6 +183,10 @@ pub enum DialError {
     /// No response arrived in time.
     #[error("{addr} did not answer within {CONNECT_TIMEOUT:?}")]
     TimedOut { addr: String },
+}
+
+fn refusal_text(addr: &str, status: StatusCode, reason: &str, code: Option<&str>) -> String {
+    if code == Some(KEY_REFUSAL) { reason.to_owned() } else { format!("{addr} refused with {status}: {reason}") }
 }
 
 /// Queries the name of the node at `addr`. Returns the name and the response headers. The argument `from` identifies this node.
@@ -192,8 +200,7 @@ pub(super) async fn query_name(
 ) -> Result<(NodeId, HeaderMap), DialError> {
     let query = async {
         let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
-        let name = response.headers().get(IS).and_then(|name| name.to_str().ok()?.parse().ok());
-        match name {
+        match name_in(response.headers(), &IS) {
             Some(name) if response.status() == StatusCode::OK => Ok((name, response.headers().clone())),
             Some(_) | None => Err(read_rejection(addr, response).await),
         }
@@ -213,11 +220,12 @@ pub(super) async fn send_request(
 ) -> Result<(Response<Incoming>, Option<String>), DialError> {
     let (from, own_addr) = from;
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
-    let stream = tcp::dial(addr).await.map_err(|source| DialError::Connect { addr: addr.to_owned(), source })?;
-    prepare(&stream, PEER_STALL);
-    // Ignore errors in reading the socket's addresses. They mean that the connection is closed, so the request will fail anyway.
-    let own =
-        stream.local_addr().ok().zip(stream.peer_addr().ok()).map(|(local, remote)| own_addr.toward(local, remote));
+    let Dialled { stream, ends, node, .. } =
+        dial::dial(addr, PEER_STALL).await.map_err(|source| match KeyMismatch::in_error(&source) {
+            Some(why) => key_refusal(addr, why.to_string()),
+            None => DialError::Connect { addr: addr.to_owned(), source },
+        })?;
+    let own = ends.map(|(local, remote)| own_addr.toward(local, remote));
     let (mut sender, connection) = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await.map_err(http)?;
     tokio::spawn(async move {
         if let Err(error) = connection.with_upgrades().await {
@@ -238,11 +246,41 @@ pub(super) async fn send_request(
     if let Some(addr) = own.as_ref().and_then(|own| HeaderValue::try_from(own).ok()) {
         request.headers_mut().insert(ADDR, addr);
     }
-    Ok((sender.send_request(request).await.map_err(http)?, own))
+    let response = sender.send_request(request).await.map_err(http)?;
+    let stated =
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS { to } else { name_in(response.headers(), &IS) };
+    match node.zip(stated) {
+        Some((proved, stated)) if proved != stated => {
+            Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check --peer")))
+        }
+        Some(_) | None => Ok((response, own)),
+    }
+}
+
+/// Reports a problem with keys as a refusal, so that the node shows it in its status.
+fn key_refusal(addr: &str, reason: String) -> DialError {
+    DialError::Refused {
+        addr: addr.to_owned(),
+        status: StatusCode::FORBIDDEN,
+        reason,
+        code: Some(KEY_REFUSAL.to_owned()),
+    }
+}
+
+fn name_in(headers: &HeaderMap, header: &HeaderName) -> Option<NodeId> {
+    headers.get(header)?.to_str().ok()?.parse().ok()
+}
+
+/// Returns the id that the sender of an upgrade request states.
+pub(super) fn dialler<B>(request: &Request<B>) -> Option<NodeId> {
+    name_in(request.headers(), &FROM)
 }
 
 /// Reads a peer's error response into a `DialError::Refused`.
 pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> DialError {
+    if let Some(why) = response.headers().get(NEEDS_KEY).and_then(|why| why.to_str().ok()) {
+        return key_refusal(addr, why.to_owned());
+    }
     let status = response.status();
     let body = Limited::new(response.into_body(), 4096).collect().await.map(http_body_util::Collected::to_bytes);
     let body = body.unwrap_or_default();
@@ -252,14 +290,20 @@ pub(super) async fn read_rejection(addr: &str, response: Response<Incoming>) -> 
     DialError::Refused { addr: addr.to_owned(), status, reason, code: field("code") }
 }
 
-/// Returns the TCP stream of a connection that the peer has upgraded with status 101.
-pub(super) async fn into_stream(addr: &str, response: Response<Incoming>) -> Result<TcpStream, DialError> {
+/// Returns the TCP stream and the session of a connection that the peer has upgraded with status 101.
+pub(super) async fn into_stream(addr: &str, response: Response<Incoming>) -> Result<(TcpStream, Session), DialError> {
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let upgraded = hyper::upgrade::on(response).await.map_err(http)?;
     // Messages on this connection flow only to the peer, and this node reads only to detect a close. So any bytes that were buffered after
     // the HTTP response can be discarded.
-    let parts = upgraded.downcast::<TokioIo<TcpStream>>().expect("it was made of one in knock");
-    Ok(parts.io.into_inner())
+    let parts = upgraded.downcast::<TokioIo<ClientStream>>().expect("`send_request` has created the connection");
+    Ok(match parts.io.into_inner() {
+        Either::Left(stream) => (stream, Session::Plain),
+        Either::Right(encrypted) => {
+            let (stream, connection) = encrypted.into_inner();
+            (stream, Session::tls(connection))
+        }
+    })
 }
 
 /// Returns true if `request` is a peer's upgrade request. Web pages cannot forge one, because they cannot set the `Upgrade` header.
@@ -302,8 +346,7 @@ where
         reply.headers_mut().insert(UPGRADE, protocol.header());
         return reply;
     }
-    let name = |header| request.headers().get(header).and_then(|value: &HeaderValue| value.to_str().ok()?.parse().ok());
-    let (from, to): (Option<NodeId>, Option<NodeId>) = (name(FROM), name(TO));
+    let (from, to) = (dialler(&request), name_in(request.headers(), &TO));
     if let (Some(_), false, Some(own_headers)) =
         (from, request.headers().contains_key(TO), admission.name_query_headers())
     {

@@ -24,7 +24,7 @@ pub enum OutOfReach {
     /// The peer is on another host, but the server listens only on loopback.
     #[error(
         "{remote} is on another machine, but this node listens on {listening}, which only this machine can reach. Choose another \
-         address with --listen and --insecure (in the environment: PORT and INSECURE=1)"
+         address with --listen, and add --key-file or --insecure (in the environment: PORT, and NETBELT_KEY_FILE or INSECURE=1)"
     )]
     OnlyHere { remote: SocketAddr, listening: SocketAddr },
     /// The peer is reached over IPv6, but the server listens only on IPv4.

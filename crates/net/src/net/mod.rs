@@ -8,6 +8,7 @@
 //! - [`driver`]: the task, and the [`driver::Handle`] through which other tasks reach it;
 //! - [`transport`]: the trait for sending messages;
 //! - [`links`]: the TCP transport, with one [`link`] per peer; [`session`]: framing and encryption;
+//! - [`tls`]: the key file of a cluster, and the certificates that are derived from it;
 //! - [`fault_injection`]: a transport that drops and delays messages on request;
 //! - [`udp`]: the UDP transport, with one socket for all peers; [`receiver`]: receives datagrams in batches;
 //! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
@@ -35,6 +36,7 @@ pub mod receiver;
 pub mod session;
 pub mod tcp;
 pub mod tcp_info;
+pub mod tls;
 pub mod transport;
 pub mod udp;
 pub mod unix;

@@ -4,9 +4,11 @@
 //! and all incoming data through `open`.
 
 use std::fmt;
+use std::io::Write;
 use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
+use rustls::ClientConnection;
 use snow::StatelessTransportState;
 use thiserror::Error;
 
@@ -29,6 +31,14 @@ pub enum Session {
     Plain,
     /// Encrypted and authenticated with the keys from a Noise handshake.
     Noise(Noise),
+    /// The sending direction of a TLS connection. The receiver decrypts the stream first, and then uses a plain session.
+    Tls(Tls),
+}
+
+pub struct Tls {
+    connection: Box<ClientConnection>,
+    /// Buffer for a framed message before encryption.
+    plain: BytesMut,
 }
 
 /// One direction of a Noise connection. The data is split into encrypted records of at most 64 KiB, each with a two-byte length prefix.
@@ -56,6 +66,7 @@ impl fmt::Debug for Session {
         f.write_str(match self {
             Self::Plain => "Plain",
             Self::Noise(_) => "Noise", // never print the keys
+            Self::Tls(_) => "Tls",
         })
     }
 }
@@ -66,7 +77,13 @@ impl Session {
         Self::Noise(Noise { state, nonce: 0, plain: BytesMut::new(), max_message_bytes })
     }
 
-    /// Encodes `message` and appends it to `frames`. Encrypts the message if this is a Noise session.
+    /// Creates an encrypted session from a completed TLS handshake.
+    pub(crate) fn tls(mut connection: ClientConnection) -> Self {
+        connection.set_buffer_limit(None); // the queue of the link has its own limit
+        Self::Tls(Tls { connection: Box::new(connection), plain: BytesMut::new() })
+    }
+
+    /// Encodes `message` and appends it to `frames`. Encrypts the message unless this is a plain session.
     pub fn seal(&mut self, frames: &mut BytesMut, message: &impl Wire) {
         match self {
             Self::Plain => envelope::put(frames, |out| message.encode(out)),
@@ -83,6 +100,15 @@ impl Session {
                 }
                 plain.clear();
             }
+            Self::Tls(Tls { connection, plain }) => {
+                envelope::put(plain, |out| message.encode(out));
+                // An error means that the connection has sent a fatal alert. The peer then closes it, and the link reconnects.
+                let _ = connection.writer().write_all(plain);
+                plain.clear();
+                while connection.wants_write() {
+                    connection.write_tls(&mut frames.writer()).expect("memory takes all");
+                }
+            }
         }
     }
 
@@ -93,6 +119,7 @@ impl Session {
     pub fn open(&mut self, arrived: &mut BytesMut) -> Result<Option<Bytes>, SessionError> {
         match self {
             Self::Plain => Ok(envelope::take(arrived, MAX_FRAME_BYTES)?),
+            Self::Tls(_) => Err(SessionError::Forged), // the peer never sends in this direction
             Self::Noise(Noise { state, nonce, plain, max_message_bytes }) => loop {
                 if let Some(message) = envelope::take(plain, *max_message_bytes)? {
                     return Ok(Some(message));

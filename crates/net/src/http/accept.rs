@@ -1,0 +1,75 @@
+//! The start of an incoming connection: detects whether the client uses TLS, and performs the handshake.
+
+use std::io::{self, ErrorKind};
+use std::net::IpAddr;
+
+use rustls::server::Acceptor;
+use tokio::io::AsyncWriteExt;
+use tokio_rustls::LazyConfigAcceptor;
+use tokio_rustls::server::TlsStream;
+use tokio_util::either::Either;
+
+use super::gate::Caller;
+use super::hangup::HangupAware;
+use super::refusal_log;
+use crate::net::tls::{self, ForeignCertificate, Greeting, Keyring, key_list};
+
+pub(super) type ServerStream = Either<HangupAware, Box<TlsStream<HangupAware>>>;
+
+/// The first byte of a TLS handshake (RFC 8446 §5.1). No HTTP request starts with it.
+pub(super) const TLS_HANDSHAKE: u8 = 22;
+
+/// Returns the stream for HTTP, and what the handshake has proved about the caller at `ip`. Returns `None` if the handshake fails.
+pub(super) async fn accept(mut stream: HangupAware, ip: IpAddr) -> Option<(ServerStream, Caller)> {
+    if stream.first_byte().await.ok()? != Some(TLS_HANDSHAKE) {
+        return Some((Either::Left(stream), Caller { ip, is_encrypted: false, node: None }));
+    }
+    stream.set_encrypted();
+    let stream = Box::pin(handshake(stream, ip)).await?;
+    let node = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(tls::node_name);
+    Some((Either::Right(Box::new(stream)), Caller { ip, is_encrypted: true, node }))
+}
+
+async fn handshake(stream: HangupAware, ip: IpAddr) -> Option<TlsStream<HangupAware>> {
+    let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
+    let mut start = start.inspect_err(|error| log_failure(ip, None, error)).ok()?;
+    let greeting = Greeting::of(&start.client_hello());
+    let Some(config) = Keyring::of_node().and_then(Keyring::server) else {
+        let has = if greeting.keys.is_empty() {
+            "uses https".to_owned()
+        } else {
+            format!("has {}", key_list(&greeting.keys))
+        };
+        refusal_log::log(
+            greeting.node,
+            ip,
+            &format!("it {has}, but this node has no key. Give both the same --key-file"),
+        );
+        // Answer as a release without TLS does. The client detects from this answer that the node has no key.
+        let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
+        return None;
+    };
+    start.into_stream(config).await.inspect_err(|error| log_failure(ip, Some(&greeting), error)).ok()
+}
+
+fn log_failure(ip: IpAddr, greeting: Option<&Greeting>, error: &io::Error) {
+    let names = Keyring::of_node().map(Keyring::names).unwrap_or_default();
+    let (own, theirs) = (key_list(&names), greeting.map_or(&[][..], |greeting| &greeting.keys));
+    let foreign = ForeignCertificate::in_error(error);
+    let why = if foreign.is_some() {
+        format!(
+            "its certificate comes from a foreign CA, not from {own}. Peers need this --key-file, and clients need no certificate"
+        )
+    } else if !theirs.is_empty() && !theirs.iter().any(|key| names.contains(key)) {
+        format!("it has {}, but this node has {own}. Give both the same --key-file", key_list(theirs))
+    } else if error.kind() == ErrorKind::InvalidData && !names.is_empty() {
+        format!("the handshake failed ({error}). A client must use TLS 1.3 and trust {own}: see keygen --curl")
+    } else {
+        return tracing::debug!("a handshake with {ip} ended: {error}");
+    };
+    refusal_log::log(
+        greeting.and_then(|greeting| greeting.node).or(foreign.and_then(|foreign| foreign.node)),
+        ip,
+        &why,
+    );
+}

@@ -1,0 +1,30 @@
+//! Logs why a connection or a request was refused. Refused peers retry all the time, so repeated messages are limited.
+
+use std::collections::BTreeMap;
+use std::net::IpAddr;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use tokio::time::Instant;
+
+use netbelt_machines::node_id::NodeId;
+
+/// Time for which the same message is not repeated.
+const QUIET_TIME: Duration = Duration::from_secs(60);
+/// Maximum number of different warnings per `QUIET_TIME`. Further refusals are logged at debug level.
+const MAX_WARNINGS: usize = 100;
+
+/// The recent warnings, with the time at which each was logged.
+static RECENT: Mutex<BTreeMap<String, Instant>> = Mutex::new(BTreeMap::new());
+
+/// Logs the refusal of the caller at `ip`. `node` is the id under which the caller has introduced itself.
+pub(super) fn log(node: Option<NodeId>, ip: IpAddr, why: &str) {
+    let message = format!("refused {} at {ip}: {why}", node.as_ref().map_or("a client", NodeId::as_str));
+    let mut recent = RECENT.lock().unwrap_or_else(PoisonError::into_inner);
+    recent.retain(|_, logged| logged.elapsed() < QUIET_TIME);
+    if recent.len() >= MAX_WARNINGS || recent.contains_key(&message) {
+        return tracing::debug!("{message}");
+    }
+    tracing::warn!("{message}");
+    recent.insert(message, Instant::now());
+}

@@ -1,0 +1,177 @@
+//! The key file. Each key consists of PEM sections: the certificate of a CA, its private key, and a token for clients. A file for clients
+//! has no private key. A file may contain several keys, one after the other.
+
+use std::fmt;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD;
+use pem::{EncodeConfig, LineEnding, Pem};
+use rcgen::{
+    BasicConstraints, CertificateParams, DistinguishedName, DnType, IsCa, Issuer, KeyPair, KeyUsagePurpose,
+    date_time_ymd,
+};
+use rustls::pki_types::{CertificateDer, TrustAnchor};
+use thiserror::Error;
+
+use super::ciphers::{new_key_pair, provider};
+use super::names::{KEY_PREFIX, key_name};
+
+const CERTIFICATE: &str = "CERTIFICATE";
+const PRIVATE_KEY: &str = "PRIVATE KEY";
+const TOKEN: &str = "NETBELT TOKEN";
+/// Random bytes in a new token. A token is written as 48 hexadecimal digits. These digits are valid base64, so the PEM section shows the
+/// token itself.
+const TOKEN_BYTES: usize = 24;
+
+pub struct Key {
+    name: String,
+    certificate: CertificateDer<'static>,
+    pub(super) anchor: TrustAnchor<'static>,
+    private_key: Option<KeyPair>,
+    token: String,
+}
+
+#[derive(Debug, Error)]
+pub enum KeyError {
+    #[error("it contains no key")]
+    Empty,
+    #[error("a part of it is missing or damaged")]
+    Damaged,
+    #[error("its certificate does not come from netbelt")]
+    Foreign,
+    #[error("cannot create a certificate: {0}")]
+    Create(#[from] rcgen::Error),
+}
+
+impl Key {
+    /// Creates a new key from the random numbers of the operating system.
+    pub fn generate() -> Result<Self, KeyError> {
+        let private_key = new_key_pair()?;
+        let name = &blake3::hash(private_key.public_key_raw()).to_hex()[..8];
+        let certificate = authority(name).self_signed(&private_key)?;
+        let mut random = [0; TOKEN_BYTES];
+        let filled = provider().secure_random.fill(&mut random);
+        filled.map_err(|_| rcgen::Error::RingUnspecified)?;
+        let token = random.iter().map(|byte| format!("{byte:02x}")).collect();
+        Self::new(certificate.der().clone(), Some(private_key), token)
+    }
+
+    /// Returns the keys in the text of a key file. There is at least one.
+    pub fn parse_all(text: &[u8]) -> Result<Vec<Self>, KeyError> {
+        let sections = pem::parse_many(text).map_err(|_| KeyError::Damaged)?;
+        let keys = sections.chunk_by(|_, next| next.tag() != CERTIFICATE).map(Self::of_sections);
+        let keys: Vec<_> = keys.collect::<Result<_, _>>()?;
+        if keys.is_empty() { Err(KeyError::Empty) } else { Ok(keys) }
+    }
+
+    /// Returns eight hexadecimal digits that identify the key in messages. They are no secret.
+    pub fn name(&self) -> &str {
+        &self.name
+    }
+
+    pub fn token(&self) -> &str {
+        &self.token
+    }
+
+    /// Returns true if a node can run with this key. A key from a file for clients has no private key.
+    pub const fn can_sign(&self) -> bool {
+        self.private_key.is_some()
+    }
+
+    /// Returns the text of a key file for nodes.
+    pub fn node_file(&self) -> String {
+        self.file("for nodes and clients", self.private_key.as_ref())
+    }
+
+    /// Returns the text of a key file for clients.
+    pub fn client_file(&self) -> String {
+        self.file("for clients only", None)
+    }
+
+    pub(super) fn issuer(&self) -> Option<Issuer<'static, &KeyPair>> {
+        Some(Issuer::new(authority(&self.name), self.private_key.as_ref()?))
+    }
+
+    fn new(
+        certificate: CertificateDer<'static>,
+        private_key: Option<KeyPair>,
+        token: String,
+    ) -> Result<Self, KeyError> {
+        let anchor = webpki::anchor_from_trusted_cert(&certificate).map_err(|_| KeyError::Damaged)?.to_owned();
+        let name = key_name(&anchor.subject).ok_or(KeyError::Foreign)?;
+        let belongs = |key: &KeyPair| anchor.subject_public_key_info.ends_with(key.public_key_raw());
+        if token.len() < 2 * TOKEN_BYTES || !private_key.as_ref().is_none_or(belongs) {
+            return Err(KeyError::Damaged);
+        }
+        Ok(Self { name, certificate, anchor, private_key, token })
+    }
+
+    fn of_sections(sections: &[Pem]) -> Result<Self, KeyError> {
+        let find = |tag| sections.iter().find(|section| section.tag() == tag).map(Pem::contents);
+        let certificate = find(CERTIFICATE).ok_or(KeyError::Damaged)?.to_vec().into();
+        let private_key = find(PRIVATE_KEY).map(KeyPair::try_from).transpose().map_err(|_| KeyError::Damaged)?;
+        Self::new(certificate, private_key, STANDARD.encode(find(TOKEN).unwrap_or_default()))
+    }
+
+    fn file(&self, purpose: &str, private_key: Option<&KeyPair>) -> String {
+        let token = STANDARD.decode(&self.token).expect("a token is base64");
+        let mut sections = vec![Pem::new(CERTIFICATE, self.certificate.to_vec())];
+        sections.extend(private_key.map(|key| Pem::new(PRIVATE_KEY, key.serialize_der())));
+        sections.push(Pem::new(TOKEN, token));
+        let sections = pem::encode_many_config(&sections, EncodeConfig::new().set_line_ending(LineEnding::LF));
+        format!("# {KEY_PREFIX}{}, {purpose}. Keep this file secret.\n{sections}", self.name)
+    }
+}
+
+/// Prints only the name, never a secret.
+impl fmt::Debug for Key {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{KEY_PREFIX}{}", self.name)
+    }
+}
+
+/// Returns the settings of a certificate that is valid from 1970 to the year 4096.
+pub(super) fn lasting_certificate(common_name: &str) -> CertificateParams {
+    let mut params = CertificateParams::default();
+    params.distinguished_name = DistinguishedName::new();
+    params.distinguished_name.push(DnType::CommonName, common_name);
+    (params.not_before, params.not_after) = (date_time_ymd(1970, 1, 1), date_time_ymd(4096, 1, 1));
+    params
+}
+
+fn authority(name: &str) -> CertificateParams {
+    let mut params = lasting_certificate(&format!("{KEY_PREFIX}{name}"));
+    params.is_ca = IsCa::Ca(BasicConstraints::Constrained(0));
+    params.key_usages = vec![KeyUsagePurpose::KeyCertSign];
+    params
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn file_keeps_several_keys_in_order() {
+        let (first, second) = (Key::generate().unwrap(), Key::generate().unwrap());
+        let text = (first.node_file() + &second.client_file()).replace('\n', "\r\n");
+        let keys = Key::parse_all(text.as_bytes()).unwrap();
+        let facts: Vec<_> = keys.iter().map(|key| (key.name(), key.token(), key.can_sign())).collect();
+        assert_eq!(facts, [(first.name(), first.token(), true), (second.name(), second.token(), false)]);
+        assert!(text.contains(first.token()) && !second.client_file().contains(PRIVATE_KEY));
+    }
+
+    #[test]
+    fn truncated_file_is_rejected() {
+        let text = Key::generate().unwrap().node_file();
+        for length in 0..text.trim_end().len() {
+            assert!(Key::parse_all(&text.as_bytes()[..length]).is_err(), "{length}");
+        }
+    }
+
+    #[test]
+    fn private_key_of_another_certificate_is_rejected() {
+        let (first, second) = (Key::generate().unwrap(), Key::generate().unwrap());
+        let mixed = first.file("", second.private_key.as_ref());
+        assert!(matches!(Key::parse_all(mixed.as_bytes()), Err(KeyError::Damaged)));
+    }
+}

@@ -1,0 +1,104 @@
+//! The certificates (leaves) of a node: one for each of its keys. They exist only in memory.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
+use rustls::SignatureScheme;
+use rustls::client::ResolvesClientCert;
+use rustls::crypto::ring::sign::any_ecdsa_type;
+use rustls::pki_types::{PrivateKeyDer, ServerName};
+use rustls::server::{ClientHello, ResolvesServerCert};
+use rustls::sign::CertifiedKey;
+
+use super::ciphers::new_key_pair;
+use super::key::{Key, KeyError, lasting_certificate};
+use super::names::key_name;
+use netbelt_machines::node_id::NodeId;
+
+/// Maximum number of host names and addresses in a leaf.
+const MAX_HOSTS: usize = 256;
+
+#[derive(Debug)]
+pub(super) struct Leaves {
+    id: NodeId,
+    keys: Arc<[Key]>,
+    current: Mutex<Current>,
+}
+
+#[derive(Debug)]
+struct Current {
+    hosts: BTreeSet<String>,
+    /// The name of each key that can sign, with its leaf.
+    leaves: Vec<(String, Arc<CertifiedKey>)>,
+}
+
+impl Leaves {
+    /// Creates the leaves of node `id`. `hosts` are the names and IP addresses that curl and browsers will accept for the node.
+    pub(super) fn new(id: NodeId, keys: Arc<[Key]>, hosts: BTreeSet<String>) -> Result<Self, KeyError> {
+        let leaves = sign_all(id, &keys, &hosts)?;
+        Ok(Self { id, keys, current: Mutex::new(Current { hosts, leaves }) })
+    }
+
+    /// Creates new leaves that are also valid for `host`.
+    pub(super) fn add_host(&self, host: &str) -> Result<(), KeyError> {
+        let mut current = self.current();
+        if current.hosts.len() < MAX_HOSTS && current.hosts.insert(host.to_owned()) {
+            current.leaves = sign_all(self.id, &self.keys, &current.hosts)?;
+        }
+        Ok(())
+    }
+
+    /// Returns the leaf of the first key that the other side trusts. `subjects` are the CAs that the other side has named.
+    fn trusted<'a>(&self, subjects: impl Iterator<Item = &'a [u8]>) -> Option<Arc<CertifiedKey>> {
+        let trusted: Vec<_> = subjects.filter_map(key_name).collect();
+        self.current().leaves.iter().find(|(key, _)| trusted.contains(key)).map(|(_, leaf)| Arc::clone(leaf))
+    }
+
+    fn current(&self) -> MutexGuard<'_, Current> {
+        self.current.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl ResolvesServerCert for Leaves {
+    fn resolve(&self, hello: ClientHello<'_>) -> Option<Arc<CertifiedKey>> {
+        let subjects = hello.certificate_authorities().unwrap_or_default().iter().map(AsRef::as_ref);
+        self.trusted(subjects).or_else(|| self.current().leaves.first().map(|(_, leaf)| Arc::clone(leaf)))
+    }
+}
+
+impl ResolvesClientCert for Leaves {
+    fn resolve(&self, subjects: &[&[u8]], _: &[SignatureScheme]) -> Option<Arc<CertifiedKey>> {
+        self.trusted(subjects.iter().copied())
+    }
+
+    fn has_certs(&self) -> bool {
+        true
+    }
+}
+
+fn sign_all(id: NodeId, keys: &[Key], hosts: &BTreeSet<String>) -> Result<Vec<(String, Arc<CertifiedKey>)>, KeyError> {
+    let mut params = lasting_certificate(id.as_str());
+    params.subject_alt_names = hosts.iter().filter_map(|host| alternative_name(host)).collect();
+    params.is_ca = IsCa::ExplicitNoCa;
+    params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+    params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
+    params.use_authority_key_identifier_extension = true;
+    let mut leaves = Vec::new();
+    for (key, issuer) in keys.iter().filter_map(|key| Some((key, key.issuer()?))) {
+        let private_key = new_key_pair()?;
+        let leaf = params.signed_by(&private_key, &issuer)?;
+        let signer = any_ecdsa_type(&PrivateKeyDer::Pkcs8(private_key.serialize_der().into()));
+        let signer = signer.map_err(|_| rcgen::Error::CouldNotParseKeyPair)?;
+        leaves.push((key.name().to_owned(), Arc::new(CertifiedKey::new(vec![leaf.der().clone()], signer))));
+    }
+    Ok(leaves)
+}
+
+/// Returns `None` if `host` is neither an IP address nor a valid host name.
+fn alternative_name(host: &str) -> Option<SanType> {
+    match ServerName::try_from(host).ok()? {
+        ServerName::IpAddress(ip) => Some(SanType::IpAddress(ip.into())),
+        _ => host.trim_end_matches('.').try_into().ok().map(SanType::DnsName),
+    }
+}

@@ -1,0 +1,80 @@
+//! Reads the names of keys and nodes from certificates and from the first message of a handshake.
+//!
+//! The subject of a CA is `CN=netbelt key NAME`, and the subject of a leaf is `CN=ID`.
+
+use rustls::pki_types::CertificateDer;
+use rustls::server::ClientHello;
+use webpki::EndEntityCert;
+
+use netbelt_machines::node_id::NodeId;
+
+pub(super) const KEY_PREFIX: &str = "netbelt key ";
+/// A node offers this prefix with its id as an application protocol (ALPN), so that a server can name the node even if the handshake fails.
+pub(super) const NODE_PREFIX: &str = "netbelt-node/";
+/// Maximum number of keys of the other side that a message lists.
+const MAX_LISTED_KEYS: usize = 4;
+
+/// What a client states about itself in its first message. These statements are not authenticated, so they are used only in messages.
+#[derive(Debug)]
+pub(crate) struct Greeting {
+    pub(crate) node: Option<NodeId>,
+    /// The names of the keys that the client trusts.
+    pub(crate) keys: Vec<String>,
+}
+
+impl Greeting {
+    pub(crate) fn of(hello: &ClientHello<'_>) -> Self {
+        let node = |protocol| std::str::from_utf8(protocol).ok()?.strip_prefix(NODE_PREFIX)?.parse().ok();
+        let keys = hello.certificate_authorities().unwrap_or_default().iter();
+        Self {
+            node: hello.alpn().into_iter().flatten().find_map(node),
+            keys: keys.filter_map(|subject| key_name(subject.as_ref())).take(MAX_LISTED_KEYS).collect(),
+        }
+    }
+}
+
+/// Returns the id of the node to which a leaf certificate belongs.
+pub(crate) fn node_name(leaf: &CertificateDer<'_>) -> Option<NodeId> {
+    common_name(EndEntityCert::try_from(leaf).ok()?.subject())?.parse().ok()
+}
+
+/// Returns the name of the key that a leaf certificate names as its issuer.
+pub(super) fn issuer_name(leaf: &CertificateDer<'_>) -> Option<String> {
+    key_name(EndEntityCert::try_from(leaf).ok()?.issuer())
+}
+
+/// Returns the name of the key whose CA has this subject.
+pub(super) fn key_name(subject: &[u8]) -> Option<String> {
+    let name = common_name(subject)?.strip_prefix(KEY_PREFIX)?;
+    (name.len() == 8 && name.bytes().all(|byte| byte.is_ascii_hexdigit())).then(|| name.to_owned())
+}
+
+/// Formats the names of keys for a message: `the key a`, or `the keys a, b`.
+pub(crate) fn key_list(names: &[String]) -> String {
+    format!("the key{} {}", if names.len() == 1 { "" } else { "s" }, names.join(", "))
+}
+
+/// Returns the text of a subject in DER that ends with a short common name, as all subjects of netbelt do.
+fn common_name(subject: &[u8]) -> Option<&str> {
+    /// The object identifier 2.5.4.3, and the tag of a UTF-8 string.
+    const COMMON_NAME: [u8; 6] = [6, 3, 0x55, 4, 3, 0x0c];
+    let start = subject.windows(COMMON_NAME.len()).position(|bytes| bytes == COMMON_NAME)? + COMMON_NAME.len();
+    let (length, text) = subject[start..].split_first()?;
+    std::str::from_utf8(text).ok().filter(|text| text.len() == usize::from(*length))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn name_is_returned_only_if_its_length_matches(length in 0u8..20, text in "[a-z]{0,19}", noise in any::<Vec<u8>>()) {
+            let subject = [&[6, 3, 0x55, 4, 3, 0x0c, length], text.as_bytes()].concat();
+            prop_assert_eq!(common_name(&subject), (usize::from(length) == text.len()).then_some(&*text));
+            prop_assert_eq!(key_name(&noise), None);
+        }
+    }
+}

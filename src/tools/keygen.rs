@@ -1,0 +1,87 @@
+//! The subcommand `keygen`, which creates a key file, or derives a file for clients from one.
+
+use std::fs::OpenOptions;
+use std::io::{self, ErrorKind, Write};
+use std::os::fd::AsFd;
+use std::os::unix::fs::OpenOptionsExt;
+use std::path::{Path, PathBuf};
+
+use clap::{Args as _, Command};
+use rustix::fs::{FileType, Mode, fchmod, fstat};
+
+use super::key_options::read_keys;
+use crate::cli::{Failure, Output};
+use crate::net::tls::Key;
+
+pub(super) const KEYGEN: &str = "keygen";
+
+/// Options of the `keygen` subcommand.
+#[derive(Clone, Debug, clap::Args)]
+pub struct Options {
+    /// Print a key file for clients, derived from FILE; a node cannot join with it
+    #[arg(long, value_name = "FILE", conflicts_with = "curl")]
+    client: Option<PathBuf>,
+    /// Print settings for curl -K, which refer to the key file FILE
+    #[arg(long, value_name = "FILE")]
+    curl: Option<PathBuf>,
+    /// Write the new key to this file; an existing key file is kept
+    #[arg(long, value_name = "FILE", conflicts_with_all = ["client", "curl"])]
+    out: Option<PathBuf>,
+}
+
+pub(super) fn command(tool: &str) -> Command {
+    Options::augment_args(Command::new(KEYGEN)).long_about(None).about(ABOUT).after_help(examples(tool))
+}
+
+pub(super) const ABOUT: &str = "Print a new key file, which encrypts a cluster and admits only holders of the key";
+
+pub(super) fn examples(tool: &str) -> String {
+    format!(
+        "Examples:\n  {tool} keygen > belt.key\n  {tool} keygen --client belt.key > client.key\n  \
+         {tool} keygen --curl belt.key > belt.curl\n\nAll cluster tools accept the same file with --key-file. See docs/keys.md."
+    )
+}
+
+pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
+    let text = match (&options.client, &options.curl) {
+        (Some(path), _) => read_keys(path)?.iter().map(Key::client_file).collect(),
+        (None, Some(path)) => curl_settings(path)?,
+        (None, None) => Key::generate().map_err(|error| Failure::local(error.to_string()))?.node_file(),
+    };
+    if let Some(path) = options.out.as_deref().filter(|path| *path != "-") {
+        return create(path, &text);
+    }
+    // The shell has created the file with the default mode, with which other users can usually read it.
+    let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
+    if is_file && let Err(error) = fchmod(io::stdout().as_fd(), Mode::RUSR | Mode::WUSR) {
+        tracing::warn!("cannot set the mode of the output to 600: {error}");
+    }
+    output.bytes(text.as_bytes())
+}
+
+/// curl reads the certificates in the key file, and ignores its other sections.
+fn curl_settings(path: &Path) -> Result<String, Failure> {
+    let keys = read_keys(path)?;
+    let path = std::path::absolute(path).map_err(|error| Failure::local(format!("{}: {error}", path.display())))?;
+    let quoted = path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
+    let token = keys[0].token();
+    Ok(format!(
+        "cacert = \"{quoted}\"\nheader = \"Authorization: Bearer {token}\"\nproto = \"=https\"\nproto-default = https\n"
+    ))
+}
+
+fn create(path: &Path, text: &str) -> Result<(), Failure> {
+    let failed = |error| Failure::local(format!("cannot write the key file {}: {error}", path.display()));
+    let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {
+            let keys = read_keys(path)?;
+            tracing::info!("{} already has the key {}, which is kept", path.display(), keys[0].name());
+            return Ok(());
+        }
+        opened => opened.map_err(failed)?,
+    };
+    file.write_all(text.as_bytes()).and_then(|()| file.sync_all()).map_err(|error| {
+        let _ = std::fs::remove_file(path); // an incomplete file would block the next attempt
+        failed(error)
+    })
+}

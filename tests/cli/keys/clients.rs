@@ -1,0 +1,91 @@
+//! Tests of the clients of a node with a key: the tools of netbelt, curl and Chromium.
+
+use std::process::Command;
+
+use super::{Keys, has, succeeded};
+use crate::common::browser::Browser;
+use crate::common::{Process, belt_view, eventually, raft_ctl, raft_node, run};
+
+#[test]
+fn tools_work_with_a_file_for_clients() {
+    let keys = Keys::new();
+    let mut node = keys.node(&["a"]);
+    let ctl = |arguments: &[&str]| keys.ctl(&[node.addr], &["client"], arguments).expect(0).stdout;
+    assert_eq!(ctl(&["get", "colour"]), "green\n");
+    assert!(ctl(&["status"]).contains("leader"));
+    assert!(
+        ctl(&["bench", "--clients", "2", "--value", "100000", "--duration", "200ms", "--json"])
+            .contains(r#""errors":0"#)
+    );
+    ctl(&["snapshot", "--out", keys.path("backup").to_str().unwrap()]);
+    let url = format!("https://{}", node.addr);
+    for (mut tool, first) in [(raft_node(), "health"), (belt_view(), "--once")] {
+        tool.args([first, &url]).env("NETBELT_KEY_FILE", keys.path("client"));
+        run(tool).expect(0);
+    }
+    let mut watch = keys.on(raft_ctl(), &["client"]);
+    watch.args(["--nodes", &url, "watch", "shape"]);
+    let watcher = Process::start(watch);
+    eventually("a change", || {
+        ctl(&["set", "shape", "round"]);
+        if watcher.out.text().contains("round") { Ok(()) } else { Err(watcher.err.text()) }
+    });
+    assert!(node.stop().success());
+}
+
+#[test]
+fn curl_needs_the_token_except_for_health_checks() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let keys = Keys::new();
+    let node = keys.node(&["a"]);
+    keys.keygen(&["--curl", "client"], "settings");
+    for host in ["127.0.0.1", "localhost"] {
+        let read = keys.curl(&["-K", "settings", &format!("{host}:{}/kv/colour", node.addr.port())]).expect(0);
+        assert!(read.stdout.contains("green") && read.stdout.ends_with("200"), "{read:?}");
+    }
+    let get = |path: &str, flags: &[&str]| {
+        keys.curl(&[flags, &["--cacert", "a", &format!("https://{}{path}", node.addr)]].concat()).stdout
+    };
+    for path in ["/health", "/livez", "/readyz"] {
+        assert!(get(path, &[]).ends_with("200"), "{path}");
+    }
+    for path in
+        ["/kv/colour", "/status", "/debug", "/metrics", "/events", "/snapshot", "/members", "/health/", "/other"]
+    {
+        assert!(get(path, &[]).ends_with("401"), "{path}");
+    }
+    assert!(get("/kv/colour", &["-u", &format!("ada:{}", keys.token("a"))]).ends_with("200"));
+    assert!(get("/kv/colour", &["-u", &format!("{}:", keys.token("a"))]).ends_with("401"));
+}
+
+#[test]
+fn closed_event_stream_is_noticed_with_tls() {
+    if !has(&["curl"]) {
+        return;
+    }
+    let keys = Keys::new();
+    let node = keys.node(&["a"]);
+    keys.keygen(&["--curl", "a"], "settings");
+    let open_files = || std::fs::read_dir(format!("/proc/{}/fd", node.process.pid())).unwrap().count();
+    let before = open_files();
+    let mut curl = Command::new("curl");
+    curl.args(["-q", "-s", "--noproxy", "*", "-m", "1", "-K"])
+        .arg(keys.path("settings"))
+        .arg(format!("{}/events", node.addr));
+    assert!(succeeded(run(curl)).is_err());
+    // The next keep-alive message would reveal the closed connection only after 15 s.
+    let count = || if open_files() <= before { Ok(()) } else { Err("the socket is open") };
+    crate::common::within(std::time::Duration::from_secs(10), "a closed socket", count);
+}
+
+#[test]
+fn browser_reads_with_the_token_as_password() {
+    let keys = Keys::new();
+    let browser = has(&["certutil", "openssl"]).then(|| Browser::start(Some(&keys.path("client"))));
+    let Some(mut browser) = browser.flatten() else { return };
+    let node = keys.node(&["a"]);
+    browser.open(&format!("https://ada:{}@{}/kv/colour", keys.token("a"), node.addr));
+    browser.wait_for("body", &[r#""value":"green""#]);
+}
