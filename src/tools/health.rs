@@ -26,7 +26,7 @@ pub struct Options {
 /// Builds the `health` subcommand of `tool`. `port` is the tool's default port, for the example in the help.
 pub(super) fn command(tool: &str, port: u16) -> Command {
     Options::augment_args(Command::new(HEALTH))
-        .about("Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached")
+        .about("Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached, 5 if the key is wrong")
         .after_help(format!("Example:\n  {tool} health 127.0.0.1:{port}"))
 }
 

@@ -1,14 +1,15 @@
 //! The options `--key-file` and `--insecure`, which the cluster tools and their clients share.
 
 use std::collections::BTreeSet;
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::Read;
 use std::net::SocketAddr;
+use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::cli::{Failure, args};
+use crate::cli::{Failure, args, origin};
 use crate::datagram::socket::own_addresses;
 use crate::net::tls::{Key, Keyring, Node};
 use crate::node_id::NodeId;
@@ -22,7 +23,7 @@ const SECRET_DIRS: [&str; 3] = ["/run/secrets", "/var/run/secrets", "/run/creden
 #[command(about = None, long_about = None)]
 pub(super) struct KeyFiles {
     /// Key of the cluster, from keygen; repeat the option while a key is being replaced
-    #[arg(long, env = "NETBELT_KEY_FILE", value_name = "FILE", value_delimiter = ',')]
+    #[arg(long, env = "NETBELT_KEY_FILE", value_name = "FILE", hide_env_values = true)]
     key_file: Vec<OsString>,
 }
 
@@ -58,12 +59,20 @@ impl KeyFiles {
         if keys.is_empty() { Ok(()) } else { keyring(keys, None).map(Keyring::install) }
     }
 
-    /// An empty variable counts as unset, because compose files often leave variables empty.
+    /// The variable separates files with commas. An empty variable counts as unset, because compose files often leave variables empty.
     fn paths(&self) -> impl Iterator<Item = &Path> {
-        self.key_file.iter().filter(|path| !path.is_empty()).map(Path::new)
+        let is_variable = origin::name("--key-file", "NETBELT_KEY_FILE") != "--key-file";
+        let paths = self
+            .key_file
+            .iter()
+            .flat_map(move |value| value.as_bytes().split(move |byte| is_variable && *byte == b','));
+        paths.filter(|path| !path.is_empty()).map(|path| Path::new(OsStr::from_bytes(path)))
     }
 
     fn read(&self) -> Result<Vec<Key>, Failure> {
+        if self.key_file.iter().any(|value| value.to_string_lossy().contains("-----BEGIN")) {
+            return Err(Failure::usage("--key-file and NETBELT_KEY_FILE take the path of a key file, not its content"));
+        }
         let files: Vec<_> = self.paths().map(read_keys).collect::<Result<_, _>>()?;
         Ok(files.into_iter().flatten().collect())
     }
@@ -82,12 +91,15 @@ impl Security {
         addr: SocketAddr,
         addrs: impl Iterator<Item = &'a str>,
     ) -> Result<(), Failure> {
-        let Some(path) = self.keys.paths().next() else { return Ok(()) };
         let keys = self.keys.read()?;
-        if !keys[0].can_sign() {
+        if keys.is_empty() {
+            return Ok(());
+        }
+        if let Some(key) = keys.iter().find(|key| !key.can_sign()) {
             return Err(Failure::usage(format!(
-                "{} is a key file for clients, so a node cannot join with it. Use the file from which keygen --client created it",
-                path.display()
+                "the key {} is from a key file for clients, so a node cannot join with it. Use the file from which keygen --client \
+                 created it",
+                key.name()
             )));
         }
         let allows_plain = self.insecure == Insecure::Yes;
@@ -111,12 +123,14 @@ pub(super) fn read_keys(path: &Path) -> Result<Vec<Key>, Failure> {
     let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
     file.take(MAX_FILE_BYTES).read_to_end(&mut text).map_err(unreadable)?;
     let keys = Key::parse_all(&text).map_err(|error| {
-        Failure::usage(format!("{shown} is not a key file: {error}. keygen creates one: see docs/keys.md"))
+        Failure::usage(format!(
+            "{shown} is not a key file: {error}. Copy the key of the cluster again, or for a new cluster run keygen"
+        ))
     })?;
     let is_secret = path.canonicalize().is_ok_and(|path| SECRET_DIRS.iter().any(|dir| path.starts_with(dir)));
     if mode & 0o066 != 0 && !is_secret {
         return Err(Failure::usage(format!(
-            "other users can access the key file {shown} (mode {mode:o}). Run chmod 600 {shown}"
+            "other users can access the key file {shown} (mode {mode:o}). Run chmod 600 on it"
         )));
     }
     Ok(keys)

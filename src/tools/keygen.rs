@@ -18,14 +18,14 @@ pub(super) const KEYGEN: &str = "keygen";
 /// Options of the `keygen` subcommand.
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
-    /// Print a key file for clients, derived from FILE; a node cannot join with it
-    #[arg(long, value_name = "FILE", conflicts_with = "curl")]
+    /// Print a key file for clients, derived from KEY_FILE; a node cannot join with it
+    #[arg(long, value_name = "KEY_FILE", conflicts_with = "curl")]
     client: Option<PathBuf>,
-    /// Print settings for curl -K, which refer to the key file FILE
-    #[arg(long, value_name = "FILE")]
+    /// Print settings for curl -K, which refer to KEY_FILE
+    #[arg(long, value_name = "KEY_FILE")]
     curl: Option<PathBuf>,
-    /// Write the new key to this file; an existing key file is kept
-    #[arg(long, value_name = "FILE", conflicts_with_all = ["client", "curl"])]
+    /// Write to this file instead of stdout; an existing file is never overwritten
+    #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
 
@@ -49,7 +49,7 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
         (None, None) => Key::generate().map_err(|error| Failure::local(error.to_string()))?.node_file(),
     };
     if let Some(path) = options.out.as_deref().filter(|path| *path != "-") {
-        return create(path, &text);
+        return create(path, &text, options.client.is_none() && options.curl.is_none());
     }
     // The shell has created the file with the default mode, with which other users can usually read it.
     let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());
@@ -62,6 +62,9 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
 /// curl reads the certificates in the key file, and ignores its other sections.
 fn curl_settings(path: &Path) -> Result<String, Failure> {
     let keys = read_keys(path)?;
+    if !path.is_file() {
+        return Err(Failure::usage(format!("{} is not a regular file, but curl must read it later", path.display())));
+    }
     let path = std::path::absolute(path).map_err(|error| Failure::local(format!("{}: {error}", path.display())))?;
     let quoted = path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     let token = keys[0].token();
@@ -70,11 +73,15 @@ fn curl_settings(path: &Path) -> Result<String, Failure> {
     ))
 }
 
-fn create(path: &Path, text: &str) -> Result<(), Failure> {
+/// If `is_new_key` is true, an existing key for nodes is no error, so that a script can run at each start.
+fn create(path: &Path, text: &str, is_new_key: bool) -> Result<(), Failure> {
     let failed = |error| Failure::local(format!("cannot write the key file {}: {error}", path.display()));
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-            let keys = read_keys(path)?;
+            let keys = read_keys(path).ok().filter(|keys| is_new_key && keys[0].can_sign());
+            let keys = keys.ok_or_else(|| {
+                Failure::usage(format!("{} already exists. Remove it, or choose another --out", path.display()))
+            })?;
             tracing::info!("{} already has the key {}, which is kept", path.display(), keys[0].name());
             return Ok(());
         }

@@ -6,6 +6,7 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
+use crate::cli::{Failure, Kind};
 use crate::http::client::{Client, ClientError};
 
 #[derive(Clone, Debug)]
@@ -20,6 +21,10 @@ pub(super) struct StatusError {
 impl StatusError {
     pub(super) const fn new(why: String) -> Self {
         Self { is_stuck: false, is_key_mismatch: false, why }
+    }
+
+    pub(super) fn failure(&self) -> Failure {
+        Failure::new(if self.is_key_mismatch { Kind::Peer } else { Kind::Unreachable }, &self.why)
     }
 }
 
@@ -54,7 +59,8 @@ pub(super) async fn fetch_again(
         Ok(Ok((_, response))) => {
             let body: Value = serde_json::from_slice(&response.body).unwrap_or_default();
             let reason = body["error"].as_str().map(|reason| format!(": {reason}")).unwrap_or_default();
-            Err(StatusError::new(format!("{addr} answered with status {}{reason}", response.status)))
+            let error = StatusError::new(format!("{addr} answered with status {}{reason}", response.status));
+            Err(StatusError { is_key_mismatch: response.status == StatusCode::UNAUTHORIZED, ..error })
         }
         Ok(Err(ClientError::TimedOut { .. })) | Err(_) => {
             let why = format!("{addr} did not answer within {}", humantime::format_duration(timeout));

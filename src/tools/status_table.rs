@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::node_status;
+use super::node_status::{self, StatusError};
 use crate::cli::signals::interruptible;
 use crate::cli::{Failure, Kind, Output, escape};
 use crate::defaults::STATUS_TIMEOUT;
@@ -56,24 +56,30 @@ impl StatusTable {
             }
         }
         if answers.iter().all(|(_, answer)| answer.is_err()) {
-            let why = "no node answers: check the addresses, and whether the nodes run";
+            let is_refused =
+                answers.iter().any(|(_, answer)| answer.as_ref().is_err_and(|error| error.is_key_mismatch));
+            let (kind, why) = if is_refused {
+                (Kind::Peer, "no node accepts this client: check --key-file")
+            } else {
+                (Kind::Unreachable, "no node answers: check the addresses, and whether the nodes run")
+            };
             if output.is_json() {
                 tracing::error!("{why}"); // stdout must contain only one line per node
-                return Err(Failure::new(Kind::Unreachable, ""));
+                return Err(Failure::new(kind, ""));
             }
-            return Err(Failure::new(Kind::Unreachable, why));
+            return Err(Failure::new(kind, why));
         }
         Ok(())
     }
 
-    pub(super) async fn fetch(&self, addr: &str, timeout: Duration) -> Result<Value, String> {
+    pub(super) async fn fetch(&self, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
         status_of(self.tool, self.own_field, addr, timeout).await
     }
 
-    fn json(&self, addr: &str, answer: &Result<Value, String>) -> Value {
+    fn json(&self, addr: &str, answer: &Result<Value, StatusError>) -> Value {
         let mut json = match answer {
             Ok(status) => status.clone(),
-            Err(why) => {
+            Err(StatusError { why, .. }) => {
                 let mut json: Value = self.fields.iter().map(|field| ((*field).to_owned(), Value::Null)).collect();
                 json["role"] = json!(UNREACHABLE);
                 json["health"] = json!(why);
@@ -84,7 +90,7 @@ impl StatusTable {
         json
     }
 
-    fn row(&self, addr: &str, answer: &Result<Value, String>) -> String {
+    fn row(&self, addr: &str, answer: &Result<Value, StatusError>) -> String {
         let (width, addr) = (self.id_width, escape::escaped(addr));
         let Ok(status) = answer else {
             let cells = format!("{:<1$}", "-", self.headings.len());
@@ -120,17 +126,17 @@ fn is_short(health: &str) -> bool {
 }
 
 /// Returns a line to print below the table if the node is unreachable or its health message is too long for the table.
-fn details(addr: &str, answer: &Result<Value, String>) -> Option<String> {
+fn details(addr: &str, answer: &Result<Value, StatusError>) -> Option<String> {
     let (node, why) = match answer {
         Ok(status) => (format!("{} at {addr}", text(&status["nodeId"])), status["health"].as_str()?),
-        Err(why) => (escape::escaped(addr).into_owned(), why.as_str()),
+        Err(StatusError { why, .. }) => (escape::escaped(addr).into_owned(), why.as_str()),
     };
     let is_shown = answer.is_err() || !is_short(why);
     is_shown.then(|| format!("{node}: {}", escape::escaped(why)))
 }
 
-async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, String> {
-    let status = node_status::fetch(addr, tool, timeout).await.map_err(|error| error.why)?;
+async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
+    let status = node_status::fetch(addr, tool, timeout).await?;
     let is_one = status["role"].is_string() && status.get(own_field).is_some();
-    if is_one { Ok(status) } else { Err(format!("{addr} is not a node of {tool}")) }
+    if is_one { Ok(status) } else { Err(StatusError::new(format!("{addr} is not a node of {tool}"))) }
 }

@@ -22,7 +22,7 @@ use crate::tools::key_options::KeyFiles;
         belt-view --once 127.0.0.1:4001\n  \
         belt-view --json --duration 30s 127.0.0.1:7001 | netsim draw - > cluster.svg\n\n\
         Exit codes: 0 done, 2 wrong command line, 3 with --once: the cluster does not work,\n\
-        6 problem with the port or the output"
+        5 with --once: the key is wrong, 6 problem with the port or the output"
 )]
 pub struct Args {
     /// Addresses of one or more nodes; belt-view finds the other members

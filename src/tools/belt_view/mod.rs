@@ -58,7 +58,8 @@ impl Tool for Args {
 async fn once(mut watcher: Watcher, colours: bool, output: &Output) -> Result<(), Failure> {
     let frame = watcher.next_frame().await;
     print_state(&frame, "state", colours, output)?;
-    if frame.health == Health::Down { Err(Failure::new(Kind::NoLeader, "")) } else { Ok(()) }
+    let kind = if watcher.is_key_refused { Kind::Peer } else { Kind::NoLeader };
+    if frame.health == Health::Down { Err(Failure::new(kind, "")) } else { Ok(()) }
 }
 
 async fn full_screen(mut watcher: Watcher, colours: bool, duration: Option<Duration>) -> Result<(), Failure> {

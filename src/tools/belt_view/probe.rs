@@ -11,7 +11,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::report::Report;
 use crate::http::client::Client;
-use crate::tools::node_status;
+use crate::tools::node_status::{self, StatusError};
 use crate::wire::sse;
 
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
@@ -26,7 +26,7 @@ const SERVER: &str = "node of netbelt";
 
 pub(super) enum Update {
     /// The result of a poll. The error describes why the poll failed.
-    Status(Result<Box<Report>, String>),
+    Status(Result<Box<Report>, StatusError>),
     Event(Value),
 }
 
@@ -67,8 +67,8 @@ async fn poll(addr: String, updates: Updates, start: Instant) {
     while !updates.is_closed() {
         polls.tick().await;
         let status = node_status::fetch_again(&mut connection, &addr, SERVER, POLL_TIMEOUT).await;
-        let is_foreign = || format!("{addr} is not a node of raft-node, replica-node or bully-elect");
-        let report = status.map_err(|error| error.why).and_then(|status| Report::of(&status).ok_or_else(is_foreign));
+        let is_foreign = || StatusError::new(format!("{addr} is not a node of raft-node, replica-node or bully-elect"));
+        let report = status.and_then(|status| Report::of(&status).ok_or_else(is_foreign));
         let _ = updates.send((addr.clone(), Update::Status(report.map(Box::new)))).await; // the loop ends if this fails
     }
 }

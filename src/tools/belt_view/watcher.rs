@@ -21,6 +21,8 @@ pub(super) struct Watcher {
     updates: mpsc::Receiver<(String, Update)>,
     frames: Interval,
     start: Instant,
+    /// True if a node has refused this client because of its key.
+    pub(super) is_key_refused: bool,
 }
 
 impl Watcher {
@@ -32,7 +34,7 @@ impl Watcher {
         probes.set(cluster.addrs());
         let mut frames = tokio::time::interval_at(start + FRAME_DELAY, POLL_INTERVAL);
         frames.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Self { cluster, probes, updates, frames, start }
+        Self { cluster, probes, updates, frames, start, is_key_refused: false }
     }
 
     /// Waits for the next frame. The first frame waits until each node has answered or timed out. Cancelling the future loses nothing.
@@ -49,7 +51,8 @@ impl Watcher {
                 }
                 Some((addr, update)) = self.updates.recv() => match update {
                     Update::Status(status) => {
-                        self.cluster.on_status(&addr, status, self.now());
+                        self.is_key_refused |= status.as_ref().is_err_and(|error| error.is_key_mismatch);
+                        self.cluster.on_status(&addr, status.map_err(|error| error.why), self.now());
                         self.probes.set(self.cluster.addrs());
                     }
                     Update::Event(event) => self.cluster.on_event(&addr, &event, self.now()),

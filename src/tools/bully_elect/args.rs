@@ -27,7 +27,7 @@ pub(super) const NAME: &str = "bully-elect";
         --peer 1=127.0.0.1:7101 --peer 2=127.0.0.1:7102\n  \
         bully-elect --id 1 --peer 2=127.0.0.1:7102 --peer 3=127.0.0.1:7103 \\\n    \
         --quorum --restart -- my-service --port 80\n  \
-        NODE_ID=1 PORT=7101 INSECURE=1 \\\n    \
+        NODE_ID=1 PORT=7101 NETBELT_KEY_FILE=belt.key \\\n    \
         PEER_IDS=1=node1:7101,2=node2:7101,3=node3:7101 bully-elect\n  \
         bully-elect status 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103\n  \
         bully-elect wait 127.0.0.1:7101 --leader 3\n  \

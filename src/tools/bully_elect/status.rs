@@ -118,8 +118,9 @@ pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), F
                         last = format!("it has no leader: {}", status["health"].as_str().unwrap_or("unknown reason"));
                     }
                 },
+                Err(error) if error.is_key_mismatch => return Err(error.failure()),
                 // Near the deadline, a request gets a very short timeout and may fail only because of that. Do not report such an error.
-                Err(why) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = why,
+                Err(error) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = error.why,
                 Err(_) => {}
             }
             if Instant::now() + WAIT_PAUSE >= deadline {

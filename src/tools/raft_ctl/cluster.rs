@@ -85,6 +85,7 @@ impl Cluster {
                 // This node rejected the idempotency key, but an earlier attempt may have applied the write. Report the outcome as unknown.
                 Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
                 Ok(answer) => return Ok(answer),
+                Err(error) if error.is_key_mismatch() && !matches!(last, Some(Ok(_))) => last = Some(Err(error)),
                 Err(error @ ClientError::Connect { .. }) => {
                     tracing::debug!("{error}");
                     last = last.or(Some(Err(error)));

@@ -59,7 +59,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
 
 fn fail_if_key_mismatch(nodes: &Nodes) -> Result<(), Failure> {
     let mismatch = nodes.values().filter_map(|status| status.as_ref().err()).find(|error| error.is_key_mismatch);
-    mismatch.map_or(Ok(()), |error| Err(Failure::new(Kind::Peer, &error.why)))
+    mismatch.map_or(Ok(()), |error| Err(error.failure()))
 }
 
 /// Escape sequence that moves the cursor to the top left corner and clears the screen.

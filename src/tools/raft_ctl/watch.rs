@@ -78,7 +78,7 @@ impl Watch<'_> {
         let (end, mut has_connected) = (Instant::now() + self.cluster.timeout, false);
         let mut pause = *RECONNECT.start();
         loop {
-            let mut last = None;
+            let (mut last, mut refusals) = (None, 0);
             for node in &self.cluster.nodes {
                 let error = match self.open(node).await {
                     Ok(stream) => {
@@ -89,6 +89,11 @@ impl Watch<'_> {
                         }
                     }
                     Err(error) if matches!(error.kind, Kind::Unreachable | Kind::NoLeader | Kind::Deadline) => error,
+                    // Another node may accept this client, for example while the key is being replaced.
+                    Err(error) if error.kind == Kind::Peer && refusals + 1 < self.cluster.nodes.len() => {
+                        refusals += 1;
+                        error
+                    }
                     Err(error) => return Err(error),
                 };
                 tracing::debug!("{node}: {error}");

@@ -40,7 +40,8 @@ const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
         raft-node keygen > belt.key\n  \
         raft-node --id n1 --listen 10.0.0.1:7001 --peer n2=10.0.0.2:7001 --key-file belt.key\n\n\
         In a container:\n  \
-        NODE_ID=node1 PORT=3000 PEER_IDS=node2:3000,node3:3000 INSECURE=1 raft-node\n\n\
+        NODE_ID=node1 PORT=3000 PEER_IDS=node2:3000,node3:3000 \\\n    \
+        NETBELT_KEY_FILE=/run/secrets/belt.key raft-node\n\n\
         Exit codes: 0 stopped by a signal, 2 wrong command line, 6 problem with the port, the\n\
         data directory or the disk"
 )]

@@ -5,14 +5,11 @@ use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
-use hyper::Method;
-use hyper::body::Bytes;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::args::Args;
 use super::{dump, recovery};
 use crate::cli::{Failure, Kind, Output, Tool};
-use crate::http::client::Client;
 use crate::kv::State;
 use crate::net::disk::{self, Batch, Log, Options};
 use crate::net::identity::data_dir::{DataDirError, Remains};
@@ -22,6 +19,7 @@ use crate::raft::{Checkpoint, Configuration, HardState, Member, Position, Record
 use crate::raft_kv::PROTOCOL;
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, disk_failure};
+use crate::tools::node_status;
 use crate::wire::Wire;
 
 /// Timeout of the status request to each of the other members.
@@ -133,10 +131,19 @@ async fn check_other_members(
 ) -> Result<(), Failure> {
     let requests = others.iter().filter(|(_, addr)| !addr.is_empty()).map(|(name, addr)| {
         let (name, addr) = (*name, addr.clone());
-        (name, addr.clone(), tokio::spawn(async move { status(&addr).await }))
+        (name, addr.clone(), tokio::spawn(async move { node_status::fetch(&addr, Args::NAME, STATUS_TIMEOUT).await }))
     });
     for (name, addr, answer) in requests.collect::<Vec<_>>() {
-        let Some(status) = answer.await.ok().flatten() else { continue };
+        let status = match answer.await {
+            Ok(Ok(status)) => status,
+            Ok(Err(error)) if error.is_key_mismatch => {
+                return Err(Failure::new(
+                    Kind::Peer,
+                    format!("{name} runs, but its data cannot be compared: {}", error.why),
+                ));
+            }
+            Ok(Err(_)) | Err(_) => continue,
+        };
         if status["clusterId"] != json!(cluster) {
             continue; // the node at this address is not in the old cluster
         }
@@ -161,15 +168,6 @@ async fn check_other_members(
         tracing::warn!("{name} at {addr} answers. Its data is not newer than that of {id}");
     }
     Ok(())
-}
-
-async fn status(addr: &str) -> Option<Value> {
-    let request = async {
-        let mut client = Client::connect(addr, Args::NAME).await.ok()?;
-        client.ask(Method::GET, "/status", Bytes::new(), &[], STATUS_TIMEOUT).await.ok()
-    };
-    let answer = tokio::time::timeout(STATUS_TIMEOUT, request).await.ok().flatten()?;
-    serde_json::from_slice(&answer.body).ok()
 }
 
 /// Writes a new log that contains only a snapshot of the state after entry `last`.

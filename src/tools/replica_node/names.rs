@@ -101,7 +101,7 @@ impl NameDiscovery {
                     }
                     tracing::debug!("{why}");
                 }
-                NameLookup::Other { status: StatusCode::UPGRADE_REQUIRED, why } if is_first => {
+                NameLookup::Other { status: StatusCode::UPGRADE_REQUIRED | StatusCode::FORBIDDEN, why } if is_first => {
                     return Err(refuse(format!("{addr} rejects this node: {why}")));
                 }
                 NameLookup::Other { why, .. } => tracing::debug!("{addr} does not report its name: {why}"),

@@ -67,7 +67,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
 
 /// Returns the address of the leader that `node` reports.
 pub(super) async fn leader_of(node: &str) -> Result<String, Failure> {
-    let status = TABLE.fetch(node, STATUS_TIMEOUT).await.map_err(|why| Failure::new(Kind::Unreachable, why))?;
+    let status = TABLE.fetch(node, STATUS_TIMEOUT).await.map_err(|error| error.failure())?;
     match &status["leaderAddr"] {
         Value::String(addr) => Ok(addr.clone()),
         _ => {

@@ -2,7 +2,7 @@
 
 use std::process::Command;
 
-use super::{Keys, has, succeeded};
+use super::{Keys, has};
 use crate::common::browser::Browser;
 use crate::common::{Process, belt_view, eventually, raft_ctl, raft_node, run};
 
@@ -24,7 +24,9 @@ fn tools_work_with_a_file_for_clients() {
         run(tool).expect(0);
     }
     let mut watch = keys.on(raft_ctl(), &["client"]);
-    watch.args(["--nodes", &url, "watch", "shape"]);
+    let other_keys = Keys::new();
+    let foreign = other_keys.node(&["a"]);
+    watch.args(["--nodes", &format!("{},{url}", foreign.addr), "watch", "shape"]);
     let watcher = Process::start(watch);
     eventually("a change", || {
         ctl(&["set", "shape", "round"]);
@@ -71,10 +73,11 @@ fn closed_event_stream_is_noticed_with_tls() {
     let open_files = || std::fs::read_dir(format!("/proc/{}/fd", node.process.pid())).unwrap().count();
     let before = open_files();
     let mut curl = Command::new("curl");
-    curl.args(["-q", "-s", "--noproxy", "*", "-m", "1", "-K"])
+    curl.args(["-q", "-s", "--noproxy", "*", "-m", "3", "-K"])
         .arg(keys.path("settings"))
         .arg(format!("{}/events", node.addr));
-    assert!(succeeded(run(curl)).is_err());
+    curl.args(["-w", "%{http_code}"]);
+    assert!(run(curl).expect(28).stdout.ends_with("200"));
     // The next keep-alive message would reveal the closed connection only after 15 s.
     let count = || if open_files() <= before { Ok(()) } else { Err("the socket is open") };
     crate::common::within(std::time::Duration::from_secs(10), "a closed socket", count);

@@ -44,6 +44,18 @@ fn replica_node_and_bully_elect_take_the_same_key() {
             run_with(keys.on(command, &["client"]), input).expect(0).stdout
         };
         assert!(client("status", "").contains("ok"));
+        for subcommand in ["status", if prefix.is_empty() { "wait" } else { "dump" }] {
+            let mut command = tool();
+            command.args([subcommand, &addrs[1].to_string()]).arg("--key-file").arg(keys.path("b"));
+            run(command).expect(5);
+        }
+        // A node with another key does not start, because it would elect itself.
+        let mut stranger = keys.on(tool(), &["b"]);
+        let peer = format!("{}{}", if prefix.is_empty() { "1=" } else { "" }, addrs[0]);
+        stranger.args(["--id", "3", "--listen", "127.0.0.1:0", "--peer", &peer]).current_dir(&keys.0);
+        let mut stranger = Process::start(stranger);
+        assert_eq!(stranger.wait_for_exit().code(), Some(5));
+        stranger.err.line_with("Use the same key file on both sides");
         if prefix.is_empty() {
             client("wait", "");
         } else {
@@ -207,7 +219,7 @@ fn key_is_replaced_under_load_without_a_failed_write() {
     let keys = Keys::new();
     let rounds = [
         Round { node_files: &["a"], flags: &[], client_files: &["client"] },
-        Round { node_files: &["b", "a"], flags: &[], client_files: &["client"] },
+        Round { node_files: &["a", "b"], flags: &[], client_files: &["client"] },
         Round { node_files: &["b"], flags: &[], client_files: &["b"] },
     ];
     let (cluster, _nodes) = roll(&keys, &rounds, None);

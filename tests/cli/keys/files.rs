@@ -30,7 +30,7 @@ fn node_does_not_start_with_an_unusable_key_file() {
     let keys = Keys::new();
     fs::write(keys.path("b"), &keys.text("a")[..400]).unwrap();
     let start = |file| run(keys.on(node_in(keys.0.path(), "n1"), &[file]));
-    start("client").expect(2).expect_stderr(&["is a key file for clients, so a node cannot join with it"]);
+    start("client").expect(2).expect_stderr(&["is from a key file for clients, so a node cannot join with it"]);
     start("b").expect(2).expect_stderr(&["is not a key file", "keygen"]);
     start("none").expect(6).expect_stderr(&["cannot read the key file", "none"]);
     assert!(!keys.path("n1").exists());
@@ -55,4 +55,22 @@ fn setting_of_the_image_does_not_weaken_a_key() {
     let mut command = node_in(keys.0.path(), "n1");
     command.env("INSECURE", "unless-key").env("NETBELT_KEY_FILE", keys.path("a"));
     http::get(TestNode::start(command).addr, "/status").unwrap().expect(400);
+}
+
+#[test]
+fn only_the_variable_separates_files_with_commas() {
+    let keys = Keys::new();
+    fs::rename(keys.path("b"), keys.path("b,c")).unwrap();
+    let node = keys.node(&["b,c", "a"]);
+    let with_variable = |value: &str| {
+        let mut command = raft_ctl();
+        command
+            .args(["--nodes", &node.addr.to_string(), "get", "colour"])
+            .env("NETBELT_KEY_FILE", value)
+            .current_dir(&keys.0);
+        run(command)
+    };
+    with_variable("client,a").expect(0);
+    let content = with_variable(&keys.text("a")).expect(2).expect_stderr(&["not its content"]);
+    assert!(!content.stderr.contains(&keys.token("a")));
 }

@@ -6,7 +6,7 @@ use super::{Keys, has};
 use crate::common::cluster::Cluster;
 use crate::common::{TestNode, run};
 
-const SAME: &str = "Give both the same --key-file";
+const SAME: &str = "Use the same key file on both sides";
 
 fn start_two(keys: &Keys, files: [&[&str]; 2]) -> (Cluster, [TestNode; 2]) {
     let cluster = Cluster::of_three_not_started();
@@ -49,7 +49,8 @@ fn client_without_the_key_is_refused() {
     let keys = Keys::new();
     let (a, b) = (keys.name("a"), keys.name("b"));
     let node = keys.node(&["a"]);
-    for command in [&["get", "colour"][..], &["status"], &["leader"]] {
+    for command in ["list", "status", "leader"] {
+        let command = &[command, "--timeout", "30s"];
         let wrong = format!("n1 has the key {a}, but this client has the key {b}. {SAME}");
         keys.ctl(&[node.addr], &["b"], command).expect(5).expect_stderr(&[&wrong]);
         keys.ctl(&[node.addr], &[], command).expect(5).expect_stderr(&["this port speaks https", "Pass --key-file"]);
@@ -157,4 +158,16 @@ fn wrong_token_is_refused() {
     assert!(keys.curl(&["--cacert", "a", "-H", &token, &url]).stdout.contains(&why));
     node.process.err.line_with(&why);
     assert!(!node.process.err.text().contains(&keys.token("b")));
+}
+
+#[test]
+fn forced_cluster_does_not_take_a_refusal_for_an_outage() {
+    let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
+    let mut nodes = [0, 1, 2].map(|number| TestNode::start(keys.on(cluster.command(number), &["a"])));
+    keys.wait_for_write(&[cluster.addr(0)], &["a"]);
+    keys.ctl(&[cluster.addr(0)], &["a"], &["get", "colour"]).expect(0);
+    assert!(nodes[0].stop().success());
+    let mut force = cluster.command(0);
+    force.arg("--force-new-cluster");
+    run(force).expect(5).expect_stderr(&["runs, but its data cannot be compared", "Pass --key-file"]);
 }

@@ -43,7 +43,7 @@ async fn handshake(stream: HangupAware, ip: IpAddr) -> Option<TlsStream<HangupAw
         refusal_log::log(
             greeting.node,
             ip,
-            &format!("it {has}, but this node has no key. Give both the same --key-file"),
+            &format!("it {has}, but this node has no key. Use the same key file on both sides"),
         );
         // Answer as a release without TLS does. The client detects from this answer that the node has no key.
         let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
@@ -61,7 +61,7 @@ fn log_failure(ip: IpAddr, greeting: Option<&Greeting>, error: &io::Error) {
             "its certificate comes from a foreign CA, not from {own}. Peers need this --key-file, and clients need no certificate"
         )
     } else if !theirs.is_empty() && !theirs.iter().any(|key| names.contains(key)) {
-        format!("it has {}, but this node has {own}. Give both the same --key-file", key_list(theirs))
+        format!("it has {}, but this node has {own}. Use the same key file on both sides", key_list(theirs))
     } else if error.kind() == ErrorKind::InvalidData && !names.is_empty() {
         format!("the handshake failed ({error}). A client must use TLS 1.3 and trust {own}: see keygen --curl")
     } else {

@@ -86,12 +86,14 @@ fn explain(error: io::Error, keyring: &Keyring) -> io::Error {
     let this = if Keyring::of_node().is_some() { "this node" } else { "this client" };
     let why = match ForeignCertificate::in_error(&error) {
         Some(ForeignCertificate { node: Some(node), key: Some(key) }) if !keyring.names().contains(key) => {
-            format!("{node} has the key {key}, but {this} has {own}. Give both the same --key-file")
+            format!("{node} has the key {key}, but {this} has {own}. Use the same key file on both sides")
         }
         Some(_) => format!(
             "its certificate comes from a foreign CA, not from {own}. Check that the address belongs to your cluster"
         ),
-        None if is_not_tls(&error) => format!("it has no key, but {this} has {own}. Give both the same --key-file"),
+        None if is_not_tls(&error) => {
+            format!("it has no key, but {this} has {own}. Use the same key file on both sides")
+        }
         None => return error,
     };
     io::Error::other(KeyMismatch(why))

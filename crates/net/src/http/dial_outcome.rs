@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use hyper::StatusCode;
 
-use super::upgrade::DialError;
+use super::upgrade::{DialError, KEY_REFUSAL};
 use netbelt_machines::node_id::NodeId;
 
 /// Error code: another node has the same name as the dialling node. The dialling node checks the JSON field `code`, not the message.
@@ -33,7 +33,7 @@ impl DialOutcome {
         match code {
             Some(DUPLICATE) => Self::Duplicate(why.to_owned()),
             // These errors come from a wrong command line, so waiting cannot fix them. They are permanent even for a new node.
-            Some(OTHER_SETTINGS | UNKNOWN_NODE) => Self::Misconfigured(why.to_owned()),
+            Some(OTHER_SETTINGS | UNKNOWN_NODE | KEY_REFUSAL) => Self::Misconfigured(why.to_owned()),
             // The statuses in `is_final` normally mean a permanent rejection. If this node's data directory is new, the rejection counts as
             // temporary, because the peers may not know this node yet.
             Some(_) | None if is_final && !is_new => Self::Misconfigured(why.to_owned()),
@@ -96,7 +96,7 @@ mod tests {
         let misconfigured = || DialOutcome::Misconfigured("reason".to_owned());
         for is_new in [false, true] {
             assert!(classify(StatusCode::CONFLICT, Some(DUPLICATE), is_new).duplicate().is_some());
-            for code in [OTHER_SETTINGS, UNKNOWN_NODE] {
+            for code in [OTHER_SETTINGS, UNKNOWN_NODE, KEY_REFUSAL] {
                 assert_eq!(classify(StatusCode::CONFLICT, Some(code), is_new), misconfigured());
             }
             assert_eq!(classify(StatusCode::SERVICE_UNAVAILABLE, None, is_new), DialOutcome::NoConflict);

@@ -4,7 +4,7 @@ use std::net::IpAddr;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyper::header::{ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, HOST, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION, HOST, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode};
 
@@ -16,7 +16,7 @@ use netbelt_machines::node_id::NodeId;
 /// Paths that need no token, because orchestrators and load balancers request them.
 const OPEN_PATHS: [&str; 3] = ["/health", "/livez", "/readyz"];
 
-/// What is known about the other side of a connection.
+/// The other side of a connection.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Caller {
     pub(super) ip: IpAddr,
@@ -44,10 +44,10 @@ pub(super) fn refusal<B>(request: &Request<B>, caller: &Caller) -> Option<Reply>
 
 fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Reply {
     let own = key_list(&keyring.names());
-    let why = format!("it has no key, but this node has {own}. Give both the same --key-file");
+    let why = format!("it has no key, but this node has {own}. Use the same key file on both sides");
     refusal_log::log(upgrade::dialler(request), caller.ip, &why);
     let why = format!("this port speaks https and needs {own}. Pass --key-file, or for curl use keygen --curl");
-    let mut reply = error(StatusCode::BAD_REQUEST, &why);
+    let mut reply = closing_error(StatusCode::BAD_REQUEST, &why);
     reply.headers_mut().insert(NEEDS_KEY, HeaderValue::try_from(why).expect("the text is ASCII"));
     reply
 }
@@ -71,7 +71,7 @@ fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Op
         }
     };
     refusal_log::log(caller.node.or(dialler), caller.ip, &why);
-    Some(error(StatusCode::FORBIDDEN, &why))
+    Some(closing_error(StatusCode::FORBIDDEN, &why))
 }
 
 fn check_token<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Option<Reply> {
@@ -83,11 +83,18 @@ fn check_token<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> O
     let own = key_list(&keyring.names());
     let why = format!("{problem}. Send the token of {own} as a Bearer token or as the password: see keygen --curl");
     refusal_log::log(caller.node, caller.ip, &why);
-    let mut reply = error(StatusCode::UNAUTHORIZED, &why);
+    let mut reply = closing_error(StatusCode::UNAUTHORIZED, &why);
     for challenge in ["Basic realm=\"netbelt\"", "Bearer realm=\"netbelt\""] {
         reply.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
     Some(reply)
+}
+
+/// Returns an error response that ends the connection, so that a refused caller does not keep a connection slot.
+fn closing_error(status: StatusCode, why: &str) -> Reply {
+    let mut reply = error(status, why);
+    reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    reply
 }
 
 /// Accepts `Bearer TOKEN` (RFC 6750), and `Basic` with any user name and the token as the password (RFC 7617).

@@ -51,7 +51,7 @@ const PEER_STALL: Duration = Duration::from_secs(1);
 pub(super) const PATH: &str = "/peer";
 
 /// The code of a [`DialError::Refused`] that is caused by keys or certificates instead of an HTTP response.
-const KEY_REFUSAL: &str = "key";
+pub(super) const KEY_REFUSAL: &str = "key";
 
 /// Maximum length of a peer's version string. A longer string is ignored.
 const MAX_VERSION_BYTES: usize = 64;

@@ -106,7 +106,7 @@ impl Session {
                 let _ = connection.writer().write_all(plain);
                 plain.clear();
                 while connection.wants_write() {
-                    connection.write_tls(&mut frames.writer()).expect("memory takes all");
+                    connection.write_tls(&mut frames.writer()).expect("writing to memory cannot fail");
                 }
             }
         }

@@ -58,7 +58,7 @@ pub(super) fn options<B>(request: &Request<B>, allowed: &[String], methods: &'st
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, may);
     headers.insert(
         ACCESS_CONTROL_ALLOW_HEADERS,
-        HeaderValue::from_static("content-type, if-match, if-none-match, last-event-id"),
+        HeaderValue::from_static("content-type, if-match, if-none-match, last-event-id, authorization"),
     );
     headers.insert(ACCESS_CONTROL_MAX_AGE, HeaderValue::from_static(MAX_AGE));
     headers.insert(VARY, HeaderValue::from_static("origin"));

@@ -33,7 +33,7 @@ pub struct Key {
 
 #[derive(Debug, Error)]
 pub enum KeyError {
-    #[error("it contains no key")]
+    #[error("it contains no complete key")]
     Empty,
     #[error("a part of it is missing or damaged")]
     Damaged,

@@ -14,7 +14,7 @@ pub(super) const NODE_PREFIX: &str = "netbelt-node/";
 /// Maximum number of keys of the other side that a message lists.
 const MAX_LISTED_KEYS: usize = 4;
 
-/// What a client states about itself in its first message. These statements are not authenticated, so they are used only in messages.
+/// The statements of a client about itself in its first message. These statements are not authenticated, so they are used only in messages.
 #[derive(Debug)]
 pub(crate) struct Greeting {
     pub(crate) node: Option<NodeId>,
