@@ -41,12 +41,14 @@ else
     echo "shellcheck is not installed: skipped"
 fi
 step "build"
-cargo test --locked --no-run --quiet
+export FEATURES=nats
+cargo test --locked --features "$FEATURES" --no-run --quiet
 # Let the scripts use the binaries that were built for the tests. A second build would take as long as all the tests.
 export NETBELT_BIN=target/debug
 step "clippy and docs, beside the demo and the exercises"
-together lints sh -c 'cargo clippy --locked --all-targets -- -D warnings &&
-    RUSTDOCFLAGS="-D warnings" cargo doc --locked --no-deps --document-private-items --quiet'
+together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
+    RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
+    cargo clippy --locked -- -D warnings && ! cargo tree --locked --edges normal | grep async-nats'
 scripts/demo.sh
 for exercise in basics failover partition persistence disaster; do
     step "exercise: $exercise"
@@ -56,7 +58,7 @@ step "exercise: dht-nat"
 scripts/dht-nat.sh </dev/null
 finish lints
 step "beside other programs, and in containers"
-together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh'
+together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh && scripts/docker-queue.sh'
 tests/interop/run.sh
 finish containers
 step "tests"

@@ -38,7 +38,7 @@ if [ -z "${NETBELT_BIN:-}" ]; then
     export RUSTFLAGS='-C target-feature=+crt-static --cfg getrandom_backend="linux_getrandom"'
     # With --target, the flags do not apply to procedural macros, which cannot be linked statically.
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target/static" --target "$host" --release --locked \
-        --config 'profile.release.strip=true' --example netbelt
+        --config 'profile.release.strip=true' --features nats --example netbelt
     executable=$root/target/static/$host/release/examples/netbelt
 else
     executable=$NETBELT_BIN/examples/netbelt

@@ -1,5 +1,6 @@
 #!/bin/sh
 # Builds and runs all tests. Arguments are passed to cargo test.
+# FEATURES=nats adds the tests of the queue of worker-pool, which need more crates and nats-server.
 set -eu
 name=test.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -23,14 +24,14 @@ fi
 wait_threads=${RUST_TEST_THREADS:-$((4 * $(nproc)))}
 if [ $# -gt 0 ]; then
     # shellcheck disable=SC2086
-    RUST_TEST_THREADS=$wait_threads exec $clean cargo test --locked "$@"
+    RUST_TEST_THREADS=$wait_threads exec $clean cargo test --locked --features "${FEATURES:-}" "$@"
 fi
 
-cargo test --locked --no-run
+cargo test --locked --features "${FEATURES:-}" --no-run
 # Run the other tests at low priority while the CLI tests run.
 others=$(mktemp)
 # shellcheck disable=SC2086
-nice -n 15 $clean cargo test --locked --no-fail-fast --lib --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
+nice -n 15 $clean cargo test --locked --features "${FEATURES:-}" --no-fail-fast --lib --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
 pid=$!
 # shellcheck disable=SC2317
 end_others() {
@@ -40,8 +41,8 @@ end_others() {
 end_with end_others
 result=0
 # shellcheck disable=SC2086
-RUST_TEST_THREADS=$wait_threads $clean cargo test --locked --test cli || result=$?
+RUST_TEST_THREADS=$wait_threads $clean cargo test --locked --features "${FEATURES:-}" --test cli || result=$?
 wait "$pid" || result=$?
 cat "$others"
-cargo test --locked --doc || result=$?
+cargo test --locked --features "${FEATURES:-}" --doc || result=$?
 exit "$result"

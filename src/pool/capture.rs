@@ -98,6 +98,15 @@ impl Capture {
         self.file.as_ref()
     }
 
+    /// Moves the output to its temporary file, even if it fits into memory. A named file is then not deleted on drop.
+    pub fn keep_in_file(&mut self) -> Result<(), Error> {
+        self.spill(&[])?;
+        if let Some(Spilled::Named(file)) = &mut self.file {
+            file.disable_cleanup(true);
+        }
+        Ok(())
+    }
+
     /// Captures output until the pipe closes. Cancel-safe.
     pub async fn fill(&mut self, pipe: &mut pipe::Receiver) -> Result<(), Error> {
         if let Some((live, is_stderr)) = self.live.clone() {

@@ -26,6 +26,11 @@ pub enum Input {
     TooLong(Vec<u8>),
 }
 
+/// Splits `line` at `separator`, and removes the blanks around each column.
+pub fn split_columns(separator: &Regex, line: &[u8]) -> Vec<Vec<u8>> {
+    separator.split(line).map(|column| column.trim_ascii().to_vec()).collect()
+}
+
 /// Iterator over the rows of one list.
 pub(super) struct Rows {
     lines: Box<dyn Iterator<Item = io::Result<Line>> + Send>,
@@ -104,7 +109,7 @@ impl Rows {
         };
         let values = match &self.columns {
             _ if self.csv.is_some() => self.record(line)?,
-            Some(columns) => columns.split(&line).map(|column| column.trim_ascii().to_vec()).collect(),
+            Some(columns) => split_columns(columns, &line),
             None => vec![line],
         };
         if let Some(width) = self.width.filter(|width| *width != values.len()) {

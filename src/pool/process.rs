@@ -163,6 +163,18 @@ pub fn start(
     limits: &Limits,
     groups: &Arc<Groups>,
 ) -> Result<Running, Error> {
+    start_with_variable(words, mark, None, streams, limits, groups)
+}
+
+/// Like [`start`], but also sets an environment variable, given as name and value.
+pub fn start_with_variable(
+    words: &[OsString],
+    mark: String,
+    variable: Option<(&str, &str)>,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
     let (program, arguments) = words.split_first().expect("a command has a program");
     let failed = |error| Error::Start { program: program.clone(), error };
     // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
@@ -175,7 +187,7 @@ pub fn start(
     };
     let ((stdout, stderr), stdin, out, err) = files::opening(open).map_err(failed)?;
     let mut command = Command::new(program);
-    command.args(arguments).env(family::MARKS, family::marks_with(&mark));
+    command.args(arguments).env(family::MARKS, family::marks_with(&mark)).envs(variable);
     if !has_terminal {
         command.process_group(0);
     }

@@ -22,6 +22,7 @@ mod netsim;
 mod node;
 mod origin;
 mod pool;
+mod queue;
 mod replica;
 mod stdio;
 mod sync;

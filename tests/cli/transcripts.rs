@@ -37,7 +37,7 @@ export CURL_HOME="$PWD"
 # Waits until one more server has said that it is ready.
 is_ready() {
     ready=$((ready + 1))
-    until [ "$(grep -c 'ready on\|"event":"ready"' "$OUT")" -ge "$ready" ]; do sleep .1; done
+    until [ "$(grep -c 'ready on\|Server is ready\|"event":"ready"' "$OUT")" -ge "$ready" ]; do sleep .1; done
 }
 quietly() { "$@" >/dev/null 2>&1; }
 says() { "${@:2}" 2>&1 | tr '\n' ' ' | grep -q "$1"; }
@@ -322,6 +322,17 @@ fn belt_view_manual_matches_real_output() {
 fn first_minute_with_a_key_matches_real_output() {
     let before = "mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns\n";
     runs_as_written(&Page { path: "docs/keys.md", varies: &["key ([0-9a-f]{8})"], before, ..Page::default() });
+}
+
+#[test]
+#[cfg(feature = "nats")]
+fn queue_manual_matches_real_output() {
+    if Command::new("nats-server").arg("--version").output().is_err() {
+        return eprintln!("SKIPPED: the transcript of docs/queue.md needs nats-server");
+    }
+    let varies = &[r"^worker-pool: job [0-9]+ \([a-z.]+\) on ([A-Za-z0-9._-]+):"];
+    let before = "printf 'one\\n' >a.txt; printf 'one\\ntwo\\n' >b.txt\n";
+    runs_as_written(&Page { path: "docs/queue.md", varies, before, ..Page::default() });
 }
 
 #[test]

@@ -19,7 +19,7 @@ use crate::cli::{Failure, Kind};
 use crate::tools::at;
 
 use super::job::Work;
-use super::report::Printer;
+use super::report::Printed;
 use super::signals::{PauseSignals, UrgentSignals};
 
 pub(super) struct Control {
@@ -33,8 +33,6 @@ pub(super) struct Control {
     /// Number of the signal that stopped the pool.
     pub(super) signal: Option<u8>,
 }
-
-pub(super) type Printed = (Printer, Result<(), Failure>);
 
 impl Control {
     /// Handles signals until all job output is printed. Returns `None` if the jobs are cancelled and printing then exceeds its deadline.

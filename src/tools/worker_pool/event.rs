@@ -15,6 +15,8 @@ use super::job::Finished;
 #[derive(Serialize)]
 pub(super) struct JobEvent {
     event: &'static str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    run: Option<String>,
     job: u64,
     worker: usize,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -71,6 +73,7 @@ impl JobEvent {
         let (inputs, inputs_base64) = if has_multiple_values { all_text_or_base64(&job.values) } else { (None, None) };
         Self {
             event: "job",
+            run: job.run.clone(),
             job: job.number,
             worker: job.worker,
             host: job.host.as_deref().map(str::to_owned),

@@ -40,6 +40,8 @@ pub(super) struct Job {
     /// Position in the input, starting at 1.
     pub(super) number: u64,
     pub(super) input: Input,
+    /// The run to which the job belongs, if it comes from a queue.
+    pub(super) run: Option<String>,
 }
 
 /// Settings and state that all jobs of the pool share.
@@ -120,6 +122,8 @@ pub(super) struct SpawnState {
 #[derive(Debug)]
 pub(super) struct Finished {
     pub(super) number: u64,
+    /// The run to which the job belongs, if it comes from a queue.
+    pub(super) run: Option<String>,
     pub(super) worker: usize,
     pub(super) values: Vec<Vec<u8>>,
     /// The host of the last attempt, with `-S`.
@@ -132,6 +136,11 @@ pub(super) struct Finished {
 }
 
 impl Finished {
+    /// Returns the id of a job from a queue, which is the same for each attempt.
+    pub(super) fn id(&self) -> Option<String> {
+        self.run.as_ref().map(|run| format!("{run}:{}", self.number))
+    }
+
     /// Returns the job's values, joined with spaces and not quoted.
     pub(super) fn input(&self) -> Cow<'_, [u8]> {
         match self.values.as_slice() {
@@ -157,6 +166,7 @@ impl Work {
         let mut start_time = Instant::now();
         let mut finished = Finished {
             number: job.number,
+            run: job.run.clone(),
             worker,
             values: Vec::new(),
             host: None,
@@ -257,7 +267,7 @@ impl Work {
                 let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
                 ((now(), Instant::now()), link.run(finished.number, command, printed).await)
             }
-            None => self.attempt_locally(command, streams).await?,
+            None => self.attempt_locally(command, finished.id().as_deref(), streams).await?,
         };
         finished.host = slot.as_ref().map(|slot| Arc::clone(&slot.host));
         Some(attempt)
@@ -273,8 +283,13 @@ impl Work {
         slot
     }
 
-    async fn attempt_locally(&self, command: &[OsString], streams: &Streams) -> Option<(Start, AttemptResult)> {
-        let (at, started) = self.start(command, streams).await?;
+    async fn attempt_locally(
+        &self,
+        command: &[OsString],
+        id: Option<&str>,
+        streams: &Streams,
+    ) -> Option<(Start, AttemptResult)> {
+        let (at, started) = self.start(command, id, streams).await?;
         let running = match started {
             Ok(running) => running,
             Err(error) => return Some((at, error.into())),
@@ -286,16 +301,16 @@ impl Work {
 
     /// Spawns `command`, and retries while the system is out of processes or files. Returns `None` if the pool stops first. Stops the pool
     /// if the shortage persists although no other job is running.
-    async fn start(&self, command: &[OsString], streams: &Streams) -> Option<Attempt> {
+    async fn start(&self, command: &[OsString], id: Option<&str>, streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
-        let tried = self.try_start(command, streams);
+        let tried = self.try_start(command, id, streams);
         if !shortage(&tried) {
             return Some(tried);
         }
         let _turn = self.stop.run_until_cancelled(self.spawn_state.retry_lock.lock()).await?;
         let (mut pause, mut alone_since) = (*START_PAUSE.start(), None);
         loop {
-            let tried = self.try_start(command, streams);
+            let tried = self.try_start(command, id, streams);
             let Err(error) = &tried.1 else { return Some(tried) };
             if !error.is_shortage() {
                 return Some(tried);
@@ -327,10 +342,11 @@ impl Work {
         }
     }
 
-    fn try_start(&self, command: &[OsString], streams: &Streams) -> Attempt {
+    fn try_start(&self, command: &[OsString], id: Option<&str>, streams: &Streams) -> Attempt {
         let at = (now(), Instant::now());
         let mark = format!("{}-{}", self.mark, self.spawn_state.commands.fetch_add(1, Ordering::Relaxed));
-        let started = process::start(command, mark, streams, &self.limits, &self.groups);
+        let variable = id.map(|id| ("WORKER_POOL_JOB", id));
+        let started = process::start_with_variable(command, mark, variable, streams, &self.limits, &self.groups);
         if started.is_ok() {
             self.spawn_state.one_started.cancel();
         }

@@ -7,6 +7,7 @@
 //! - `report` prints results, using `text`, `event` (JSON) and `bar` (progress);
 //! - `control` and `signals` handle signals;
 //! - `remote` runs jobs on other machines;
+//! - `queue` takes jobs from a NATS server;
 //! - `demo` runs the same pool with jobs that double numbers.
 
 use std::ffi::OsString;
@@ -25,6 +26,11 @@ mod halt;
 mod intake;
 mod job;
 mod options;
+#[cfg_attr(
+    not(feature = "nats"),
+    expect(dead_code, reason = "the arguments are parsed, but only the feature uses them")
+)]
+mod queue;
 mod reader;
 mod remote;
 mod report;
@@ -50,6 +56,7 @@ mod workers;
     version,
     override_usage = "worker-pool [OPTIONS] [--] CMD [ARG]... < JOBS\n       \
         worker-pool [OPTIONS] CMD [ARG]... ::: JOB...\n       \
+        worker-pool submit|work|results|dead nats://HOST/QUEUE [OPTIONS]\n       \
         worker-pool demo [OPTIONS]",
     after_help = "Examples:\n  \
         find . -name '*.log' -print0 | worker-pool -0 -- gzip -9\n  \
@@ -84,6 +91,8 @@ pub struct Args {
 enum Other {
     /// Show how the workers share jobs that double numbers
     Demo(demo::Options),
+    #[command(flatten)]
+    Queue(Box<queue::Command>),
 }
 
 impl Tool for Args {
@@ -121,7 +130,8 @@ impl Tool for Args {
         })
     }
 
-    /// Accepts GNU parallel's spelling `--header :` by removing the colon, which would otherwise be parsed as the command.
+    /// Accepts GNU parallel's spelling `--header :` by removing the colon, which would otherwise be parsed as the command. Also
+    /// keeps a command from being mistaken for a subcommand of the same name.
     fn complete(mut arguments: Vec<OsString>) -> Vec<OsString> {
         if let Some(at) = arguments.windows(2).position(|pair| pair == ["--header", ":"]) {
             let before = Self::command().ignore_errors(true).try_get_matches_from(&arguments[..=at]);
@@ -129,6 +139,7 @@ impl Tool for Args {
                 arguments.remove(at + 1);
             }
         }
+        queue::keep_program_names(&mut arguments, Self::command);
         arguments
     }
 
@@ -143,6 +154,10 @@ impl Tool for Args {
                  worker-pool -- demo)",
             )),
             Some(Other::Demo(options)) => demo::run(options, output).await,
+            Some(Other::Queue(_)) if self.options != Self::parse_from([Self::NAME]).options => {
+                Err(Failure::usage("the options for a queue follow its URL, as in worker-pool work URL -j 8 -- CMD"))
+            }
+            Some(Other::Queue(command)) => queue::run(command, &self.common, output).await,
             None if self.options.remote => remote::agent::serve(self.options.limits(Spill::Unnamed)).await,
             None => run::run(&self.options, &self.common, output).await,
         }

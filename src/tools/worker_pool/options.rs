@@ -197,6 +197,51 @@ impl Options {
         Ok(Plan { template, inputs, reads_stdin, has_multiple_values, no_jobs_hint: hint })
     }
 
+    /// Opens the list of `submit`, which has one source and no command.
+    #[cfg(feature = "nats")]
+    pub(super) fn queue_inputs(&self) -> Result<Inputs, Failure> {
+        if let Some(word) = self.command.first().filter(|word| !is_separator(word)) {
+            return Err(Failure::usage(format!(
+                "submit takes no command, but got {}. Give the command to worker-pool work, and the jobs on stdin or after :::",
+                word.display()
+            )));
+        }
+        let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
+        sources.extend(parse_sources(&self.command)?);
+        if sources.len() > 1 {
+            return Err(Failure::usage(
+                "submit takes one list. Put the values of a job into one line, and split it with work --colsep",
+            ));
+        }
+        let format = Format { skips_blank: !self.keep_blank, ..Format::default() };
+        let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines: 1, columns: None }, format);
+        inputs.map_err(|error| Failure::local(error.to_string()))
+    }
+
+    /// Returns the command of `work`, and the pattern of `--colsep`. Fails if a job could choose the program.
+    #[cfg(feature = "nats")]
+    pub(super) fn queue_template(&self) -> Result<(Template, Option<Regex>), Failure> {
+        if self.command.is_empty() {
+            return Err(Failure::usage(
+                "there is no command. A queue carries only data, so add one: worker-pool work URL -- CMD {}",
+            ));
+        }
+        let (columns, _) = self.columns()?;
+        let numbered = if columns.is_some() { usize::MAX } else { 0 };
+        let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
+        let first_word = self.command[0].as_encoded_bytes().split(|byte| self.shell && byte.is_ascii_whitespace());
+        let first_word = first_word.into_iter().find(|word| !word.is_empty()).unwrap_or_default();
+        let first_word = std::os::unix::ffi::OsStrExt::from_bytes(first_word);
+        let program = Template::words(&[OsStr::to_owned(first_word)], &places)
+            .and_then(|one| one.command(&vec![b"1".to_vec(); 64], 1, 1));
+        if program.is_ok_and(|words| words.first().is_none_or(|word| word != first_word)) {
+            return Err(Failure::usage(
+                "a job from a queue must not choose the program. Name a program, and pass {} as its argument",
+            ));
+        }
+        Ok((self.template(&self.command, &places)?, columns))
+    }
+
     /// Returns how to split a line into columns: by a delimiter byte with `--csv`, and by an optional pattern without `--csv`.
     fn columns(&self) -> Result<(Option<Regex>, Option<u8>), Failure> {
         if self.csv {

@@ -9,7 +9,8 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use indicatif::{ProgressBar, ProgressDrawTarget};
 use serde::Serialize;
-use tokio::sync::{Notify, mpsc};
+use tokio::runtime::Handle;
+use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, interval_at};
 
 use crate::cli::escape::harmless;
@@ -19,6 +20,7 @@ use crate::cli::{Failure, Kind, Output};
 use crate::pool::capture::{Capture, Lines, Spilled};
 use crate::pool::joblog::{Entry, Joblog, LOCAL_HOST};
 use crate::pool::{Done, Results, quote};
+use crate::threads;
 use crate::tools::counted;
 
 use super::ending::{JobError, Status};
@@ -61,8 +63,8 @@ pub(super) struct Printer {
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub(super) struct Tally {
     /// Number of finished jobs, whatever their status.
-    jobs: u64,
-    ok: u64,
+    pub(super) jobs: u64,
+    pub(super) ok: u64,
     failed: u64,
     timeout: u64,
     cancelled: u64,
@@ -71,9 +73,20 @@ pub(super) struct Tally {
     lost: Option<u64>,
 }
 
+/// The printer after its last result, and whether all results were printed.
+pub(super) type Printed = (Printer, Result<(), Failure>);
+
 impl Printer {
+    /// Starts the thread that prints `results`. The thread is never joined, because it can block indefinitely on stdout.
+    pub(super) fn start(self, results: Results<Option<Finished>>) -> Result<oneshot::Receiver<Printed>, Failure> {
+        let ((sender, printed), runtime) = (oneshot::channel(), Handle::current());
+        threads::spawn("printer", move || drop(sender.send(runtime.block_on(self.run(results)))))
+            .map_err(|error| Failure::local(format!("cannot start the thread that prints results: {error}")))?;
+        Ok(printed)
+    }
+
     /// Prints results until all jobs have finished. If printing or logging fails, cancels the remaining jobs.
-    pub(super) async fn run(mut self, mut results: Results<Option<Finished>>) -> (Self, Result<(), Failure>) {
+    async fn run(mut self, mut results: Results<Option<Finished>>) -> Printed {
         let mut outcome = Ok(());
         let interval = Arc::clone(&self.interval);
         let mut tick = interval_at(Instant::now() + BAR_AFTER, BAR_TICK);
@@ -186,7 +199,8 @@ impl Printer {
                     .as_deref()
                     .filter(|host| *host != LOCAL_HOST && !is_local_error)
                     .map(|host| format!(" on {host}"));
-                let (number, host, what) = (job.number, host.unwrap_or_default(), harmless(&what));
+                let (number, host, what) =
+                    (job.id().unwrap_or_else(|| job.number.to_string()), host.unwrap_or_default(), harmless(&what));
                 stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
             };
             let _ = describe(job, self.work.limits.timeout, self.work.has_winner.load(Ordering::Relaxed))
@@ -365,7 +379,7 @@ impl Tally {
         Self { lost: has_hosts.then_some(0), ..Self::default() }
     }
 
-    fn add(&mut self, status: Status) {
+    pub(super) fn add(&mut self, status: Status) {
         self.jobs += 1;
         *match status {
             Status::Ok => &mut self.ok,

@@ -13,7 +13,7 @@ use std::sync::{Arc, OnceLock};
 use rustix::process::fchdir;
 use serde::Serialize;
 use tokio::runtime::Handle;
-use tokio::sync::{Notify, mpsc, oneshot};
+use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
@@ -120,7 +120,6 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         runtime: Handle::current(),
         warns_of_returns: options.separator() == Separator::Newline,
     };
-    let (send_result, finished) = oneshot::channel();
     let interval = Arc::new(Notify::new());
     let printer = Printer {
         output: output.clone(),
@@ -138,13 +137,11 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         tally: Tally::new(work.hosts.is_some()),
         lost: BTreeSet::new(),
     };
-    let runtime = Handle::current();
-    // The printer and reader threads are never joined, because they can block indefinitely on stdout or stdin.
-    let no_thread = |what| move |error| Failure::local(format!("cannot start the thread that {what}: {error}"));
-    threads::spawn("printer", move || drop(send_result.send(runtime.block_on(printer.run(results)))))
-        .map_err(no_thread("prints results"))?;
-    // Start the reader thread last. It starts the jobs, which could exhaust the process limit before the other threads exist.
-    threads::spawn("reader", move || reader.run()).map_err(no_thread("reads jobs"))?;
+    let finished = printer.start(results)?;
+    // Start the reader thread last. It starts the jobs, which could exhaust the process limit before the other threads exist. The thread is
+    // never joined, because it can block indefinitely on stdin.
+    threads::spawn("reader", move || reader.run())
+        .map_err(|error| Failure::local(format!("cannot start the thread that reads jobs: {error}")))?;
 
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
     let printed = control.run_until(finished).await;
@@ -194,7 +191,10 @@ fn check_terminal(reads_jobs_from_terminal: bool) -> Result<(), Failure> {
 }
 
 /// Returns the initial number of workers. With `--workers FILE`, also returns the file that controls this number.
-fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
+pub(super) fn workers(
+    options: &Options,
+    hosts: Option<&Hosts>,
+) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
     if let Some(slots) = hosts.map(Hosts::slots) {
         let too_many = || {
             Failure::usage(format!(
@@ -215,7 +215,7 @@ fn workers(options: &Options, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Op
     })
 }
 
-fn work(
+pub(super) fn work(
     options: &Options,
     template: Template,
     workers_file: Option<WorkersFile>,

@@ -1,0 +1,31 @@
+# A queue on NATS JetStream at 127.0.0.1:4222, and three workers. Each job is a seed for which a worker simulates a Raft cluster.
+#
+#   docker compose up -d
+#   docker compose run --rm -T worker worker-pool submit nats://nats/seeds ::: 1 2 3 4 5 6
+#   docker compose run --rm -T worker worker-pool results nats://nats/seeds --follow
+#
+# For your own jobs, copy /worker-pool from the image into an image that has your program, and change `command`.
+# The port is published on 127.0.0.1 only, because the server has no password.
+
+services:
+  nats:
+    image: ${NATS_IMAGE:-nats:2}
+    command: ["-js", "-sd", "/data"]
+    restart: unless-stopped
+    ports: ["127.0.0.1:4222:4222"]
+    volumes: ["queue:/data"]
+  worker:
+    image: netbelt
+    build: ../..
+    command: ["worker-pool", "work", "nats://nats/seeds", "-j", "1", "--timeout", "5m", "--retries", "2", "--", "netsim", "raft", "--seed", "{}"]
+    deploy: { replicas: 3 }
+    depends_on: ["nats"]
+    restart: unless-stopped
+    stop_grace_period: 5m
+    read_only: true
+    tmpfs: ["/tmp"]
+    cap_drop: ["ALL"]
+    security_opt: ["no-new-privileges:true"]
+
+volumes:
+  queue:

@@ -1,0 +1,133 @@
+//! The command lines of the subcommands for a queue.
+
+use std::ffi::OsString;
+
+use clap::Arg;
+
+use super::url::{self, QueueUrl, UrlParser};
+use crate::tools::worker_pool::options::Options;
+
+const NAMES: [&str; 4] = ["submit", "work", "results", "dead"];
+const URL_HELP: &str = "The queue: nats://[USER:PASSWORD@]HOST[:PORT]/NAME, or tls://..";
+/// The options of worker-pool that apply to `submit`.
+const SUBMIT_OPTIONS: [&str; 3] = ["arg_file", "null", "keep_blank"];
+/// The options of worker-pool that apply to `work`.
+const WORK_OPTIONS: [&str; 13] = [
+    "workers", "delay", "timeout", "grace", "retries", "tries", "backoff", "joblog", "colsep", "replace", "tag",
+    "shell", "workdir",
+];
+
+#[derive(Debug, clap::Subcommand)]
+pub(crate) enum Command {
+    /// Put a job for each line of stdin into a NATS queue
+    ///
+    /// The command returns when the server has stored every line, and prints the id of the run and the number of jobs. If it is
+    /// interrupted, repeat it with the same list within 24 hours: it then adds only the missing jobs.
+    #[command(after_help = "Examples:\n  \
+        ls *.png | worker-pool submit nats://127.0.0.1/resize\n  \
+        worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n\n\
+        Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login refused, 6 the server \
+        is full")]
+    Submit(Submit),
+    /// Run CMD for the jobs of a NATS queue, until a signal arrives
+    ///
+    /// Each job runs at least once. If a worker is paused or cut off for 30 s, another worker runs the job too. The variable
+    /// WORKER_POOL_JOB is the same in each attempt, so that CMD can detect a repetition. A job whose last attempt fails goes to the
+    /// dead jobs. The placeholders in CMD are those of worker-pool.
+    #[command(after_help = "Example:\n  \
+        worker-pool work nats://127.0.0.1/resize -j 8 --timeout 5m --retries 2 -- ./resize {}\n\n\
+        After Ctrl-C, the running jobs finish. A second Ctrl-C ends them, and returns them to the queue.\n\n\
+        Exit codes: 0 stopped by a signal, 2 wrong command line, 3 no server or no JetStream at the start, 5 login refused, 6 the \
+        server or this machine is full")]
+    Work(Work),
+    /// Print the results of a run in a NATS queue, once for each job
+    #[command(after_help = "Examples:\n  \
+        worker-pool results nats://127.0.0.1/resize --follow\n  \
+        worker-pool results nats://127.0.0.1/resize --run monday --json | jq 'select(.status == \"failed\")'\n\n\
+        Exit codes: 0 no job has failed so far, 1 a job failed or the run is unknown, 3 no server or no JetStream, 5 login refused")]
+    Results(Results),
+    /// List the jobs of a NATS queue that have failed for good, or queue them again
+    #[command(after_help = "Examples:\n  \
+        worker-pool dead nats://127.0.0.1/resize\n  \
+        worker-pool dead nats://127.0.0.1/resize --again")]
+    Dead(Dead),
+}
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args = |option| restrict(option, &SUBMIT_OPTIONS))]
+#[command(mut_arg("command", |jobs| jobs.value_name("::: JOB").help("The jobs, instead of stdin")))]
+pub(crate) struct Submit {
+    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    pub(super) url: QueueUrl,
+    /// Id of the run; a job that this run already has is not added again [default: a new id]
+    #[arg(long, value_name = "ID", value_parser = url::name)]
+    pub(super) run: Option<String>,
+    #[command(flatten)]
+    pub(super) options: Options,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(mut_args = |option| restrict(option, &WORK_OPTIONS))]
+#[command(mut_arg("joblog", |log| log.help("Append a line for each finished job to this log file, in the format of GNU parallel")))]
+#[command(mut_arg("shell", |shell| shell.help("Run CMD with sh, where {} is safely quoted")))]
+pub(crate) struct Work {
+    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    pub(super) url: QueueUrl,
+    #[command(flatten)]
+    pub(super) options: Options,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Results {
+    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    pub(super) url: QueueUrl,
+    /// Id of the run [default: the latest run]
+    #[arg(long, value_name = "ID", value_parser = url::name)]
+    pub(super) run: Option<String>,
+    /// Wait until each job has a result
+    #[arg(long, short)]
+    pub(super) follow: bool,
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Dead {
+    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    pub(super) url: QueueUrl,
+    /// Only the jobs of this run [default: all runs]
+    #[arg(long, value_name = "ID", value_parser = url::name)]
+    pub(super) run: Option<String>,
+    /// Put the jobs back into the queue
+    #[arg(long)]
+    pub(super) again: bool,
+}
+
+/// Hides and rejects an option of worker-pool that is not in `allowed`, because it would have no effect.
+fn restrict(option: Arg, allowed: &[&str]) -> Arg {
+    let id = option.get_id().as_str();
+    if allowed.contains(&id) || ["url", "run", "command"].contains(&id) {
+        option
+    } else {
+        option.hide(true).conflicts_with("url")
+    }
+}
+
+/// Lets `worker-pool submit` run a program that is called `submit`, and likewise for the other names. The word counts as the subcommand if
+/// a URL follows, or if it is the first argument and no such program exists. Otherwise, this function inserts `--` before it.
+pub(crate) fn keep_program_names(arguments: &mut Vec<OsString>, pool: impl Fn() -> clap::Command) {
+    let is_subcommand = |at: &usize| {
+        NAMES.iter().any(|name| arguments[*at] == *name)
+            && pool()
+                .ignore_errors(true)
+                .try_get_matches_from(&arguments[..=*at])
+                .is_ok_and(|found| found.subcommand().is_some())
+    };
+    let Some(at) = (1..arguments.len()).find(is_subcommand) else { return };
+    let name = arguments[at].to_string_lossy();
+    let path = std::env::var_os("PATH").unwrap_or_default();
+    let is_program = std::env::split_paths(&path).any(|dir| dir.join(&*name).is_file())
+        || std::env::var_os(format!("BASH_FUNC_{name}%%")).is_some();
+    let has_url = arguments[at..].iter().any(|argument| url::is_url(&argument.to_string_lossy()));
+    if !has_url && (at > 1 || is_program) {
+        arguments.insert(at, "--".into());
+    }
+}

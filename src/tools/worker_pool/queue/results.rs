@@ -1,0 +1,192 @@
+//! `worker-pool results`: prints the first result of each job of a run, and names the jobs that ran more than once.
+
+use std::collections::BTreeMap;
+use std::io::Write;
+
+use base64::Engine;
+use base64::engine::general_purpose::STANDARD as BASE64;
+use serde::Deserialize;
+use serde_json::{Value, json};
+
+use super::args::Results;
+use super::records::{AGAIN, RESULT, Record, Run, START};
+use super::scan::Scan;
+use super::server::{Error, Queue, RETRY_PAUSE, Stream};
+use crate::cli::escape::{escaped, harmless};
+use crate::cli::signals::Signals;
+use crate::cli::{Failure, Kind, Output, closed, stdio};
+use crate::tools::counted;
+use crate::tools::worker_pool::ending::Status;
+use crate::tools::worker_pool::report::Tally;
+use crate::tools::worker_pool::text::shorten;
+
+struct Report<'a> {
+    output: &'a Output,
+    quiet: bool,
+    run: String,
+    /// Number of jobs in the run. `None` if `submit` has not recorded the run, or if that record has expired.
+    total: Option<u64>,
+    jobs: BTreeMap<u64, JobState>,
+    tally: Tally,
+}
+
+#[derive(Default)]
+struct JobState {
+    /// The latest round of `dead --again`. Results of earlier rounds do not count.
+    round: u64,
+    /// The workers that have started the job in that round, as `HOST:PID`.
+    workers: Vec<String>,
+    is_counted: bool,
+}
+
+pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<(), Failure> {
+    let queue = Queue::connect(&args.url).await?;
+    let known =
+        Run::latest(&queue, "*", args.run.as_deref().unwrap_or("*")).await.map_err(|error| queue.failure(&error))?;
+    let no_run =
+        |run: &str| Failure::new(Kind::No, format!("{} has no {run}. Results are kept for seven days", queue.url));
+    let run =
+        known.as_ref().map(|known| known.run.clone()).or_else(|| args.run.clone()).ok_or_else(|| no_run("runs"))?;
+    let total = known.as_ref().map(|known| known.jobs);
+    let mut report = Report { output, quiet, run, total, jobs: BTreeMap::new(), tally: Tally::new(false) };
+    if known.is_some_and(|known| !known.is_complete) {
+        report.notice("submit has not stored all jobs of this run. If it was interrupted, repeat it");
+    }
+    let mut signals = Signals::new()?;
+    let signal = tokio::select! {
+        result = report.read(&queue, args.follow) => result.map(|()| None)?,
+        signal = signals.stop() => Some(signal),
+        () = closed::stdout() => return Ok(()),
+    };
+    if total.is_none() && report.jobs.is_empty() && signal.is_none() {
+        return Err(no_run(&format!("run {}", report.run)));
+    }
+    report.conclude(signal)
+}
+
+impl Report<'_> {
+    async fn read(&mut self, queue: &Queue, follow: bool) -> Result<(), Failure> {
+        // Read the rounds first, so that a failure is not counted if the job has been queued again since.
+        self.read_stored(queue, &mut Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run)))
+            .await?;
+        let mut scan = Scan::new(queue, Stream::Results, &format!("results.{}.*", self.run));
+        self.read_stored(queue, &mut scan).await?;
+        let mut is_cut_off = false;
+        while follow && self.pending() > 0 {
+            let messages = scan.follow().await;
+            if let (Err(error), false) = (&messages, std::mem::replace(&mut is_cut_off, messages.is_err())) {
+                self.notice(&format!("{} does not answer ({error}); trying again", queue.url.server));
+            }
+            match messages {
+                Ok(messages) => {
+                    messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|one| self.add(&one))?
+                }
+                Err(error) if Error::is_temporary(&error) => tokio::time::sleep(RETRY_PAUSE).await,
+                Err(error) => return Err(queue.failure(&error)),
+            }
+        }
+        Ok(())
+    }
+
+    async fn read_stored(&mut self, queue: &Queue, scan: &mut Scan<'_>) -> Result<(), Failure> {
+        while let Some(messages) = scan.next().await.map_err(|error| queue.failure(&error))? {
+            messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|record| self.add(&record))?;
+        }
+        Ok(())
+    }
+
+    fn add(&mut self, Record { kind, number, round, body }: &Record) -> Result<(), Failure> {
+        let job = self.jobs.entry(*number).or_default();
+        if *round > job.round && !job.is_counted {
+            *job = JobState { round: *round, ..JobState::default() };
+        }
+        match (kind.as_str(), Status::deserialize(&body["status"])) {
+            _ if *round != job.round => {}
+            (START, _) => job.workers.push(format!("{}:{}", body["host"].as_str().unwrap_or_default(), body["pid"])),
+            (RESULT, Ok(status)) if !job.is_counted => {
+                job.is_counted = true;
+                self.tally.add(status);
+                return if self.output.is_json() { self.output.line(&body.to_string()) } else { self.print_text(body) };
+            }
+            _ => {}
+        }
+        Ok(())
+    }
+
+    /// Prints the output of a job as the pool does.
+    fn print_text(&self, result: &Value) -> Result<(), Failure> {
+        self.output.bytes(&bytes_of(result, "stdout"))?;
+        let _ = stdio::stderr().write_all(&bytes_of(result, "stderr")); // a failure of stderr cannot be reported
+        let host = result["host"].as_str().map(|host| format!(" on {host}")).unwrap_or_default();
+        let job = format!("job {} ({}){host}", result["job"], shorten(&bytes_of(result, "input")));
+        for stream in ["stdout", "stderr"] {
+            if let Some(file) = result[format!("{stream}_file")].as_str() {
+                self.notice(&format!(
+                    "{job}: only the start of its {stream} is shown, and the whole is in {file} there"
+                ));
+            }
+        }
+        let failure = match (result["status"].as_str(), result["error"].as_str(), result["signal"].as_i64()) {
+            (Some("ok"), ..) => return Ok(()),
+            (_, Some(error), _) => error.to_owned(),
+            (Some("timeout"), ..) => "timed out".to_owned(),
+            (.., Some(signal)) => format!("ended by signal {signal}"),
+            _ => format!("exit code {}", result["exit"]),
+        };
+        let attempts =
+            result["attempts"].as_u64().filter(|attempts| *attempts > 1).map(|many| format!(" ({many} attempts)"));
+        self.notice(&format!("{job}: {failure}{}", attempts.unwrap_or_default()));
+        Ok(())
+    }
+
+    fn conclude(&self, signal: Option<u8>) -> Result<(), Failure> {
+        let double_runs = self.jobs.iter().filter(|(_, job)| job.workers.len() > 1);
+        let has_failed = self.tally.ok < self.tally.jobs;
+        if self.output.is_json() {
+            let mut summary = json!({ "event": "summary", "run": self.run });
+            summary
+                .as_object_mut()
+                .into_iter()
+                .for_each(|fields| fields.extend(json!(self.tally).as_object().cloned().unwrap_or_default()));
+            summary["pending"] = json!(self.pending());
+            summary["double_runs"] =
+                double_runs.map(|(number, job)| json!({ "job": number, "workers": job.workers })).collect();
+            summary["interrupted"] = json!(signal.is_some());
+            self.output.line(&summary.to_string())?;
+        } else {
+            for (number, job) in double_runs {
+                self.notice(&format!(
+                    "job {number} was started {} times, by {}",
+                    job.workers.len(),
+                    escaped(&job.workers.join(", "))
+                ));
+            }
+            if self.pending() > 0 {
+                self.notice(&format!("no result yet for {} (--follow waits for them)", counted(self.pending(), "job")));
+            }
+        }
+        let text = if self.output.is_json() { String::new() } else { self.tally.to_string() };
+        match signal {
+            Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, text)),
+            None if has_failed => Err(Failure::new(Kind::No, text)),
+            None => Ok(()),
+        }
+    }
+
+    /// Returns the number of jobs without a result.
+    fn pending(&self) -> u64 {
+        self.total.unwrap_or(self.jobs.len() as u64).saturating_sub(self.tally.jobs)
+    }
+
+    fn notice(&self, text: &str) {
+        if !self.quiet {
+            let _ = writeln!(stdio::stderr(), "worker-pool: {}", harmless(text)); // a failure of stderr cannot be reported
+        }
+    }
+}
+
+/// Returns the content of a field of a `job` event, which is either text or base64.
+fn bytes_of(result: &Value, field: &str) -> Vec<u8> {
+    let encoded = || BASE64.decode(result[format!("{field}_base64")].as_str()?).ok();
+    result[field].as_str().map(|text| text.as_bytes().to_vec()).or_else(encoded).unwrap_or_default()
+}

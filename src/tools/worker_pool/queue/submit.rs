@@ -1,0 +1,188 @@
+//! `worker-pool submit`: reads the whole list, and then stores its lines as jobs.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
+use std::time::{SystemTime, UNIX_EPOCH};
+
+use futures_util::{StreamExt, stream};
+use serde_json::json;
+use tokio::sync::oneshot;
+
+use super::args::Submit;
+use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Record, Run};
+use super::scan::Scan;
+use super::server::{DUPLICATE_WINDOW, Error, Queue, Stream};
+use crate::cli::signals::Signals;
+use crate::cli::{Failure, Kind, Output};
+use crate::pool::inputs::{Input, Inputs};
+use crate::threads;
+use crate::tools::{counted, entropy};
+
+/// Maximum number of jobs that are sent before the first of them is confirmed.
+const IN_FLIGHT: usize = 256;
+/// Bytes that the server needs for a job in addition to its line: the subject, the headers, and its own record.
+const OVERHEAD_BYTES: u64 = 256;
+
+/// The lines of a list, in a temporary file. Each line follows its length.
+struct List {
+    file: File,
+    jobs: u64,
+    bytes: u64,
+    hash: String,
+}
+
+/// The state of a submission, which is also reported after a failure.
+#[derive(Default)]
+struct Progress {
+    run: Option<Run>,
+    added: u64,
+    /// Number of jobs that an earlier attempt has stored.
+    present: u64,
+}
+
+pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
+    let inputs = args.options.queue_inputs()?;
+    let (mut signals, mut progress) = (Signals::new()?, Progress::default());
+    let result = tokio::select! {
+        result = submit(args, inputs, &mut progress) => result,
+        signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
+    };
+    let Progress { run, added, present } = progress;
+    let Some(Run { run, jobs, .. }) = run else { return result };
+    let is_interrupted = matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. }));
+    if result.is_ok() || is_interrupted && output.is_json() {
+        let summary =
+            json!({ "event": "summary", "run": run, "jobs": jobs, "added": added, "interrupted": is_interrupted });
+        let earlier = if present > 0 { format!(", of which {present} were already stored") } else { String::new() };
+        output.result(&summary, || format!("run {run}: {}{earlier}", counted(jobs, "job")))?;
+    }
+    result.map_err(|Failure { kind, message }| {
+        let stored = added + present;
+        Failure::new(
+            kind,
+            format!(
+                "{message}. Run {run} has at least {stored} of its {jobs} jobs: repeat the command to add the others"
+            ),
+        )
+    })
+}
+
+async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Result<(), Failure> {
+    let queue = Queue::connect(&args.url).await?;
+    let failure = |error| queue.failure(&error);
+    queue.create_streams().await.map_err(failure)?;
+    let list = read_on_thread(inputs).await?;
+    let (run, finished) = match earlier_run(&queue, args.run.as_deref(), &list).await? {
+        Some(run) => (run.clone(), finished_jobs(&queue, &run.run).await.map_err(failure)?),
+        None => (new_run(&queue, args.run.as_deref(), &list).await?, BTreeSet::new()),
+    };
+    progress.run = Some(run.clone());
+    if run.is_complete {
+        progress.present = run.jobs;
+        return Ok(());
+    }
+    progress.present = finished.len() as u64;
+    let lines = (1..).zip(list.lines()).filter(|(number, _)| !finished.contains(number));
+    let store = async |(number, line): (u64, io::Result<Vec<u8>>)| {
+        let line = line.map_err(|error| spool_failure(&error))?.into();
+        QueuedJob { run: run.run.clone(), number, round: 0, line }.submit(&queue).await.map_err(failure)
+    };
+    let mut stored = stream::iter(lines).map(|line| store(line)).buffered(IN_FLIGHT);
+    while let Some(is_new) = stored.next().await {
+        *(if is_new? { &mut progress.added } else { &mut progress.present }) += 1;
+    }
+    Run { is_complete: true, ..run.clone() }.store(&queue).await.map_err(failure)
+}
+
+/// Returns the run that this command repeats: the run `id`, or without an id, a recent run of the same list that is not complete.
+async fn earlier_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Option<Run>, Failure> {
+    let latest = Run::latest(queue, if id.is_some() { "*" } else { &list.hash }, id.unwrap_or("*")).await;
+    match (latest.map_err(|error| queue.failure(&error))?, id) {
+        (Some(run), Some(id)) if run.list != list.hash => {
+            Err(Failure::usage(format!("the run {id} has another list. Choose a new --run")))
+        }
+        (Some(run), None) if run.is_complete || run.submitted_at + DUPLICATE_WINDOW.as_secs() < now() => Ok(None),
+        (run, _) => Ok(run),
+    }
+}
+
+async fn new_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Run, Failure> {
+    let bytes = list.bytes + list.jobs * OVERHEAD_BYTES;
+    if !queue.has_room(list.jobs, bytes).await.map_err(|error| queue.failure(&error))? {
+        return Err(Failure::local(format!(
+            "{} is too full for {} of about {bytes} bytes, so no job was added. Free space there, or raise its limit",
+            queue.url,
+            counted(list.jobs, "job")
+        )));
+    }
+    let run = id.map_or(format!("{:016x}", entropy()?), str::to_owned);
+    let run = Run { run, list: list.hash.clone(), jobs: list.jobs, submitted_at: now(), is_complete: false };
+    run.store(queue).await.map_err(|error| queue.failure(&error))?;
+    Ok(run)
+}
+
+/// Returns the numbers of the jobs that have a result. After a restart, the server does not recognise these jobs as duplicates.
+async fn finished_jobs(queue: &Queue, run: &str) -> Result<BTreeSet<u64>, Error> {
+    let (mut scan, mut finished) =
+        (Scan::new(queue, Stream::Results, &format!("results.{run}.{RESULT}")), BTreeSet::new());
+    while let Some(messages) = scan.next().await? {
+        finished.extend(messages.iter().filter_map(|(_, message)| Some(Record::of(message)?.number)));
+    }
+    Ok(finished)
+}
+
+/// Reads on a thread, so that a signal is handled while stdin blocks.
+async fn read_on_thread(inputs: Inputs) -> Result<List, Failure> {
+    let (sender, list) = oneshot::channel();
+    threads::spawn("reader", move || drop(sender.send(List::read(inputs))))
+        .map_err(|error| Failure::local(format!("cannot start the thread that reads jobs: {error}")))?;
+    list.await.map_err(|_| Failure::local("the thread that reads jobs has panicked: see above"))?
+}
+
+impl List {
+    fn read(inputs: Inputs) -> Result<Self, Failure> {
+        let mut file = BufWriter::new(tempfile::tempfile().map_err(|error| spool_failure(&error))?);
+        let (mut hasher, mut jobs, mut bytes) = (blake3::Hasher::new(), 0, 0);
+        for input in inputs {
+            jobs += 1;
+            let line = match input.map_err(|error| Failure::local(error.to_string()))? {
+                Input::Values(values) => Some(values.concat()).filter(|line| line.len() <= MAX_LINE_BYTES),
+                Input::TooLong(_) => None,
+            };
+            let line = line.ok_or_else(|| {
+                Failure::usage(format!("job {jobs} has more than {MAX_LINE_BYTES} bytes, so no job was added. Pass the name of a file instead"))
+            })?;
+            let entry = [&(line.len() as u32).to_le_bytes()[..], &line].concat();
+            hasher.update(&entry);
+            file.write_all(&entry).map_err(|error| spool_failure(&error))?;
+            bytes += line.len() as u64;
+        }
+        let mut file = file.into_inner().map_err(|error| spool_failure(error.error()))?;
+        file.rewind().map_err(|error| spool_failure(&error))?;
+        Ok(Self { file, jobs, bytes, hash: hasher.finalize().to_hex()[..32].to_owned() })
+    }
+
+    fn lines(self) -> impl Iterator<Item = io::Result<Vec<u8>>> {
+        let mut file = BufReader::new(self.file);
+        (0..self.jobs).map(move |_| {
+            let mut length = [0; 4];
+            file.read_exact(&mut length)?;
+            let mut line = vec![0; u32::from_le_bytes(length) as usize];
+            file.read_exact(&mut line).map(|()| line)
+        })
+    }
+}
+
+fn spool_failure(error: &io::Error) -> Failure {
+    let dir = std::env::temp_dir();
+    Failure::local(format!(
+        "cannot keep the list in {}: {error}. Set TMPDIR to a directory with free space",
+        dir.display()
+    ))
+}
+
+#[expect(clippy::disallowed_methods, reason = "a later process must know the age of the run")]
+fn now() -> u64 {
+    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
+}

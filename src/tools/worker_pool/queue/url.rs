@@ -1,0 +1,111 @@
+//! The address of a queue: `nats://[USER:PASSWORD@]HOST[:PORT]/NAME`.
+
+use std::ffi::OsStr;
+use std::fmt;
+
+use clap::builder::TypedValueParser;
+use clap::error::ErrorKind;
+use percent_encoding::percent_decode_str;
+
+use crate::cli::args::address;
+
+/// Maximum length of the name of a queue or a run. Names become parts of subjects and of the server's file names.
+const MAX_NAME_BYTES: usize = 64;
+
+#[derive(Clone, PartialEq, Eq)]
+pub(crate) struct QueueUrl {
+    /// The address without credentials, such as `nats://HOST:4222`.
+    pub(super) server: String,
+    /// A user and a password, or a token without a password.
+    pub(super) login: Option<(String, Option<String>)>,
+    pub(super) name: String,
+}
+
+impl QueueUrl {
+    fn parse(text: &str) -> Result<Self, String> {
+        let (scheme, rest) =
+            text.split_once("://").filter(|_| is_url(text)).ok_or("it must start with nats:// or tls://")?;
+        let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
+        let (host, name) = rest.split_once('/').ok_or("it names no queue")?;
+        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+        let host = address(&if has_port { host.to_owned() } else { format!("{host}:4222") })?;
+        let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
+        let login = login.map(|login| match login.split_once(':') {
+            Some((user, password)) => (decode(user), Some(decode(password))),
+            None => (decode(login), None),
+        });
+        Ok(Self { server: format!("{scheme}://{host}"), login, name: self::name(name)? })
+    }
+}
+
+/// Prints the URL without credentials.
+impl fmt::Display for QueueUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}/{}", self.server, self.name)
+    }
+}
+
+impl fmt::Debug for QueueUrl {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        fmt::Display::fmt(self, f)
+    }
+}
+
+/// Parses a [`QueueUrl`]. Unlike clap's usual error, its error does not repeat the value, which may contain a password.
+#[derive(Clone)]
+pub(super) struct UrlParser;
+
+impl TypedValueParser for UrlParser {
+    type Value = QueueUrl;
+
+    fn parse_ref(
+        &self,
+        command: &clap::Command,
+        _: Option<&clap::Arg>,
+        value: &OsStr,
+    ) -> Result<QueueUrl, clap::Error> {
+        QueueUrl::parse(&value.to_string_lossy()).map_err(|why| {
+            let message = format!("the URL of the queue is invalid: {why}. Write it like nats://127.0.0.1/resize");
+            command.clone().error(ErrorKind::InvalidValue, message)
+        })
+    }
+}
+
+pub(super) fn is_url(text: &str) -> bool {
+    text.starts_with("nats://") || text.starts_with("tls://")
+}
+
+/// Checks the name of a queue or a run.
+pub(super) fn name(text: &str) -> Result<String, String> {
+    let is_plain = text.bytes().all(|byte| byte.is_ascii_alphanumeric() || b"-_".contains(&byte));
+    if is_plain && (1..=MAX_NAME_BYTES).contains(&text.len()) {
+        return Ok(text.to_owned());
+    }
+    Err(format!("a name has 1 to {MAX_NAME_BYTES} letters, digits, - and _"))
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+
+    use super::*;
+
+    #[test]
+    fn url_has_default_port_and_hides_credentials() {
+        let url = QueueUrl::parse("nats://ada:p%40ss/w@[::1]/resize").unwrap();
+        assert_eq!(url.to_string(), "nats://[::1]:4222/resize");
+        assert_eq!(url.login, Some(("ada".to_owned(), Some("p@ss/w".to_owned()))));
+        for wrong in
+            ["http://host/a", "nats://host", "nats://host/", "nats://host/a.b", "nats://host/>", "nats://host:x/a"]
+        {
+            assert!(QueueUrl::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    proptest! {
+        #[test]
+        fn accepted_name_is_one_token_of_a_subject(text in "nats://[a-z:@/.*> %\\[\\]é]{0,12}") {
+            prop_assert!(QueueUrl::parse(&text).ok().is_none_or(|url| !url.name.contains(['.', '*', '>', ' ', '/'])));
+        }
+    }
+}

@@ -1,0 +1,134 @@
+//! Tests of jobs, results and dead jobs with a server that works.
+
+use std::fs;
+
+use serde_json::json;
+
+use super::pool;
+use super::server::Nats;
+use crate::common::{eventually, run, run_with};
+
+#[test]
+fn options_and_placeholders_mean_the_same() {
+    let Some(nats) = Nats::start() else { return };
+    let run = nats.submit("a/b.png, x\n\n$(touch injected), y\nslow, z\n")["run"].as_str().unwrap().to_owned();
+    let script = "[ {1} != slow ] || sleep 60; echo {#} {1/.} {2} $WORKER_POOL_JOB";
+    let mut worker = nats.worker(&["--json", "--colsep", ",", "--timeout", "3s", "--joblog", "log", "--shell", script]);
+    let (jobs, summary) = nats.results(1);
+    assert_eq!(jobs[0]["stdout"], format!("1 b x {run}:1\n"));
+    assert_eq!(jobs[1]["stdout"], format!("2 $(touch injected) y {run}:2\n"));
+    assert_eq!((&jobs[2]["status"], &jobs[2]["inputs"]), (&json!("timeout"), &json!(["slow", "z"])));
+    assert_eq!((&summary["ok"], &summary["timeout"], &summary["double_runs"]), (&json!(2), &json!(1), &json!([])));
+    worker.signal("TERM");
+    assert!(worker.wait_for_exit().success());
+    assert_eq!((worker.out.event("summary")["jobs"].as_u64(), nats.lines("log").len()), (Some(3), 4));
+    nats.run("results", &[]).expect(1).expect_stderr(&["timed out", "2 of 3 jobs succeeded"]);
+}
+
+#[test]
+fn job_that_fails_three_times_is_dead_until_repeated() {
+    let Some(nats) = Nats::start() else { return };
+    fs::write(nats.path("good"), "").unwrap();
+    let run = nats.submit("good\nbad\n")["run"].as_str().unwrap().to_owned();
+    let _worker = nats.worker(&["--retries", "2", "--backoff", "0s", "--shell", "echo {} >>attempts; test -f {}"]);
+    assert_eq!(nats.results(1).0[1]["attempts"], 3);
+    assert_eq!(nats.lines("attempts").iter().filter(|line| *line == "bad").count(), 3);
+    assert_eq!(nats.run("dead", &[]).expect(0).stdout, format!("{run}:2\tbad\texit code 1 (3 attempts)\n"));
+    assert_eq!(nats.run("dead", &["--run", "other"]).expect(0).stdout, "");
+
+    assert!(nats.run("dead", &["--again"]).expect(0).stdout.ends_with("queued 1 job again\n"));
+    assert_eq!(nats.results(1).1["failed"], 1);
+    fs::write(nats.path("bad"), "").unwrap();
+    assert!(nats.run("dead", &["--again"]).expect(0).stdout.ends_with("queued 1 job again\n"));
+    let (jobs, summary) = nats.results(0);
+    assert_eq!((jobs.len(), &summary["double_runs"]), (2, &json!([])));
+    assert_eq!(nats.run("dead", &[]).expect(0).stdout, "");
+}
+
+#[test]
+fn job_that_is_longer_than_the_ack_time_runs_once() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("35\n");
+    let _workers = [(), ()].map(|()| nats.worker(&["--shell", "echo >>starts; sleep {}"]));
+    assert_eq!(nats.results(0).1["double_runs"], json!([]));
+    assert_eq!(nats.lines("starts").len(), 1);
+}
+
+#[test]
+fn long_output_stays_in_a_file_at_the_worker() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("100000\n500000\n3000000\n"); // JSON needs six bytes for a zero byte
+    let _worker = nats.worker(&["--shell", "head -c {} /dev/zero"]);
+    let (jobs, _) = nats.results(0);
+    assert_eq!(jobs[0]["stdout"].as_str().unwrap().len(), 100_000);
+    for (job, bytes) in [(&jobs[1], 500_000), (&jobs[2], 3_000_000)] {
+        assert_eq!(fs::metadata(job["stdout_file"].as_str().unwrap()).unwrap().len(), bytes);
+        assert!(job["host"].is_string() && job["stdout_truncated"] == true && job["stdout_bytes"] == bytes);
+    }
+}
+
+#[test]
+fn second_signal_returns_the_job_to_the_queue() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("a\n");
+    let mut first = nats.worker(&["--shell", "echo {} >>starts; sleep 600"]);
+    eventually("the start", || nats.lines("starts").pop().ok_or("none"));
+    first.signal("INT");
+    first.err.line_with("a second signal");
+    first.signal("INT");
+    assert!(first.wait_for_exit().success());
+    let _second = nats.worker(&["echo"]);
+    let (jobs, summary) = nats.results(0);
+    assert_eq!((&jobs[0]["stdout"], &summary["double_runs"][0]["job"]), (&json!("a\n"), &json!(1)));
+}
+
+#[test]
+fn job_that_ends_three_workers_is_dead() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("poison\n");
+    for _ in 0..3 {
+        nats.worker(&["-j", "1", "--shell", ": {}; kill -HUP $PPID; sleep 600"]).wait_for_exit();
+    }
+    let _worker = nats.worker(&["echo"]);
+    assert_eq!(nats.results(1).0[0]["status"], "lost");
+    assert!(nats.run("dead", &[]).stdout.contains("poison\t3 workers ended"));
+}
+
+#[test]
+fn runs_are_separate_and_the_latest_is_the_default() {
+    let Some(nats) = Nats::start() else { return };
+    let submit = |list: &str| run_with(nats.command("submit", &["--run", "monday"]), list);
+    assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job\n");
+    assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job, of which 1 were already stored\n");
+    submit("b\n").expect(2).expect_stderr(&["the run monday has another list"]);
+    nats.run("results", &[]).expect(0).expect_stderr(&["no result yet for 1 job"]);
+    let _worker = nats.worker(&["echo"]);
+    for list in ["c\n", "c\n", "d\n", "c\n"] {
+        let submitted = nats.submit(list);
+        let (jobs, summary) = nats.results(0);
+        assert_eq!(
+            (&submitted["added"], &summary["run"], &jobs[0]["stdout"]),
+            (&json!(1), &submitted["run"], &json!(list))
+        );
+    }
+    assert_eq!(nats.run("results", &["--run", "monday", "--follow"]).expect(0).stdout, "a\n");
+    nats.run("results", &["--run", "tuesday"]).expect(1).expect_stderr(&["has no run tuesday"]);
+}
+
+#[test]
+fn other_program_can_publish_a_job() {
+    let Some(nats) = Nats::start() else { return };
+    let worker = nats.worker(&["echo"]);
+    assert!(nats.send("PUB worker-pool.q.jobs.web 5\r\nhello\r\nPING\r\n").any(|line| line == "PONG"));
+    worker.out.line_with("hello");
+    assert_eq!(nats.run("results", &["--run", "web", "--follow"]).expect(0).stdout, "hello\n");
+}
+
+#[test]
+fn job_cannot_choose_the_program() {
+    for command in [&["--shell"][..], &["{}"], &["./{/}", "x"], &["--shell", "{} x"], &["--colsep", ",", "{2}"]] {
+        let refused = run(pool(&[&["work", "nats://127.0.0.1:1/q"], command].concat())).expect(2);
+        assert!(refused.stderr.contains("only data") || refused.stderr.contains("must not choose"), "{refused:?}");
+    }
+    run(pool(&["submit", "nats://127.0.0.1:1/q", "echo"])).expect(2).expect_stderr(&["submit takes no command"]);
+}
