@@ -46,9 +46,10 @@ cargo test --locked --features "$FEATURES" --no-run --quiet
 # Let the scripts use the binaries that were built for the tests. A second build would take as long as all the tests.
 export NETBELT_BIN=target/debug
 step "clippy and docs, beside the demo and the exercises"
+# shellcheck disable=SC2016  # the inner shell expands it
 together lints sh -c 'cargo clippy --locked --features nats --all-targets -- -D warnings &&
     RUSTDOCFLAGS="-D warnings" cargo doc --locked --features nats --no-deps --document-private-items --quiet &&
-    cargo clippy --locked -- -D warnings && ! cargo tree --locked --edges normal | grep async-nats'
+    cargo clippy --locked -- -D warnings && crates=$(cargo tree --locked --edges normal) && ! echo "$crates" | grep "async-nats"'
 scripts/demo.sh
 for exercise in basics failover partition persistence disaster; do
     step "exercise: $exercise"

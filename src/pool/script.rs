@@ -24,14 +24,22 @@ pub(super) enum Context {
 
 /// Returns the context of each placeholder in `script`.
 pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
-    let mut scanner =
-        Scanner { rest: script, open: Vec::new(), documents: VecDeque::new(), is_command: true, found: Vec::new() };
+    scan(script).found
+}
+
+/// Returns true if a placeholder is in the first word of one of the script's commands.
+pub(super) fn has_placeholder_as_program(script: &[u8]) -> bool {
+    scan(script).has_placeholder_as_program
+}
+
+fn scan(script: &[u8]) -> Scanner<'_> {
+    let mut scanner = Scanner { rest: script, is_command: true, ..Scanner::default() };
     let mut before = b'\n';
     while !scanner.rest.is_empty() {
         scanner.step(before);
         before = script[script.len() - scanner.rest.len() - 1];
     }
-    scanner.found
+    scanner
 }
 
 /// A shell construct whose end the scanner has not reached yet.
@@ -55,6 +63,7 @@ struct Document {
     strips_tabs: bool,
 }
 
+#[derive(Default)]
 struct Scanner<'a> {
     rest: &'a [u8],
     open: Vec<Construct>,
@@ -63,6 +72,7 @@ struct Scanner<'a> {
     /// True if the next word starts a command. `case` and `esac` are reserved words only in that position.
     is_command: bool,
     found: Vec<Context>,
+    has_placeholder_as_program: bool,
 }
 
 const WORD_ENDS: &[u8] = b" \t\n;&|()<>";
@@ -97,6 +107,11 @@ impl Scanner<'_> {
 
     /// Reads a token outside quotes.
     fn code(&mut self, begins_word: bool) {
+        if begins_word && self.is_command {
+            // The search ends at `=` and `#`, because an assignment or a comment names no program.
+            let name = &self.rest[..until(self.rest, b" \t\n;&|()<>=#")];
+            self.has_placeholder_as_program |= name.contains(&PLACEHOLDER);
+        }
         match self.rest {
             [b'"', ..] => self.begin(1, Construct::DoubleQuotes),
             [b'(', b'(', rest @ ..] if is_arithmetic(rest) => {

@@ -123,6 +123,20 @@ impl Template {
         !matches!(self.0, Form::Words(_))
     }
 
+    /// Returns true if a job can determine which program runs. A program that runs its argument, such as `env`, is not detected.
+    pub fn lets_job_choose_program(&self) -> bool {
+        match &self.0 {
+            Form::Words(words) => words[0].iter().any(|piece| !matches!(piece, Piece::Text(_))),
+            Form::Script(pieces) => {
+                let text = pieces
+                    .iter()
+                    .map(|(piece, _)| if let Piece::Text(text) = piece { text } else { &[script::PLACEHOLDER][..] });
+                script::has_placeholder_as_program(&text.collect::<Vec<_>>().concat())
+            }
+            Form::Jobs => true,
+        }
+    }
+
     /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
     pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
         let text = |(piece, _): &(Piece, Context)| match piece {

@@ -206,6 +206,12 @@ impl Options {
                 word.display()
             )));
         }
+        if let Some(word) = self.command.iter().find(|word| word.as_encoded_bytes().starts_with(b"--")) {
+            return Err(Failure::usage(format!(
+                "{} would become a job. Put options before :::, or pass the jobs on stdin",
+                word.display()
+            )));
+        }
         let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
         sources.extend(parse_sources(&self.command)?);
         if sources.len() > 1 {
@@ -229,17 +235,22 @@ impl Options {
         let (columns, _) = self.columns()?;
         let numbered = if columns.is_some() { usize::MAX } else { 0 };
         let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        let first_word = self.command[0].as_encoded_bytes().split(|byte| self.shell && byte.is_ascii_whitespace());
-        let first_word = first_word.into_iter().find(|word| !word.is_empty()).unwrap_or_default();
-        let first_word = std::os::unix::ffi::OsStrExt::from_bytes(first_word);
-        let program = Template::words(&[OsStr::to_owned(first_word)], &places)
-            .and_then(|one| one.command(&vec![b"1".to_vec(); 64], 1, 1));
-        if program.is_ok_and(|words| words.first().is_none_or(|word| word != first_word)) {
+        let template = self.template(&self.command, &places)?;
+        if template.lets_job_choose_program() {
             return Err(Failure::usage(
                 "a job from a queue must not choose the program. Name a program, and pass {} as its argument",
             ));
         }
-        Ok((self.template(&self.command, &places)?, columns))
+        if !self.is_behind_dashes() && self.command.iter().any(|word| is_separator(word)) {
+            return Err(Failure::usage("work takes its jobs from the queue. Pass ::: to worker-pool submit"));
+        }
+        Ok((template, columns))
+    }
+
+    /// Returns the program of the command, unless a shell runs the command.
+    #[cfg(feature = "nats")]
+    pub(super) fn program(&self) -> Option<&OsStr> {
+        self.command.first().filter(|_| !self.shell).map(OsString::as_os_str)
     }
 
     /// Returns how to split a line into columns: by a delimiter byte with `--csv`, and by an optional pattern without `--csv`.

@@ -51,6 +51,7 @@ fn no_job_is_lost_when_workers_and_server_fail() {
     let named = summary["double_runs"].as_array().unwrap().iter().map(|double| double["job"].as_u64().unwrap());
     let named: BTreeSet<_> = named.collect();
     assert!(runs.len() == JOBS && repeated.is_subset(&named), "{repeated:?} ran twice, and {named:?} are named");
+    assert!((1..JOBS / 10).contains(&named.len()), "{named:?}");
     assert_eq!(nats.run("dead", &[]).expect(0).stdout, "");
     eprintln!(
         "submitted in {submit_time:.1?}, done in {:.1?}; {} ran twice, {} are named",
@@ -123,4 +124,37 @@ fn password_is_used_and_never_printed() {
         |password: &str| run(pool(&["submit", &nats.url.replace("://", &format!("://ada:{password}@")), ":::", "a"]));
     submit("right").expect(0);
     assert!(!submit("wrong").expect(5).expect_stderr(&["USER:PASSWORD"]).stderr.contains("wrong"));
+}
+
+#[test]
+fn late_failure_of_a_successful_job_is_not_dead() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("a\n");
+    let paused = nats.worker(&["-j", "1", "--shell", ": {}; kill -STOP $PPID; false"]);
+    eventually("the start", || is_stopped(&paused).then_some(()).ok_or("it runs"));
+    let _successor = nats.worker(&["echo"]);
+    nats.results(0);
+    paused.signal("CONT");
+    paused.err.line_with("exit code 1");
+    assert_eq!(nats.run("dead", &["--again"]).expect(0).stdout, "queued 0 jobs again\n");
+    assert_eq!(nats.results(0).1["double_runs"][0]["workers"].as_array().unwrap().len(), 2);
+}
+
+fn is_stopped(process: &Process) -> bool {
+    fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap().contains("T (stopped)")
+}
+
+#[test]
+fn follower_reports_jobs_that_the_server_has_lost() {
+    let Some(mut nats) = Nats::start() else { return };
+    nats.submit("0\n600\n");
+    let mut worker = nats.worker(&["-j", "1", "sleep"]);
+    let mut follower = Process::start(nats.command("results", &["--follow", "--json"]));
+    follower.out.event("job");
+    nats.kill();
+    fs::remove_dir_all(nats.path("store")).unwrap();
+    nats.restart();
+    assert_eq!(follower.wait_for_exit().code(), Some(1));
+    worker.signal("HUP");
+    worker.wait_for_exit();
 }

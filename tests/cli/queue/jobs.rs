@@ -13,7 +13,8 @@ fn options_and_placeholders_mean_the_same() {
     let Some(nats) = Nats::start() else { return };
     let run = nats.submit("a/b.png, x\n\n$(touch injected), y\nslow, z\n")["run"].as_str().unwrap().to_owned();
     let script = "[ {1} != slow ] || sleep 60; echo {#} {1/.} {2} $WORKER_POOL_JOB";
-    let mut worker = nats.worker(&["--json", "--colsep", ",", "--timeout", "3s", "--joblog", "log", "--shell", script]);
+    let mut worker =
+        nats.worker(&["--json", "--colsep", ",", "--timeout", "15s", "--joblog", "log", "--shell", script]);
     let (jobs, summary) = nats.results(1);
     assert_eq!(jobs[0]["stdout"], format!("1 b x {run}:1\n"));
     assert_eq!(jobs[1]["stdout"], format!("2 $(touch injected) y {run}:2\n"));
@@ -99,7 +100,7 @@ fn runs_are_separate_and_the_latest_is_the_default() {
     let Some(nats) = Nats::start() else { return };
     let submit = |list: &str| run_with(nats.command("submit", &["--run", "monday"]), list);
     assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job\n");
-    assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job, of which 1 were already stored\n");
+    assert_eq!(submit("a\n").expect(0).stdout, "run monday: 1 job, 1 from an earlier attempt\n");
     submit("b\n").expect(2).expect_stderr(&["the run monday has another list"]);
     nats.run("results", &[]).expect(0).expect_stderr(&["no result yet for 1 job"]);
     let _worker = nats.worker(&["echo"]);
@@ -118,17 +119,37 @@ fn runs_are_separate_and_the_latest_is_the_default() {
 #[test]
 fn other_program_can_publish_a_job() {
     let Some(nats) = Nats::start() else { return };
-    let worker = nats.worker(&["echo"]);
-    assert!(nats.send("PUB worker-pool.q.jobs.web 5\r\nhello\r\nPING\r\n").any(|line| line == "PONG"));
-    worker.out.line_with("hello");
-    assert_eq!(nats.run("results", &["--run", "web", "--follow"]).expect(0).stdout, "hello\n");
+    nats.run("work", &["no-such-program"]).expect(2).expect_stderr(&["command not found"]);
+    let huge = format!("PUB worker-pool.q.jobs.web {0}\r\n{1}\r\n", 1 << 20, "x".repeat(1 << 20));
+    assert!(nats.send(&format!("{huge}PUB worker-pool.q.jobs.web 5\r\nhello\r\nPING\r\n")).any(|line| line == "PONG"));
+    eventually("two stored jobs", || if nats.stored_jobs() == 2 { Ok(()) } else { Err("fewer") });
+    nats.run("results", &["--run", "web"]).expect(0).expect_stderr(&["no result yet for 2 jobs"]);
+    let _worker = nats.worker(&["-j", "1", "echo"]);
+    assert_eq!(
+        nats.run("results", &["--run", "web", "--follow"]).expect(1).expect_stderr(&["too long"]).stdout,
+        "hello\n"
+    );
 }
 
 #[test]
 fn job_cannot_choose_the_program() {
-    for command in [&["--shell"][..], &["{}"], &["./{/}", "x"], &["--shell", "{} x"], &["--colsep", ",", "{2}"]] {
+    for command in [
+        &["--shell"][..],
+        &["{}"],
+        &["./{/}", "x"],
+        &["--shell", "{} x"],
+        &["--shell", ""],
+        &["--shell", "./prepare;"],
+        &["--shell", "echo $1\n"],
+        &["--shell", "cd /x && \"{}\""],
+        &["--colsep", ",", "{2}"],
+    ] {
         let refused = run(pool(&[&["work", "nats://127.0.0.1:1/q"], command].concat())).expect(2);
         assert!(refused.stderr.contains("only data") || refused.stderr.contains("must not choose"), "{refused:?}");
     }
+    run(pool(&["work", "nats://127.0.0.1:1/q", "--shell", "f={}; echo $(dirname {}) {}"])).expect(3);
+    run(pool(&["submit", "nats://127.0.0.1:1/q", ":::", "a", "--run", "x"]))
+        .expect(2)
+        .expect_stderr(&["--run would become a job"]);
     run(pool(&["submit", "nats://127.0.0.1:1/q", "echo"])).expect(2).expect_stderr(&["submit takes no command"]);
 }

@@ -27,6 +27,7 @@ impl Nats {
 
     pub(super) fn with_settings(settings: &str) -> Option<Self> {
         if server().arg("--version").output().is_err() {
+            assert!(std::env::var_os("NETBELT_CI").is_none(), "CI must have nats-server");
             eprintln!("SKIPPED: this test needs nats-server");
             return None;
         }

@@ -1,6 +1,7 @@
 //! The command lines of the subcommands for a queue.
 
-use std::ffi::OsString;
+use std::ffi::{OsStr, OsString};
+use std::path::Path;
 
 use clap::Arg;
 
@@ -27,11 +28,11 @@ pub(crate) enum Command {
         ls *.png | worker-pool submit nats://127.0.0.1/resize\n  \
         worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n\n\
         Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login refused, 6 the server \
-        is full")]
+        is full or the list cannot be read")]
     Submit(Submit),
     /// Run CMD for the jobs of a NATS queue, until a signal arrives
     ///
-    /// Each job runs at least once. If a worker is paused or cut off for 30 s, another worker runs the job too. The variable
+    /// Each job runs at least once. If a worker is paused or disconnected for 30 s, another worker runs the job too. The variable
     /// WORKER_POOL_JOB is the same in each attempt, so that CMD can detect a repetition. A job whose last attempt fails goes to the
     /// dead jobs. The placeholders in CMD are those of worker-pool.
     #[command(after_help = "Example:\n  \
@@ -46,18 +47,20 @@ pub(crate) enum Command {
         worker-pool results nats://127.0.0.1/resize --run monday --json | jq 'select(.status == \"failed\")'\n\n\
         Exit codes: 0 no job has failed so far, 1 a job failed or the run is unknown, 3 no server or no JetStream, 5 login refused")]
     Results(Results),
-    /// List the jobs of a NATS queue that have failed for good, or queue them again
+    /// List the jobs of a NATS queue that have failed permanently, or queue them again
     #[command(after_help = "Examples:\n  \
         worker-pool dead nats://127.0.0.1/resize\n  \
-        worker-pool dead nats://127.0.0.1/resize --again")]
+        worker-pool dead nats://127.0.0.1/resize --again\n\n\
+        Exit codes: 0 done, 1 no such queue, 3 no server or no JetStream, 5 login refused, 6 the server is full")]
     Dead(Dead),
 }
 
 #[derive(Debug, clap::Args)]
 #[command(mut_args = |option| restrict(option, &SUBMIT_OPTIONS))]
+#[command(mut_arg("arg_file", |file| file.help("Read the jobs from this file instead of stdin")))]
 #[command(mut_arg("command", |jobs| jobs.value_name("::: JOB").help("The jobs, instead of stdin")))]
 pub(crate) struct Submit {
-    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
     pub(super) url: QueueUrl,
     /// Id of the run; a job that this run already has is not added again [default: a new id]
     #[arg(long, value_name = "ID", value_parser = url::name)]
@@ -69,9 +72,10 @@ pub(crate) struct Submit {
 #[derive(Debug, clap::Args)]
 #[command(mut_args = |option| restrict(option, &WORK_OPTIONS))]
 #[command(mut_arg("joblog", |log| log.help("Append a line for each finished job to this log file, in the format of GNU parallel")))]
+#[command(mut_arg("workdir", |dir| dir.help("Start the jobs in this directory")))]
 #[command(mut_arg("shell", |shell| shell.help("Run CMD with sh, where {} is safely quoted")))]
 pub(crate) struct Work {
-    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
     pub(super) url: QueueUrl,
     #[command(flatten)]
     pub(super) options: Options,
@@ -79,7 +83,7 @@ pub(crate) struct Work {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Results {
-    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
     pub(super) url: QueueUrl,
     /// Id of the run [default: the latest run]
     #[arg(long, value_name = "ID", value_parser = url::name)]
@@ -91,7 +95,7 @@ pub(crate) struct Results {
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Dead {
-    #[arg(help = URL_HELP, value_parser = UrlParser)]
+    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
     pub(super) url: QueueUrl,
     /// Only the jobs of this run [default: all runs]
     #[arg(long, value_name = "ID", value_parser = url::name)]
@@ -122,12 +126,20 @@ pub(crate) fn keep_program_names(arguments: &mut Vec<OsString>, pool: impl Fn() 
                 .is_ok_and(|found| found.subcommand().is_some())
     };
     let Some(at) = (1..arguments.len()).find(is_subcommand) else { return };
-    let name = arguments[at].to_string_lossy();
-    let path = std::env::var_os("PATH").unwrap_or_default();
-    let is_program = std::env::split_paths(&path).any(|dir| dir.join(&*name).is_file())
-        || std::env::var_os(format!("BASH_FUNC_{name}%%")).is_some();
-    let has_url = arguments[at..].iter().any(|argument| url::is_url(&argument.to_string_lossy()));
+    let is_program = is_program(&arguments[at]);
+    let reach = if is_program { 1 } else { usize::MAX };
+    let has_url = arguments[at + 1..].iter().take(reach).any(|argument| url::is_url(&argument.to_string_lossy()));
     if !has_url && (at > 1 || is_program) {
         arguments.insert(at, "--".into());
     }
+}
+
+/// Returns true if `name` is a file, a file in the PATH, or a function that bash has exported.
+pub(super) fn is_program(name: &OsStr) -> bool {
+    if name.as_encoded_bytes().contains(&b'/') {
+        return Path::new(name).is_file();
+    }
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    std::env::split_paths(&path).any(|dir| dir.join(name).is_file())
+        || std::env::var_os(format!("BASH_FUNC_{}%%", name.display())).is_some()
 }

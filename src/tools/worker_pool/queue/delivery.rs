@@ -14,7 +14,8 @@ use regex::bytes::Regex;
 use serde_json::{Value, json};
 use tokio::time::{sleep, timeout};
 
-use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, START};
+use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Record, START};
+use super::scan::for_each_record;
 use super::server::{ACK_TIME, Error, Queue, RETRY_PAUSE};
 use crate::cli::Failure;
 use crate::pool::inputs::Input;
@@ -28,8 +29,8 @@ use crate::tools::worker_pool::text::describe;
 const PROGRESS_INTERVAL: Duration = Duration::from_secs(ACK_TIME.as_secs() / 3);
 /// Lifetime of a request for a job. It is short, because a paused worker would receive a job for an open request, and hold it up.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(2);
-/// A job is dead if this many deliveries have ended without a result, because the job may be what kills its workers.
-const MAX_DELIVERIES: u32 = 3;
+/// A job is dead if this many workers have started it without finishing it, because the job may be what kills its workers.
+const MAX_STARTS: u32 = 3;
 /// Bytes of a message that are reserved for its headers.
 const HEADER_BYTES: usize = 1024;
 /// Bytes of output that a result contains if the whole output is too long for a message.
@@ -42,7 +43,7 @@ pub(super) struct Worker {
     columns: Option<Regex>,
     host: String,
     /// True from a failed request to the next successful request. The outage is reported once.
-    is_cut_off: AtomicBool,
+    is_disconnected: AtomicBool,
     /// The error with which the server has stopped this worker.
     rejection: OnceLock<Error>,
 }
@@ -50,7 +51,15 @@ pub(super) struct Worker {
 impl Worker {
     pub(super) fn new(queue: Queue, consumer: PullConsumer, work: Arc<Work>, columns: Option<Regex>) -> Self {
         let host = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned();
-        Self { queue, consumer, work, columns, host, is_cut_off: AtomicBool::new(false), rejection: OnceLock::new() }
+        Self {
+            queue,
+            consumer,
+            work,
+            columns,
+            host,
+            is_disconnected: AtomicBool::new(false),
+            rejection: OnceLock::new(),
+        }
     }
 
     /// Fails if the worker has stopped because the server rejected a request.
@@ -89,8 +98,12 @@ impl Worker {
     async fn handle(&self, slot: usize, message: &Message) -> Option<Finished> {
         let (sequence, delivery) = message.info().map(|info| (info.stream_sequence, info.delivered)).ok()?;
         let job = QueuedJob::of(message, sequence);
-        let (finished, status) = if delivery > i64::from(MAX_DELIVERIES.max(self.work.retries.saturating_add(1))) {
-            (None, self.give_up(&job, delivery - 1).await)
+        let max_starts = u64::from(MAX_STARTS.max(self.work.retries.saturating_add(1)));
+        // A delivery does not always lead to a start, so the records decide. Reading them is slow, but rarely necessary.
+        let starts =
+            if delivery.unsigned_abs() > max_starts { self.retry(|| self.count_starts(&job)).await? } else { 0 };
+        let (finished, status) = if starts >= max_starts {
+            (None, self.give_up(&job, starts).await)
         } else {
             let mut finished = self.start(slot, &job, delivery).await;
             let status = match &mut finished {
@@ -99,6 +112,9 @@ impl Worker {
             };
             (finished, status)
         };
+        if status.is_none() && finished.is_some() {
+            self.work.print_notice(&format!("job {} has no stored result, so it stays in the queue", job.id()));
+        }
         let acknowledge = |kind| async move { message.double_ack_with(kind).await.map_err(Error::unavailable) };
         match status {
             Some(Status::Ok) => drop(self.retry(|| acknowledge(AckKind::Ack)).await),
@@ -106,6 +122,13 @@ impl Worker {
             None => drop(timeout(RETRY_PAUSE, acknowledge(AckKind::Nak(None))).await), // lets another worker take the job at once
         }
         finished
+    }
+
+    async fn count_starts(&self, job: &QueuedJob) -> Result<u64, Error> {
+        let mut starts = 0;
+        let count = |record: Record| starts += u64::from((record.number, record.round) == (job.number, job.round));
+        for_each_record(&self.queue, &job.run, START, count).await?;
+        Ok(starts)
     }
 
     /// Records the start of the job, and runs it with its retries.
@@ -137,13 +160,13 @@ impl Worker {
         self.store(job, &result, failure.as_deref()).await.map(|()| status)
     }
 
-    async fn give_up(&self, job: &QueuedJob, deliveries: i64) -> Option<Status> {
-        let failure = format!("{deliveries} workers ended or were cut off before the job had a result");
+    async fn give_up(&self, job: &QueuedJob, starts: u64) -> Option<Status> {
+        let failure = format!("{starts} workers ended or were disconnected before the job had a result");
         self.work.print_notice(&format!("job {}: {failure}", job.id()));
         let input = String::from_utf8_lossy(&job.line[..job.line.len().min(MAX_LINE_BYTES)]);
         let result = json!({
             "event": "job", "run": job.run, "job": job.number, "worker": 0, "input": input, "status": Status::Lost, "exit": null,
-            "attempts": deliveries, "ms": 0, "stdout": "", "stderr": "", "error": failure,
+            "attempts": starts, "ms": 0, "stdout": "", "stderr": "", "error": failure,
         });
         self.store(job, &result, Some(&failure)).await.map(|()| Status::Lost)
     }
@@ -152,10 +175,7 @@ impl Worker {
         if let Some(failure) = failure {
             self.retry(|| job.store_as_dead(&self.queue, failure)).await?;
         }
-        if !self.retry(|| job.record(&self.queue, RESULT, "", result)).await? {
-            self.work.print_notice(&format!("job {} already has a result, which counts instead of this one", job.id()));
-        }
-        Some(())
+        self.retry(|| job.record(&self.queue, RESULT, "", result)).await.map(drop)
     }
 
     /// Returns the `job` event. If it is too long for a message, the output stays in files on this host. Stops the pool if that fails.
@@ -182,7 +202,7 @@ impl Worker {
             return Some(whole);
         }
         let mut event = event(finished);
-        shorten(&mut event, &["stdout", "stderr"]);
+        ["stdout", "stderr"].into_iter().for_each(|stream| shorten(&mut event, stream));
         if !fits(&event) {
             event.as_object_mut()?.retain(|field, _| !field.starts_with("input")); // the server has a lower limit than usual
         }
@@ -196,13 +216,13 @@ impl Worker {
         loop {
             match self.work.cancel.end.run_until_cancelled(request()).await? {
                 Ok(response) => {
-                    if self.is_cut_off.swap(false, Ordering::Relaxed) {
+                    if self.is_disconnected.swap(false, Ordering::Relaxed) {
                         self.work.print_notice(&format!("{server} answers again"));
                     }
                     return Some(response);
                 }
                 Err(error) if error.is_temporary() => {
-                    if !self.is_cut_off.swap(true, Ordering::Relaxed) {
+                    if !self.is_disconnected.swap(true, Ordering::Relaxed) {
                         self.work.print_notice(&format!("{server} does not answer ({error}); trying again"));
                     }
                     sleep(RETRY_PAUSE).await;
@@ -219,13 +239,14 @@ impl Worker {
     }
 }
 
-/// Cuts the text of each of `streams` that is in a file to an excerpt.
-fn shorten(event: &mut Value, streams: &[&str]) {
-    for stream in streams.iter().filter(|stream| event.get(format!("{stream}_file")).is_some()).collect::<Vec<_>>() {
-        for field in [(*stream).to_owned(), format!("{stream}_base64")] {
-            if let Some(Value::String(text)) = event.get_mut(field) {
-                text.truncate(text.floor_char_boundary(EXCERPT_BYTES)); // a multiple of four keeps base64 valid
-            }
+/// Cuts the text of `stream` to an excerpt, if the whole stream is in a file.
+fn shorten(event: &mut Value, stream: &str) {
+    if event.get(format!("{stream}_file")).is_none() {
+        return;
+    }
+    for field in [stream.to_owned(), format!("{stream}_base64")] {
+        if let Some(Value::String(text)) = event.get_mut(field) {
+            text.truncate(text.floor_char_boundary(EXCERPT_BYTES)); // a multiple of four keeps base64 valid
         }
     }
 }

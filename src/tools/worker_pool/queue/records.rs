@@ -7,6 +7,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
 use super::server::{Error, Queue};
+use super::url::MAX_NAME_BYTES;
 
 /// Maximum length of a job. Its result repeats the line twice, with up to six bytes of JSON per byte, and must fit into 1 MiB.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 10;
@@ -37,11 +38,12 @@ impl QueuedJob {
         Self {
             run: last_token(message)
                 .chars()
+                .take(MAX_NAME_BYTES)
                 .map(|one| if one.is_ascii_graphic() && !"*>".contains(one) { one } else { '_' })
                 .collect(),
             number: number(NUMBER).unwrap_or(sequence),
             round: number(ROUND).unwrap_or(0),
-            line: message.payload.clone(),
+            line: message.payload.slice(..message.payload.len().min(MAX_LINE_BYTES + 1)), // a longer line only needs to stay too long
         }
     }
 

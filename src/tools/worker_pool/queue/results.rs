@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io::Write;
 
+use async_nats::jetstream::Message;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde::Deserialize;
@@ -26,8 +27,29 @@ struct Report<'a> {
     run: String,
     /// Number of jobs in the run. `None` if `submit` has not recorded the run, or if that record has expired.
     total: Option<u64>,
+    /// Number of jobs of the run that the queue had at the latest check.
+    unfinished: u64,
+    /// True if no further result can arrive, because the run is submitted and the queue has none of its jobs.
+    is_over: bool,
     jobs: BTreeMap<u64, JobState>,
     tally: Tally,
+}
+
+#[derive(Debug, thiserror::Error)]
+enum ReadError {
+    #[error(transparent)]
+    Server(#[from] Error),
+    #[error(transparent)]
+    Output(#[from] Failure),
+}
+
+impl ReadError {
+    fn failure(self, queue: &Queue) -> Failure {
+        match self {
+            Self::Server(error) => queue.failure(&error),
+            Self::Output(failure) => failure,
+        }
+    }
 }
 
 #[derive(Default)]
@@ -48,7 +70,16 @@ pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<
     let run =
         known.as_ref().map(|known| known.run.clone()).or_else(|| args.run.clone()).ok_or_else(|| no_run("runs"))?;
     let total = known.as_ref().map(|known| known.jobs);
-    let mut report = Report { output, quiet, run, total, jobs: BTreeMap::new(), tally: Tally::new(false) };
+    let mut report = Report {
+        output,
+        quiet,
+        run,
+        total,
+        unfinished: 0,
+        is_over: false,
+        jobs: BTreeMap::new(),
+        tally: Tally::new(false),
+    };
     if known.is_some_and(|known| !known.is_complete) {
         report.notice("submit has not stored all jobs of this run. If it was interrupted, repeat it");
     }
@@ -58,7 +89,7 @@ pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<
         signal = signals.stop() => Some(signal),
         () = closed::stdout() => return Ok(()),
     };
-    if total.is_none() && report.jobs.is_empty() && signal.is_none() {
+    if total.is_none() && report.jobs.is_empty() && report.unfinished == 0 && signal.is_none() {
         return Err(no_run(&format!("run {}", report.run)));
     }
     report.conclude(signal)
@@ -67,32 +98,46 @@ pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<
 impl Report<'_> {
     async fn read(&mut self, queue: &Queue, follow: bool) -> Result<(), Failure> {
         // Read the rounds first, so that a failure is not counted if the job has been queued again since.
-        self.read_stored(queue, &mut Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run)))
-            .await?;
+        let mut rounds = Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run));
         let mut scan = Scan::new(queue, Stream::Results, &format!("results.{}.*", self.run));
-        self.read_stored(queue, &mut scan).await?;
-        let mut is_cut_off = false;
-        while follow && self.pending() > 0 {
-            let messages = scan.follow().await;
-            if let (Err(error), false) = (&messages, std::mem::replace(&mut is_cut_off, messages.is_err())) {
-                self.notice(&format!("{} does not answer ({error}); trying again", queue.url.server));
-            }
-            match messages {
-                Ok(messages) => {
-                    messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|one| self.add(&one))?
+        self.catch_up(queue, &mut rounds).await.map_err(|error| error.failure(queue))?;
+        self.catch_up(queue, &mut scan).await.map_err(|error| error.failure(queue))?;
+        let mut is_disconnected = false;
+        while follow && self.pending() > 0 && !self.is_over {
+            match self.read_more(queue, &mut scan).await {
+                Ok(()) => is_disconnected = false,
+                Err(ReadError::Server(error)) if error.is_temporary() => {
+                    if !std::mem::replace(&mut is_disconnected, true) {
+                        self.notice(&format!("{} does not answer ({error}); trying again", queue.url.server));
+                    }
+                    tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Err(error) if Error::is_temporary(&error) => tokio::time::sleep(RETRY_PAUSE).await,
-                Err(error) => return Err(queue.failure(&error)),
+                Err(error) => return Err(error.failure(queue)),
             }
         }
         Ok(())
     }
 
-    async fn read_stored(&mut self, queue: &Queue, scan: &mut Scan<'_>) -> Result<(), Failure> {
-        while let Some(messages) = scan.next().await.map_err(|error| queue.failure(&error))? {
-            messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|record| self.add(&record))?;
+    /// Waits a short time for new records. If none arrives, checks whether the queue still has jobs of the run.
+    async fn read_more(&mut self, queue: &Queue, scan: &mut Scan<'_>) -> Result<(), ReadError> {
+        let messages = scan.follow().await?;
+        if messages.is_empty() { self.catch_up(queue, scan).await } else { Ok(self.add_all(&messages)?) }
+    }
+
+    /// Counts the jobs in the queue, and then reads all stored records. In this order, a job that has left the queue has its result.
+    async fn catch_up(&mut self, queue: &Queue, scan: &mut Scan<'_>) -> Result<(), ReadError> {
+        let is_submitted = Run::latest(queue, "*", &self.run).await?.is_none_or(|run| run.is_complete);
+        let unfinished = queue.unfinished_jobs(&self.run).await?;
+        scan.refresh();
+        while let Some(messages) = scan.next().await? {
+            self.add_all(&messages)?;
         }
+        (self.unfinished, self.is_over) = (unfinished, is_submitted && unfinished == 0);
         Ok(())
+    }
+
+    fn add_all(&mut self, messages: &[(u64, Message)]) -> Result<(), Failure> {
+        messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|record| self.add(&record))
     }
 
     fn add(&mut self, Record { kind, number, round, body }: &Record) -> Result<(), Failure> {
@@ -161,13 +206,22 @@ impl Report<'_> {
                     escaped(&job.workers.join(", "))
                 ));
             }
-            if self.pending() > 0 {
-                self.notice(&format!("no result yet for {} (--follow waits for them)", counted(self.pending(), "job")));
+            if self.pending() > 0 && !self.is_over {
+                self.notice(&format!("no result yet for {}", counted(self.pending(), "job")));
             }
         }
         let text = if self.output.is_json() { String::new() } else { self.tally.to_string() };
         match signal {
             Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, text)),
+            None if self.pending() > 0 && self.is_over => {
+                let missing = counted(self.pending(), "job");
+                Err(Failure::new(
+                    Kind::No,
+                    format!(
+                        "the server has lost {missing} of this run, or the results have expired. Submit them again"
+                    ),
+                ))
+            }
             None if has_failed => Err(Failure::new(Kind::No, text)),
             None => Ok(()),
         }
@@ -175,7 +229,7 @@ impl Report<'_> {
 
     /// Returns the number of jobs without a result.
     fn pending(&self) -> u64 {
-        self.total.unwrap_or(self.jobs.len() as u64).saturating_sub(self.tally.jobs)
+        self.total.map_or(self.unfinished, |total| total.saturating_sub(self.tally.jobs))
     }
 
     fn notice(&self, text: &str) {

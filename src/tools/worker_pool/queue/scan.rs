@@ -6,6 +6,7 @@ use async_nats::jetstream::Message;
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer, pull};
 use futures_util::StreamExt;
 
+use super::records::Record;
 use super::server::{Error, Queue, Stream};
 
 /// Maximum number of messages per request. A message has up to 1 MiB, and the server disconnects a client that is 64 MiB behind.
@@ -13,7 +14,7 @@ const BATCH: usize = 48;
 /// Time for which a request waits for a new message.
 const WAIT: Duration = Duration::from_secs(2);
 /// Time after which the server deletes the temporary consumer of a scan that has ended.
-const CONSUMER_LIFETIME: Duration = Duration::from_secs(30);
+const CONSUMER_LIFETIME: Duration = Duration::from_secs(5);
 
 pub(super) struct Scan<'a> {
     queue: &'a Queue,
@@ -60,6 +61,11 @@ impl<'a> Scan<'a> {
         self.read(position).await
     }
 
+    /// Makes the next call ask the server again where the stream ends.
+    pub(super) fn refresh(&mut self) {
+        self.position = None;
+    }
+
     async fn take_position(&mut self) -> Result<Position, Error> {
         if let Some(position) = self.position.take() {
             return Ok(position);
@@ -101,4 +107,18 @@ impl<'a> Scan<'a> {
         }
         Ok(messages)
     }
+}
+
+/// Passes the records of `run` whose kind matches the pattern `kind` to `take`, oldest first.
+pub(super) async fn for_each_record(
+    queue: &Queue,
+    run: &str,
+    kind: &str,
+    mut take: impl FnMut(Record),
+) -> Result<(), Error> {
+    let mut scan = Scan::new(queue, Stream::Results, &format!("results.{run}.{kind}"));
+    while let Some(messages) = scan.next().await? {
+        messages.iter().filter_map(|(_, message)| Record::of(message)).for_each(&mut take);
+    }
+    Ok(())
 }

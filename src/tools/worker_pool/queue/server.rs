@@ -8,6 +8,7 @@
 
 use std::error::Error as _;
 use std::fmt::Display;
+use std::io::ErrorKind;
 use std::time::Duration;
 
 use async_nats::jetstream::consumer::{PullConsumer, pull};
@@ -54,6 +55,8 @@ pub(super) enum Error {
     NoJetStream,
     #[error("{0}")]
     Rejected(jetstream::Error),
+    #[error("a message is larger than its max_payload")]
+    TooLarge,
 }
 
 impl Error {
@@ -68,6 +71,7 @@ impl Error {
     pub(super) fn is_full(&self) -> bool {
         use ErrorCode as Code;
         let codes = [
+            Code::STREAM_CREATE,
             Code::STREAM_STORE_FAILED,
             Code::INSUFFICIENT_RESOURCES,
             Code::STORAGE_RESOURCES_EXCEEDED,
@@ -78,7 +82,7 @@ impl Error {
 
     /// Returns true if the same request can succeed later. A server that is starting does not offer JetStream yet.
     pub(super) fn is_temporary(&self) -> bool {
-        !matches!(self, Self::Rejected(_)) || self.has_code(ErrorCode::CLUSTER_NOT_AVAILABLE)
+        !matches!(self, Self::Rejected(_) | Self::TooLarge) || self.has_code(ErrorCode::CLUSTER_NOT_AVAILABLE)
     }
 }
 
@@ -101,14 +105,16 @@ impl Queue {
         let client =
             options.reconnect_delay_callback(|attempt| RETRY_PAUSE * u32::from(attempt > 1)).connect(&url.server).await;
         let client = client.map_err(|error| {
-            let (kind, remedy) = match error.kind() {
+            let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
+            let is_tls = error.kind() == ConnectErrorKind::Tls || cause.is_some_and(|cause| cause.kind() == ErrorKind::InvalidData);
+            let (kind, why) = match error.kind() {
                 ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                    (Kind::Peer, "Check USER:PASSWORD@ in the URL")
+                    (Kind::Peer, "the login is refused. Check USER:PASSWORD@ or TOKEN@ in the URL".to_owned())
                 }
-                ConnectErrorKind::Tls => (Kind::Peer, "Name the file of the server's CA in SSL_CERT_FILE"),
-                _ => (Kind::Unreachable, "Check the URL, or start the server with nats-server -js"),
+                _ if is_tls => (Kind::Peer, format!("{error}. The server needs a certificate for this host from a CA of the system or of SSL_CERT_FILE")),
+                _ => (Kind::Unreachable, format!("{error}. Check the URL, or start the server with nats-server -js")),
             };
-            Failure::new(kind, format!("cannot connect to {}: {error}. {remedy}", url.server))
+            Failure::new(kind, format!("cannot connect to {}: {why}", url.server))
         })?;
         let mut context = jetstream::new(client);
         context.set_timeout(TIMEOUT);
@@ -185,12 +191,21 @@ impl Queue {
             return Ok(true); // the server has reserved that space for the stream
         }
         // The server does not reveal its own limit, but it rejects a stream that would exceed the limit. Try to create such a stream.
-        let name = format!("{name}_room_{:08x}", getrandom::u32().unwrap_or_default());
-        let max_bytes = account["storage"].as_u64().unwrap_or(0) + bytes;
-        match self.request(format!("STREAM.CREATE.{name}"), &json!({ "name": name, "max_bytes": max_bytes })).await {
-            Ok(_) => self.request(format!("STREAM.DELETE.{name}"), &json!({})).await.map(|_| true),
-            Err(error) => Ok(!error.is_full()), // another error, such as a limit on the number of streams, is no evidence
-        }
+        let name = format!("{name}_room");
+        let config = json!({ "name": name, "max_bytes": account["storage"].as_u64().unwrap_or(0) + bytes });
+        let delete = async || self.request(format!("STREAM.DELETE.{name}"), &json!({})).await;
+        let _ = delete().await; // the stream exists only if an earlier check was interrupted
+        let created = self.request(format!("STREAM.CREATE.{name}"), &config).await;
+        let _ = delete().await; // a concurrent check may have deleted the stream
+        Ok(!created.is_err_and(|error| error.is_full())) // another error, such as a limit on the number of streams, is no evidence
+    }
+
+    /// Returns the number of jobs of `run` that wait or are running.
+    pub(super) async fn unfinished_jobs(&self, run: &str) -> Result<u64, Error> {
+        let (request, subject) =
+            (format!("STREAM.INFO.{}", self.stream_name(Stream::Jobs)), self.subject(&format!("jobs.{run}")));
+        let info = self.request(request, &json!({ "subjects_filter": subject })).await?;
+        Ok(info["state"]["subjects"][&subject].as_u64().unwrap_or(0))
     }
 
     /// Returns the consumer that all workers share. Creates the streams and the consumer if they do not exist.
@@ -233,6 +248,7 @@ impl Queue {
         stored.await.map(|ack| !ack.duplicate).map_err(|error| {
             match error.source().and_then(|cause| cause.downcast_ref()) {
                 Some(rejection) => Error::Rejected(jetstream::Error::clone(rejection)),
+                None if error.kind() == PublishErrorKind::MaxPayloadExceeded => Error::TooLarge,
                 None if error.kind() == PublishErrorKind::StreamNotFound => {
                     Error::unavailable("the stream is not there")
                 }

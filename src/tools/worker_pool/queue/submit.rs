@@ -5,14 +5,17 @@ use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
 use std::time::{SystemTime, UNIX_EPOCH};
 
+use async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID;
+use async_nats::{HeaderMap, HeaderValue};
+use bytes::Bytes;
 use futures_util::{StreamExt, stream};
 use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::args::Submit;
-use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Record, Run};
-use super::scan::Scan;
-use super::server::{DUPLICATE_WINDOW, Error, Queue, Stream};
+use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Run};
+use super::scan::for_each_record;
+use super::server::{DUPLICATE_WINDOW, Error, Queue};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output};
 use crate::pool::inputs::{Input, Inputs};
@@ -49,12 +52,20 @@ pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
         signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
     };
     let Progress { run, added, present } = progress;
-    let Some(Run { run, jobs, .. }) = run else { return result };
     let is_interrupted = matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. }));
+    let Some(Run { run, jobs, .. }) = run else {
+        if output.is_json() && (result.is_ok() || is_interrupted) {
+            output.line(
+                &json!({ "event": "summary", "run": null, "jobs": 0, "added": 0, "interrupted": is_interrupted })
+                    .to_string(),
+            )?;
+        }
+        return result;
+    };
     if result.is_ok() || is_interrupted && output.is_json() {
         let summary =
             json!({ "event": "summary", "run": run, "jobs": jobs, "added": added, "interrupted": is_interrupted });
-        let earlier = if present > 0 { format!(", of which {present} were already stored") } else { String::new() };
+        let earlier = if present > 0 { format!(", {present} from an earlier attempt") } else { String::new() };
         output.result(&summary, || format!("run {run}: {}{earlier}", counted(jobs, "job")))?;
     }
     result.map_err(|Failure { kind, message }| {
@@ -62,7 +73,7 @@ pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
         Failure::new(
             kind,
             format!(
-                "{message}. Run {run} has at least {stored} of its {jobs} jobs: repeat the command to add the others"
+                "at least {stored} of {jobs} jobs are stored, and the same command with --run {run} adds the others: {message}"
             ),
         )
     })
@@ -73,6 +84,10 @@ async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Resul
     let failure = |error| queue.failure(&error);
     queue.create_streams().await.map_err(failure)?;
     let list = read_on_thread(inputs).await?;
+    if list.jobs == 0 && args.run.is_none() {
+        tracing::warn!("the list is empty, so there is no new run");
+        return Ok(());
+    }
     let (run, finished) = match earlier_run(&queue, args.run.as_deref(), &list).await? {
         Some(run) => (run.clone(), finished_jobs(&queue, &run.run).await.map_err(failure)?),
         None => (new_run(&queue, args.run.as_deref(), &list).await?, BTreeSet::new()),
@@ -88,7 +103,7 @@ async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Resul
         let line = line.map_err(|error| spool_failure(&error))?.into();
         QueuedJob { run: run.run.clone(), number, round: 0, line }.submit(&queue).await.map_err(failure)
     };
-    let mut stored = stream::iter(lines).map(|line| store(line)).buffered(IN_FLIGHT);
+    let mut stored = stream::iter(lines).map(store).buffered(IN_FLIGHT);
     while let Some(is_new) = stored.next().await {
         *(if is_new? { &mut progress.added } else { &mut progress.present }) += 1;
     }
@@ -97,12 +112,16 @@ async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Resul
 
 /// Returns the run that this command repeats: the run `id`, or without an id, a recent run of the same list that is not complete.
 async fn earlier_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Option<Run>, Failure> {
+    let is_old = |run: &Run| run.submitted_at.saturating_add(DUPLICATE_WINDOW.as_secs()) < now();
     let latest = Run::latest(queue, if id.is_some() { "*" } else { &list.hash }, id.unwrap_or("*")).await;
     match (latest.map_err(|error| queue.failure(&error))?, id) {
         (Some(run), Some(id)) if run.list != list.hash => {
             Err(Failure::usage(format!("the run {id} has another list. Choose a new --run")))
         }
-        (Some(run), None) if run.is_complete || run.submitted_at + DUPLICATE_WINDOW.as_secs() < now() => Ok(None),
+        (Some(run), None) if run.is_complete || is_old(&run) => Ok(None),
+        (Some(run), Some(id)) if !run.is_complete && is_old(&run) => Err(Failure::usage(format!(
+            "the run {id} is older than 24 hours, so it cannot be continued. Choose a new --run"
+        ))),
         (run, _) => Ok(run),
     }
 }
@@ -124,11 +143,16 @@ async fn new_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Run, Fa
 
 /// Returns the numbers of the jobs that have a result. After a restart, the server does not recognise these jobs as duplicates.
 async fn finished_jobs(queue: &Queue, run: &str) -> Result<BTreeSet<u64>, Error> {
-    let (mut scan, mut finished) =
-        (Scan::new(queue, Stream::Results, &format!("results.{run}.{RESULT}")), BTreeSet::new());
-    while let Some(messages) = scan.next().await? {
-        finished.extend(messages.iter().filter_map(|(_, message)| Some(Record::of(message)?.number)));
+    // The server collects the ids of its jobs at the first message after a restart. Send a message that it must reject, so that a job that
+    // finishes during the scan is either in the results or among those ids.
+    let mut impossible = HeaderMap::new();
+    impossible.insert(NATS_EXPECTED_LAST_MESSAGE_ID, HeaderValue::from_lossy("none"));
+    match queue.store(&format!("jobs.{run}"), &format!("{run}:check"), impossible, Bytes::new()).await {
+        Err(error) if error.is_temporary() => return Err(error),
+        Ok(_) | Err(_) => {}
     }
+    let mut finished = BTreeSet::new();
+    for_each_record(queue, run, RESULT, |record| finished.extend([record.number])).await?;
     Ok(finished)
 }
 
@@ -153,6 +177,11 @@ impl List {
             let line = line.ok_or_else(|| {
                 Failure::usage(format!("job {jobs} has more than {MAX_LINE_BYTES} bytes, so no job was added. Pass the name of a file instead"))
             })?;
+            if line.contains(&0) {
+                return Err(Failure::usage(format!(
+                    "job {jobs} contains a NUL byte, so no job was added. Use -0 if the jobs end with NUL"
+                )));
+            }
             let entry = [&(line.len() as u32).to_le_bytes()[..], &line].concat();
             hasher.update(&entry);
             file.write_all(&entry).map_err(|error| spool_failure(&error))?;

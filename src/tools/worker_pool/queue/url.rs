@@ -10,7 +10,7 @@ use percent_encoding::percent_decode_str;
 use crate::cli::args::address;
 
 /// Maximum length of the name of a queue or a run. Names become parts of subjects and of the server's file names.
-const MAX_NAME_BYTES: usize = 64;
+pub(super) const MAX_NAME_BYTES: usize = 64;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct QueueUrl {

@@ -1,6 +1,7 @@
 //! `worker-pool work`: the usual pool, in which each free slot requests one job from the queue.
 
 use std::collections::BTreeSet;
+use std::path::Path;
 use std::sync::Arc;
 
 use rustix::process::fchdir;
@@ -33,10 +34,19 @@ pub(super) async fn run(
     let (workdir, (workers, workers_file)) = (options.open_workdir()?, run::workers(options, None)?);
     let queue = Queue::connect(url).await?;
     let consumer = queue.workers().await.map_err(|error| queue.failure(&error))?;
-    let joblog =
-        options.joblog.as_deref().map(|path| Joblog::resume(path, Skip::Finished).map(|(log, _)| log)).transpose();
+    let open_log = |path: &Path| {
+        if path.is_file() { Joblog::resume(path, Skip::Finished).map(|(log, _)| log) } else { Joblog::create(path) }
+    };
+    let joblog = options.joblog.as_deref().map(open_log).transpose();
     let joblog = joblog.map_err(|error| Failure::local(error.to_string()))?;
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
+    if let Some(program) = options.program().filter(|program| !args::is_program(program)) {
+        // Without this check, each job of the queue would fail within seconds.
+        return Err(Failure::usage(format!(
+            "cannot run {}: command not found. Check its name, or use --shell",
+            program.display()
+        )));
+    }
     let (signals, urgent, pause) = (Signals::patient()?, UrgentSignals::new()?, PauseSignals::new()?);
 
     let work = run::work(options, template, workers_file, OutputMode::Collected, common, output)?;
