@@ -89,8 +89,10 @@ await() {
 measure() {
     case $load in
     raft)
+        # With a key, each client needs time for its handshake.
+        if [ -n "${KEYED:-}" ]; then warm_up=$((20 + 2 * $2)); else warm_up=20; fi
         record "raft-node, $1, clients: $2" "$("$client/raft-ctl" --nodes "$(addr 1),$(addr 2),$(addr 3)" bench --json \
-            --clients "$2" --reads "$([ "$1" = reads ] && echo 1 || echo 0)" --value 256 --warm-up 20ms --duration 100ms | rate ops_per_s)"
+            --clients "$2" --reads "$([ "$1" = reads ] && echo 1 || echo 0)" --value 256 --warm-up "${warm_up}ms" --duration 100ms | rate ops_per_s)"
         ;;
     replica) record "replica-node, writes, clients: $2" "$("$WRITE_LOAD" replica "$(addr 1)" "$2" 0.1 256 | cut -f 1)" ;;
     echo)

@@ -200,7 +200,7 @@ fn man_pages_list_environment_variables() {
         let page = fs::read_to_string(share.path().join(format!("man/man1/{}.1", name(&tool)))).unwrap();
         let variables = page.split(".SH ENVIRONMENT\n").nth(1).unwrap_or_else(|| panic!("no variables in:\n{page}"));
         let help = help(&tool, &[]);
-        let read = help.split("[env: ").skip(1).filter_map(|rest| rest.split('=').next());
+        let read = help.split("[env: ").skip(1).filter_map(|rest| rest.split(['=', ']']).next());
         for variable in read.chain(["RUST_LOG"]) {
             assert!(variables.contains(&format!("\\fB{variable}\\fR\n")), "no {variable} in:\n{variables}");
         }

@@ -79,7 +79,9 @@ fn raft_tutorial_commands_print_documented_output() {
     assert!(commands.len() >= 12, "{commands:?}");
     let mut lines = "set -e\ntrap '[ ! -e .raft-cluster ] || ./scripts/raft-cluster.sh down' EXIT\n".to_owned();
     for (command, _) in &commands {
-        lines += &format!("{command}\nprintf '\\036'\n");
+        // The page shows the hint that the script prints to stderr.
+        let redirection = if command.contains("raft-cluster.sh up") { " 2>&1" } else { "" };
+        lines += &format!("{command}{redirection}\nprintf '\\036'\n");
     }
     let mut command = shell(place.path());
     command.args(["-c", &lines]);

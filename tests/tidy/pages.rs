@@ -148,7 +148,7 @@ fn documentation_has_no_broken_links_or_paths() {
             let target = if file.is_empty() { at.clone() } else { at.parent().unwrap().join(file) };
             let is_there = match fs::read_to_string(&target) {
                 Ok(text) => anchor.is_empty() || anchors(&text).contains(anchor),
-                Err(_) => target.is_dir(),
+                Err(_) => target.exists(), // a directory, or a file that is not text
             };
             if !is_there {
                 missing.insert(format!("link to {link}"));

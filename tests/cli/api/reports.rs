@@ -19,6 +19,11 @@ fn status_endpoint_returns_all_documented_fields() {
     for field in ["stateMachine", "stateMachineTruncated"] {
         debug.as_object_mut().unwrap().remove(field);
     }
+    for answer in [&mut debug, &mut status] {
+        for time in ["leaderForMs", "lastFsyncUs"] {
+            assert!(answer.as_object_mut().unwrap().remove(time).unwrap().is_u64(), "{time}");
+        }
+    }
     assert_eq!(debug, status);
     let version = status.as_object_mut().unwrap().remove("netbelt").unwrap();
     let data_format = status.as_object_mut().unwrap().remove("dataFormat").unwrap();
@@ -37,7 +42,7 @@ fn status_endpoint_returns_all_documented_fields() {
     let expected = json!({
         "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 4, "firstIndex": 1,
         "lastIndex": 4, "commitIndex": 4, "lastApplied": 4, "snapshotIndex": 0, "members": members, "health": "ok",
-        "warnings": [], "keys": 2, "version": 2,
+        "warnings": [], "keys": 2, "version": 2, "electionReason": "start",
     });
     assert_eq!(status, expected);
     for path in ["/health", "/readyz", "/livez"] {

@@ -131,6 +131,12 @@ struct ConnectionLimits {
 impl ConnectionLimits {
     const REGULAR: Self = Self { header_timeout: HEADER_TIMEOUT, keep_alive: true, is_priority_only: false };
     const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false, is_priority_only: true };
+
+    fn refusal(self, path: &str) -> Option<Reply> {
+        let refuse =
+            || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many connections").retry_after(1).into_reply();
+        (self.is_priority_only && !PRIORITY_PATHS.contains(&path)).then(refuse)
+    }
 }
 
 /// An HTTP request handler. The server clones it for each connection.
@@ -155,14 +161,11 @@ async fn serve_connection<H: AsyncHandler>(
     let service_events = events.clone();
     let service = service_fn(move |request: Request<Incoming>| {
         let (handle, events) = (handle.clone(), service_events.clone());
+        // Check before the future is created, and box the refusal, because hyper copies the future for each request.
+        let refusal = gate::refusal(&request, &caller).or_else(|| limits.refusal(request.uri().path())).map(Box::new);
         async move {
-            if let Some(refusal) = gate::refusal(&request, &caller) {
-                return Ok(refusal);
-            }
-            if limits.is_priority_only && !PRIORITY_PATHS.contains(&request.uri().path()) {
-                return Ok(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many connections")
-                    .retry_after(1)
-                    .into_reply());
+            if let Some(refusal) = refusal {
+                return Ok(*refusal);
             }
             let mut reply = handle.answer(request, on_loopback).await;
             if let Some(slot) = reply.extensions_mut().remove::<Arc<StreamSlot>>() {
