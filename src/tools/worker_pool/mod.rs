@@ -26,10 +26,6 @@ mod halt;
 mod intake;
 mod job;
 mod options;
-#[cfg_attr(
-    not(feature = "nats"),
-    expect(dead_code, reason = "the arguments are parsed, but only the feature uses them")
-)]
 mod queue;
 mod reader;
 mod remote;
