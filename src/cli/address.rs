@@ -50,7 +50,8 @@ pub fn address(text: &str) -> Result<String, String> {
     }
 }
 
-/// Validates the address of a node, written as `HOST:PORT` or `http://HOST:PORT`, or with a key as `https://HOST:PORT`. Returns `HOST:PORT`.
+/// Validates the address of a node, written as `HOST:PORT` or `http://HOST:PORT`, or with a key as `https://HOST:PORT`. Returns
+/// `HOST:PORT`.
 ///
 /// # Errors
 /// Fails like [`address`], and also if the URL has another scheme or a path.

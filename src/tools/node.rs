@@ -68,8 +68,8 @@ impl Listen<'_> {
     ) -> Result<TcpListener, Failure> {
         let (listen, addrs) = match (self.listen, self.port) {
             (Some(listen), _) => (listen.to_owned(), resolve(listen).await?),
-            // Listen on all addresses, because the variable PORT together with a key or --insecure is typical of a container. Try `[::]` first, and
-            // fall back to 0.0.0.0 on a system without IPv6.
+            // Listen on all addresses, because the variable PORT together with a key or --insecure is typical of a container. Try `[::]`
+            // first, and fall back to 0.0.0.0 on a system without IPv6.
             (None, Some(port)) if self.allows_other_machines => {
                 tracing::info!(
                     "PORT with --key-file or --insecure: this node listens on all addresses of the machine. To choose one, set --listen"

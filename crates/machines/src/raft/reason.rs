@@ -2,7 +2,8 @@
 
 use std::hash::{Hash, Hasher};
 
-/// The reason for a node's latest change of role or leader. A node that wins an election keeps the reason for which it started the election.
+/// The reason for a node's latest change of role or leader. A node that wins an election keeps the reason for which it started the
+/// election.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Reason {
     /// The node has started and has not found a leader.

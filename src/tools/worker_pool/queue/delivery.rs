@@ -147,7 +147,8 @@ impl Worker {
         self.work.run(slot, Job { number: job.number, input, run: Some(job.run.clone()) }).await
     }
 
-    /// Stores the result and returns its status. Returns `None` if the job must return to the queue, because this worker could not finish it.
+    /// Stores the result and returns its status. Returns `None` if the job must return to the queue, because this worker could not finish
+    /// it.
     async fn conclude(&self, job: &QueuedJob, finished: &mut Finished) -> Option<Status> {
         let status = finished.ending.status;
         let had_retries_left = status != Status::Ok && (1..=self.work.retries).contains(&finished.attempts);
