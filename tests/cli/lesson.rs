@@ -65,10 +65,10 @@ fn transcript(page: &str) -> Vec<(String, String)> {
     commands
 }
 
-/// Replaces digits with `#` and collapses whitespace, because the leader and the column widths vary between runs.
+/// Replaces numbers with `#` and collapses whitespace, because the leader, the ports and the column widths vary between runs.
 fn normalise(text: &str) -> String {
-    let digits = text.split_whitespace().map(|word| word.replace(|c: char| c.is_ascii_digit(), "#"));
-    digits.collect::<Vec<_>>().join(" ")
+    let number = regex::Regex::new("[0-9]+").unwrap();
+    text.split_whitespace().map(|word| number.replace_all(word, "#")).collect::<Vec<_>>().join(" ")
 }
 
 #[test]
