@@ -140,14 +140,15 @@ fn curl_can_use_the_name_that_peers_use() {
 
 #[test]
 fn clocks_that_are_50_years_off_do_not_matter() {
-    if !has(&["faketime"]) {
-        return;
+    // Preload the library directly. The program `faketime` fails if a killed process with the same id has left files in /dev/shm.
+    let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
+    if !Path::new(&library).exists() {
+        return eprintln!("SKIPPED: this test needs {library}");
     }
-    let library = Command::new("faketime").args(["-m", "-f", "+0", "printenv", "LD_PRELOAD"]).output().unwrap().stdout;
     let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
-    let nodes = [(0, "+50y"), (1, "-50y"), (2, "+0")].map(|(number, offset)| {
+    let mut nodes = [(0, "+50y"), (1, "-50y"), (2, "+0")].map(|(number, offset)| {
         let mut command = keys.on(cluster.command(number), &["a"]);
-        command.env("LD_PRELOAD", String::from_utf8_lossy(&library).trim()).env("FAKETIME", offset);
+        command.env("LD_PRELOAD", &library).env("FAKETIME", offset);
         command.env("FAKETIME_DONT_FAKE_MONOTONIC", "1");
         TestNode::start(command)
     });
@@ -155,6 +156,9 @@ fn clocks_that_are_50_years_off_do_not_matter() {
     assert!(years[0] - years[2] >= 49 && years[2] - years[1] >= 49, "{years:?}");
     nodes.iter().for_each(|node| keys.wait_for_write(&[node.addr], &["client"]));
     wait_for_view(&keys, cluster.addr(0), &["client"], "3 of 3 nodes answer, 1 more may fail");
+    for node in &mut nodes {
+        node.stop(); // lets the library remove its files
+    }
 }
 
 /// One round of restarts: the key files and other flags that each node gets, and the key files that clients use meanwhile.
