@@ -73,7 +73,8 @@ fn curl_settings(path: &Path) -> Result<String, Failure> {
     ))
 }
 
-/// If `is_new_key` is true, an existing key for nodes is no error, so that a script can run at each start.
+/// Creates the file, and fails if it exists. If `is_new_key` is true, this function keeps an existing key file for nodes and succeeds, so
+/// that a script can call `keygen` at each start.
 fn create(path: &Path, text: &str, is_new_key: bool) -> Result<(), Failure> {
     let failed = |error| Failure::local(format!("cannot write the key file {}: {error}", path.display()));
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {

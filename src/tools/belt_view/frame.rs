@@ -24,7 +24,7 @@ pub(super) struct Frame {
     pub(super) health: Health,
     pub(super) leader: Option<String>,
     pub(super) term: Option<u64>,
-    /// Number of further voters that may fail. `None` if there is no leader, or if too few voters work.
+    /// Number of further voters that may fail. `None` if the cluster has no leader or too few healthy voters.
     pub(super) may_fail: Option<usize>,
     /// A sentence about how long the leader has led, and why it was elected.
     pub(super) tenure: Option<String>,

@@ -229,7 +229,7 @@ impl Options {
     pub(super) fn queue_template(&self) -> Result<(Template, Option<Regex>), Failure> {
         if self.command.is_empty() {
             return Err(Failure::usage(
-                "there is no command. A queue carries only data, so add one: worker-pool work URL -- CMD {}",
+                "work needs a command, because a queue carries only data. Write worker-pool work URL -- CMD {}",
             ));
         }
         let (columns, _) = self.columns()?;

@@ -10,7 +10,7 @@ use super::tree::{Occupant, Tree};
 pub enum Why {
     /// No event decides the state of this path.
     Unknown,
-    /// There is no conflict. The field lists the latest events of the path, which all describe the same state.
+    /// The path has no conflict. The field lists the latest events of the path, which all describe the same state.
     Agreed(Vec<EventId>),
     /// Concurrent changes of the path conflict with each other.
     Won {
