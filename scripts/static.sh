@@ -38,16 +38,17 @@ if [ -z "${NETBELT_BIN:-}" ]; then
     export RUSTFLAGS='-C target-feature=+crt-static --cfg getrandom_backend="linux_getrandom"'
     # With --target, the flags do not apply to procedural macros, which cannot be linked statically.
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target/static" --target "$host" --release --locked \
-        --config 'profile.release.strip=true' --features nats --example netbelt
-    executable=$root/target/static/$host/release/examples/netbelt
+        --config 'profile.release.strip=true' --features nats --bin netbelt
+    executable=$root/target/static/$host/release/netbelt
 else
-    executable=$NETBELT_BIN/examples/netbelt
-    [ -x "$executable" ] || fail "$executable is missing: cargo build --example netbelt"
+    executable=$NETBELT_BIN/netbelt
+    [ -x "$executable" ] || fail "$executable is missing: cargo build --bin netbelt"
 fi
 
 cp "$executable" "$dir/netbelt"
 for tool in "$root"/src/bin/*.rs; do
-    ln -sf netbelt "$dir/$(basename "$tool" .rs)"
+    tool=$(basename "$tool" .rs)
+    [ "$tool" = netbelt ] || ln -sf netbelt "$dir/$tool"
 done
 if [ -n "${NETBELT_BIN:-}" ]; then
     for library in $(ldd "$executable" | grep -o '/[^ ]*'); do

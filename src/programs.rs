@@ -3,9 +3,10 @@
 //! These functions are not generic, so each tool is compiled once, as a part of the library and in parallel on all cores. With a generic
 //! main function, each binary would compile all asynchronous code of its tool again.
 
+use std::path::Path;
 use std::process::ExitCode;
 
-use crate::cli::main;
+use crate::cli::{self, main};
 use crate::tools;
 
 pub type Program = fn() -> ExitCode;
@@ -27,6 +28,28 @@ pub const ALL: [(&str, Program); 14] = [
     ("udp-send", udp_send),
     ("worker-pool", worker_pool),
 ];
+
+/// Runs the tool that the program's name or else its first argument names.
+#[doc(hidden)]
+#[must_use]
+pub fn netbelt() -> ExitCode {
+    let mut words = cli::arguments();
+    let (called, first) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
+    // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
+    if let Some((_, run)) = ALL.iter().find(|(name, _)| called.starts_with(name)) {
+        return run();
+    }
+    // `netbelt node` is the default command of the container image. Only replica-node reads `PEERS`.
+    let node = if std::env::var_os("PEERS").is_some() { "replica-node" } else { "raft-node" };
+    match ALL.iter().find(|(name, _)| first == *name || (first == "node" && node == *name)) {
+        Some((name, run)) => {
+            cli::shift_arguments(name);
+            run()
+        }
+        None => ExitCode::FAILURE,
+    }
+}
 
 #[must_use]
 pub fn belt_view() -> ExitCode {

@@ -19,6 +19,7 @@ use std::os::fd::AsFd;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::ExitCode;
+use std::sync::OnceLock;
 
 use clap::{ColorChoice, Parser};
 use rustix::fs::{OFlags, fcntl_getfl};
@@ -107,11 +108,28 @@ pub trait Tool: Parser {
     fn run(self, output: &Output) -> impl Future<Output = Result<(), Failure>>;
 }
 
+/// The name of the tool, if the first argument has selected the tool, as in `netbelt raft-node`.
+static SELECTED: OnceLock<&str> = OnceLock::new();
+
+/// Returns the command line of the tool, starting with its name.
+pub(crate) fn arguments() -> std::vec::IntoIter<OsString> {
+    let mut words: Vec<_> = std::env::args_os().collect();
+    if let Some(name) = SELECTED.get() {
+        words.splice(..2, [name.into()]);
+    }
+    words.into_iter()
+}
+
+/// Makes [`arguments`] return `name` in place of the program's name and the first argument.
+pub(crate) fn shift_arguments(name: &'static str) {
+    SELECTED.get_or_init(|| name);
+}
+
 /// Parses the arguments, runs the tool on a single-threaded runtime, and returns the exit code. Prints the failure, if any.
 pub fn main<T: Tool + 'static>() -> ExitCode {
-    let mut arguments = std::env::args_os().skip(1);
-    if arguments.next().is_some_and(|first| first == "--generate")
-        && let (Some(share), None) = (arguments.next(), arguments.next())
+    let mut words = arguments().skip(1);
+    if words.next().is_some_and(|first| first == "--generate")
+        && let (Some(share), None) = (words.next(), words.next())
     {
         // Handled before parsing, because `--generate` must work without the tool's required arguments.
         return match generate::run(T::command(), Path::new(&share)) {
@@ -155,7 +173,7 @@ fn parse<T: Tool>() -> Result<T, clap::Error> {
     let is_empty =
         |argument: &clap::Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|set| set.is_empty());
     let mut command = T::command().mut_args(|argument| if is_empty(&argument) { argument.env(None) } else { argument });
-    let mut matches = command.try_get_matches_from_mut(T::complete(std::env::args_os().collect()))?;
+    let mut matches = command.try_get_matches_from_mut(T::complete(arguments().collect()))?;
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 
@@ -186,7 +204,7 @@ fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
 /// success. Usage errors go to stderr. With `--json`, they go to stdout as well.
 fn usage(error: &clap::Error) -> ExitCode {
     drop(print_usage(error)); // a closed pipe is not reported
-    if error.use_stderr() && std::env::args_os().any(|argument| argument == "--json") {
+    if error.use_stderr() && arguments().any(|argument| argument == "--json") {
         let message = error.render().to_string();
         // Join all lines before "Usage:", because clap puts the name of a missing argument on the second line.
         let what = message.split("\n\nUsage:").next().unwrap_or_default().trim_start_matches("error: ");

@@ -192,7 +192,7 @@ impl Args {
                 )));
             }
         }
-        let has_dashes = std::env::args_os().any(|word| word == "--");
+        let has_dashes = crate::cli::arguments().any(|word| word == "--");
         if self.command.first().map_or(has_dashes, |program| program.is_empty()) {
             return Err(Failure::usage(
                 "the command after -- is empty, perhaps because a variable is not set: write a command, or remove --",

@@ -334,8 +334,8 @@ impl Options {
 
     /// Returns true if `--` precedes the command on the command line. Separators such as `:::` are then ordinary arguments.
     fn is_behind_dashes(&self) -> bool {
-        let before = std::env::args_os().len().checked_sub(self.command.len() + 1);
-        before.and_then(|before| std::env::args_os().nth(before)).is_some_and(|word| word == "--")
+        let before = crate::cli::arguments().len().checked_sub(self.command.len() + 1);
+        before.and_then(|before| crate::cli::arguments().nth(before)).is_some_and(|word| word == "--")
     }
 
     pub(super) const fn separator(&self) -> Separator {
