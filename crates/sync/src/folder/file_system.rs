@@ -39,7 +39,12 @@ pub trait FileSystem {
     }
 
     /// Returns true if each component of `path` matches the name on the disk exactly, even on a case-insensitive file system.
-    fn has_spelling(&self, path: &RelPath) -> io::Result<bool>;
+    ///
+    /// The default lists every parent directory. A case-sensitive file system can return true instead.
+    fn has_spelling(&self, path: &RelPath) -> io::Result<bool> {
+        let Some(parent) = path.parent().filter(|_| !path.is_private()) else { return Ok(true) };
+        Ok(self.has_spelling(&parent)? && self.list(&parent)?.iter().any(|(name, _)| **name == *path.name()))
+    }
 
     /// Clears the cached directory listings, because users may have changed the directories since they were listed.
     fn forget_names(&self) {}
