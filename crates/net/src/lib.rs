@@ -6,6 +6,8 @@
 //! 4. [`datagram`]: UDP as plain asynchronous code, without a protocol machine.
 
 pub mod datagram;
+#[doc(hidden)]
+pub mod duration;
 pub mod http;
 pub mod net;
 pub mod threads;

@@ -97,7 +97,7 @@ pub struct Args {
     #[arg(long, value_name = "SIZE", value_parser = snapshot_every)]
     pub(super) snapshot_every: Option<u64>,
     /// Under load, poll for the next request for this long before sleeping; 0s turns this off
-    #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = args::duration_or_zero)]
     pub(super) busy_poll: Duration,
     #[command(flatten)]
     pub(super) security: Security,

@@ -103,7 +103,7 @@ pub(super) struct Args {
     #[arg(long, value_name = "N", default_value_t = REPLICA_HASH_EVERY)]
     pub(super) hash_every: u64,
     /// Time for which a busy node polls for the next request before it sleeps; 0s turns polling off
-    #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = humantime::parse_duration)]
+    #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = args::duration_or_zero)]
     pub(super) busy_poll: Duration,
     /// Let web pages of this origin write; repeat the option for each one. All other pages can only read
     #[arg(long, value_name = "http://HOST:PORT", value_parser = web_origin)]

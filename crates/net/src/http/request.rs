@@ -46,9 +46,9 @@ impl<'a> Parameters<'a> {
 
     pub(super) fn timeout(&self) -> Result<Duration, Refusal> {
         let Some(text) = self.get("timeout") else { return Ok(REQUEST_TIMEOUT) };
-        match humantime::parse_duration(text) {
-            Ok(timeout) if (MIN_REQUEST_TIMEOUT..=MAX_REQUEST_TIMEOUT).contains(&timeout) => Ok(timeout),
-            Ok(_) | Err(_) => {
+        match crate::duration::parse(text) {
+            Some(timeout) if (MIN_REQUEST_TIMEOUT..=MAX_REQUEST_TIMEOUT).contains(&timeout) => Ok(timeout),
+            Some(_) | None => {
                 let message = format!(
                     "timeout must be a duration such as 500ms, at least {MIN_REQUEST_TIMEOUT:?} and at most {MAX_REQUEST_TIMEOUT:?}"
                 );

@@ -140,6 +140,6 @@ fn when(text: &str) -> Result<When, String> {
     if let Ok(line) = text.parse() {
         return Ok(When::Line(line));
     }
-    let time = humantime::parse_duration(text).map(When::Time);
-    time.map_err(|_| format!("'{text}' is neither a time such as 12500ms nor a line of a script such as 18"))
+    let time = netbelt_net::duration::parse(text).map(When::Time);
+    time.ok_or_else(|| format!("'{text}' is neither a time such as 12500ms nor a line of a script such as 18"))
 }
