@@ -9,7 +9,8 @@ use std::fs;
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use rustix::process::{Pid, PidfdFlags, Signal, pidfd_open, pidfd_send_signal};
+use rustix::io::Errno;
+use rustix::process::{Pid, PidfdFlags, Signal, kill_process, pidfd_open, pidfd_send_signal};
 use tokio::time::Instant;
 
 use super::files;
@@ -146,10 +147,15 @@ impl Process {
 
     /// Sends `signal` to the process. Does nothing if the process has exited, even if its PID was reused.
     pub fn signal(&self, signal: Signal) {
-        let sent = files::opening(|| pidfd_open(self.pid, PidfdFlags::empty())).and_then(|pidfd| {
-            let same = files::opening(|| Self::read(self.pid)).is_some_and(|now| now.start_time == self.start_time);
-            if same { pidfd_send_signal(pidfd, signal) } else { Ok(()) }
-        });
+        let pidfd = files::opening(|| pidfd_open(self.pid, PidfdFlags::empty()));
+        if files::opening(|| Self::read(self.pid)).is_none_or(|now| now.start_time != self.start_time) {
+            return;
+        }
+        // Where pidfds are not available, the PID could be reused between the check above and the signal.
+        let sent = match pidfd.and_then(|pidfd| pidfd_send_signal(pidfd, signal)) {
+            Ok(()) | Err(Errno::SRCH) => Ok(()),
+            Err(_) => kill_process(self.pid, signal),
+        };
         if let Err(error) = sent {
             tracing::debug!("cannot send {signal:?} to process {}: {error}", self.pid.as_raw_pid());
         }

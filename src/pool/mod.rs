@@ -37,6 +37,7 @@ use reorder::Reorder;
 use size::Size;
 
 pub mod capture;
+pub(crate) mod exit;
 pub mod family;
 pub mod files;
 pub mod functions;

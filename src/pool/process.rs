@@ -17,7 +17,6 @@ use std::fs::File;
 use std::future;
 use std::io;
 use std::mem;
-use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
 use std::process::{Child, Command, ExitStatus, Stdio};
@@ -25,17 +24,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::io::Errno;
-use rustix::process::{
-    Pid, PidfdFlags, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, pidfd_open, waitid,
-};
-use tokio::io::Interest;
-use tokio::io::unix::AsyncFd;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
 use tokio_util::sync::CancellationToken;
 
 use super::capture::{self, Capture, Live, Spill};
+use super::exit::ExitWatch;
 use super::groups::{Groups, Pause};
 use super::{family, files};
 use crate::defaults::GROUP_PAUSE;
@@ -202,7 +198,7 @@ pub fn start_with_variable(
         groups: Arc::clone(groups),
         pauses: groups.pauses(),
         paused: groups.paused(),
-        pidfd: None,
+        exit: None,
         stdout,
         stderr,
         stage: Stage::Running,
@@ -210,8 +206,8 @@ pub fn start_with_variable(
         signalled_at: Instant::now(),
         signalled: HashSet::new(),
     };
-    match running.open_pidfd() {
-        Ok(leader) => running.pidfd = Some(leader),
+    match ExitWatch::new(running.group) {
+        Ok(exit) => running.exit = Some(exit),
         Err(error) => {
             running.signal(Signal::KILL); // no grace period, because the command has only just started
             running.reap();
@@ -238,8 +234,8 @@ pub struct Running {
     pauses: watch::Receiver<Pause>,
     /// Total time that the pool had been paused by Ctrl-Z when `deadline` was last updated. Later pauses extend the deadline.
     paused: Duration,
-    /// A pidfd that becomes readable when the command exits. `None` after the exit.
-    pidfd: Option<AsyncFd<OwnedFd>>,
+    /// `None` after the command has exited.
+    exit: Option<ExitWatch>,
     stdout: Stream,
     stderr: Stream,
     stage: Stage,
@@ -272,12 +268,6 @@ enum Stage {
 }
 
 impl Running {
-    fn open_pidfd(&self) -> io::Result<AsyncFd<OwnedFd>> {
-        let pidfd = files::opening(|| pidfd_open(self.group, PidfdFlags::empty()).map(files::keep))?;
-        #[expect(deprecated, reason = "sound for a descriptor that is owned; its successor is unsafe for all")]
-        AsyncFd::with_interest(pidfd, Interest::READABLE)
-    }
-
     /// Waits for the command to finish. Terminates the command on timeout or cancellation.
     pub async fn until_over(mut self, limits: &Limits, cancel: &Cancel) -> Outcome {
         let mut left_behind = false;
@@ -285,7 +275,7 @@ impl Running {
         let mut next_poll = Instant::now() + poll_interval;
         loop {
             let is_signalled = matches!(self.stage, Stage::Terminated(_) | Stage::Killed(_));
-            let is_finished = self.pidfd.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
+            let is_finished = self.exit.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
             if is_finished && !is_signalled {
                 break;
             }
@@ -302,8 +292,8 @@ impl Running {
                     self.stderr.pipe = None;
                     self.check_capture(result, limits);
                 }
-                () = wait_for_exit(self.pidfd.as_ref()), if self.pidfd.is_some() => {
-                    self.pidfd = None;
+                () = wait_for_exit(self.exit.as_mut()), if self.exit.is_some() => {
+                    self.exit = None;
                     if !is_signalled {
                         self.extend_deadline();
                         self.stage = Stage::Exited;
@@ -376,7 +366,7 @@ impl Running {
         self.groups.forget(self.group);
         // Do not wait for a command that is still running, because that could block for ever.
         let mut child = self.child.take()?;
-        if self.pidfd.is_none() { child.wait().ok() } else { None }
+        if self.exit.is_none() { child.wait().ok() } else { None }
     }
 
     /// Extends the deadline by the time spent paused (Ctrl-Z) since the deadline was set. Returns true if there was such a pause.
@@ -491,10 +481,10 @@ impl Stream {
     }
 }
 
-/// Waits until the process behind the pidfd exits. Never returns for `None`.
-async fn wait_for_exit(pidfd: Option<&AsyncFd<OwnedFd>>) {
-    match pidfd {
-        Some(pidfd) => drop(pidfd.readable().await),
+/// Waits until the process exits. Never returns for `None`.
+async fn wait_for_exit(exit: Option<&mut ExitWatch>) {
+    match exit {
+        Some(exit) => exit.exited().await,
         None => future::pending().await,
     }
 }

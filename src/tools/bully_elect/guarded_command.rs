@@ -9,9 +9,8 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use rustix::process::{Pid, PidfdFlags, Signal, getpid, pidfd_open, pidfd_send_signal};
-use tokio::io::unix::AsyncFd;
-use tokio::io::{AsyncBufReadExt, BufReader, Interest};
+use rustix::process::{Pid, getpid};
+use tokio::io::{AsyncBufReadExt, BufReader};
 use tokio::net::UnixStream;
 use tokio::net::unix::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::time::Instant;
@@ -22,6 +21,7 @@ use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
 use super::report::CommandExit;
 use super::termination::Family;
 use super::termination::GUARD_TIMEOUT;
+use crate::pool::exit::ExitWatch;
 use crate::tools::at;
 
 /// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
@@ -46,8 +46,7 @@ pub(super) struct CommandSpec {
 pub(super) struct GuardedCommand {
     spec: CommandSpec,
     guard: Child,
-    /// Becomes readable when the guard exits.
-    guard_pidfd: AsyncFd<OwnedFd>,
+    guard_exit: ExitWatch,
     lines: BufReader<OwnedReadHalf>,
     line: Vec<u8>,
     write: OwnedWriteHalf,
@@ -93,11 +92,7 @@ impl GuardedCommand {
         let mut guard = command.spawn()?;
         drop(command); // closes this process's copy of the guard's socket
         let pid = Pid::from_child(&guard);
-        let watched = pidfd_open(pid, PidfdFlags::empty()).map_err(io::Error::from).and_then(|pidfd| {
-            #[expect(deprecated, reason = "sound for a descriptor that is owned; its successor is unsafe for all")]
-            AsyncFd::with_interest(pidfd, Interest::READABLE)
-        });
-        let guard_pidfd = watched.inspect_err(|_| {
+        let guard_exit = ExitWatch::new(pid).inspect_err(|_| {
             let _ = guard.kill().and_then(|()| guard.wait()); // the guard has not started the command yet
         })?;
         let roots = if spec.adopts_orphans { vec![pid, getpid()] } else { vec![pid] };
@@ -105,7 +100,7 @@ impl GuardedCommand {
         let (lines, line) = (BufReader::new(read), Vec::new());
         let spec = spec.clone();
         let unacknowledged = Some((lease_end, Instant::now()));
-        Ok(Self { spec, guard, guard_pidfd, lines, line, write, family, lease_end, unacknowledged, exit: None })
+        Ok(Self { spec, guard, guard_exit, lines, line, write, family, lease_end, unacknowledged, exit: None })
     }
 
     /// Sends the lease's new end time to the guard process, if that time has changed.
@@ -137,7 +132,7 @@ impl GuardedCommand {
             let message = tokio::select! {
                 biased;
                 message = next_line(&mut self.lines, &mut self.line) => message,
-                _ = self.guard_pidfd.readable() => None,
+                () = self.guard_exit.exited() => None,
                 () = at(ack_deadline) => {
                     tracing::warn!("the guard of the command does not respond: ending the command");
                     return CommandEvent::GuardFailed;
@@ -199,9 +194,9 @@ impl GuardedCommand {
             }
         }
         drop((self.write, self.lines));
-        if tokio::time::timeout_at(deadline, self.guard_pidfd.readable()).await.is_err() {
-            let _ = pidfd_send_signal(self.guard_pidfd.get_ref(), Signal::KILL); // fails if the guard has just exited
-            drop(self.guard_pidfd.readable().await);
+        if tokio::time::timeout_at(deadline, self.guard_exit.exited()).await.is_err() {
+            let _ = self.guard.kill(); // fails if the guard has just exited
+            self.guard_exit.exited().await;
         }
         let _ = self.guard.wait(); // does not block, because the guard has exited
         reap_orphans();
