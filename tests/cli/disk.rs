@@ -162,8 +162,8 @@ impl Mount {
         File::create(&image).unwrap().set_len(bytes).unwrap();
         match Command::new(mkfs).arg(&image).output() {
             Ok(output) if output.status.success() => {}
-            other => {
-                eprintln!("skipped: no {mkfs}: {other:?}");
+            Ok(_) | Err(_) => {
+                crate::common::skip(mkfs);
                 return None;
             }
         }
@@ -174,11 +174,14 @@ impl Mount {
         match mount.arg(path).output() {
             Ok(output) if output.status.success() => Some(Self(path.to_owned())),
             Ok(output) => {
-                eprintln!("skipped: {}", String::from_utf8_lossy(&output.stderr));
+                crate::common::skip(format!(
+                    "permission to mount ({})",
+                    String::from_utf8_lossy(&output.stderr).trim()
+                ));
                 None
             }
             Err(error) => {
-                eprintln!("skipped: no mount: {error}");
+                crate::common::skip(format!("{} ({error})", mount.get_program().display()));
                 None
             }
         }

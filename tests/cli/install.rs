@@ -78,7 +78,7 @@ fn completed(share: &Path, words: &[&str]) -> Vec<String> {
 fn has_bash() -> bool {
     let found = Command::new("bash").arg("--version").output().is_ok();
     if !found {
-        eprintln!("skipped: bash is not installed");
+        crate::common::skip("bash");
     }
     found
 }

@@ -296,7 +296,7 @@ fn web_page_cannot_access_node_through_real_browser() {
     {
         recorder.lines.lock().unwrap().clear();
         let Some(browser) = browse(&dir.path().join(name), STAY, &from) else {
-            eprintln!("SKIPPED: there is no chromium here, so no real browser tried to reach a node");
+            crate::common::skip("chromium");
             return;
         };
         within(SLOW_START, "all that the page tries", || {

@@ -169,8 +169,7 @@ enum Fault {
 /// fail the test. Without leases, they are tolerated in a round during which the test computer stalled.
 fn never_two_at_once(flags: &[&str], faults: &[Fault], check: fn(&[(u64, u64)])) {
     if !std::process::Command::new("flock").arg("--version").output().is_ok_and(|output| output.status.success()) {
-        assert!(std::env::var_os("NETBELT_CI").is_none(), "CI has flock");
-        return eprintln!("SKIPPED: this test wants flock of util-linux");
+        return crate::common::skip("util-linux");
     }
     let seed = std::env::var("NETBELT_SEED").ok().map_or(1, |seed| seed.parse().expect("a number"));
     let rounds = std::env::var("NETBELT_ROUNDS").ok().map_or(faults.len(), |rounds| rounds.parse().expect("a number"));

@@ -29,7 +29,7 @@ impl Browser {
     /// Starts Chromium, which trusts the certificate in the file `authority`. Returns `None` if Chromium is not installed.
     pub(crate) fn start(authority: Option<&Path>) -> Option<Self> {
         if Command::new("chromium").arg("--version").output().is_err() {
-            eprintln!("SKIPPED: this test needs chromium");
+            crate::common::skip("chromium");
             return None;
         }
         let profile = tempfile::tempdir().unwrap();

@@ -12,7 +12,7 @@ impl FaultInjector {
     pub(crate) fn attach(node: &TestNode, injection: &str) -> Option<Self> {
         if !Command::new("strace").arg("--version").stdout(Stdio::null()).status().is_ok_and(|status| status.success())
         {
-            eprintln!("skipped: there is no strace here");
+            crate::common::skip("strace");
             return None;
         }
         let mut command = Command::new("strace");
@@ -28,7 +28,7 @@ impl FaultInjector {
         let process = Process::start(command);
         let first_line = process.err.line_with("strace");
         if !first_line.contains("attached") {
-            eprintln!("skipped: {first_line}");
+            crate::common::skip(format!("permission to use ptrace ({first_line})"));
             return None;
         }
         Some(Self(process))

@@ -25,6 +25,9 @@ pub(crate) mod fault_injector;
 pub(crate) mod http;
 pub(crate) mod net;
 pub(crate) mod replicas;
+mod skip;
+
+pub(crate) use skip::skip;
 
 /// Longest time to wait for a condition. The value is generous to allow for a busy machine; only a failing test waits that long.
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);

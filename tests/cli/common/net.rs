@@ -30,7 +30,7 @@ impl Net {
                 Ok(made) => text(&made.stderr),
                 Err(error) => error.to_string(),
             };
-            eprintln!("SKIPPED: this test wants network namespaces: root, and ip of iproute2 ({})", why.trim());
+            crate::common::skip(format!("root and iproute2 ({})", why.trim()));
             return None;
         }
         net.ip(0, "link set hub up");

@@ -35,7 +35,7 @@ fn file(home: &Path, name: &str) -> String {
 }
 
 fn has_ipv6() -> bool {
-    UdpSocket::bind("[::1]:0").inspect_err(|_| eprintln!("skipped: this machine has no IPv6")).is_ok()
+    UdpSocket::bind("[::1]:0").inspect_err(|_| crate::common::skip("IPv6")).is_ok()
 }
 
 #[test]

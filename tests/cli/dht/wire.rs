@@ -66,7 +66,7 @@ fn large_value_round_trips_if_nodes_have_public_addresses() {
         command
     };
     if !in_namespace("true").output().is_ok_and(|output| output.status.success()) {
-        return eprintln!("skipped: network namespaces cannot be created here");
+        return crate::common::skip("root and iproute2");
     }
     let home = tempfile::tempdir().unwrap();
     let mut command = in_namespace(

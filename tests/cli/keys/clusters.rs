@@ -143,7 +143,7 @@ fn clocks_that_are_50_years_off_do_not_matter() {
     // Preload the library directly. The program `faketime` fails if a killed process with the same id has left files in /dev/shm.
     let library = format!("/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1", std::env::consts::ARCH);
     if !Path::new(&library).exists() {
-        return eprintln!("SKIPPED: this test needs {library}");
+        return crate::common::skip("faketime");
     }
     let (keys, cluster) = (Keys::new(), Cluster::of_three_not_started());
     let mut nodes = [(0, "+50y"), (1, "-50y"), (2, "+0")].map(|(number, offset)| {

@@ -92,5 +92,5 @@ fn succeeded(result: ProcessResult) -> Result<String, String> {
 /// Returns true if all `programs` are installed. Otherwise prints that the test is skipped.
 fn has(programs: &[&str]) -> bool {
     let is_missing = |program: &&&str| Command::new(program).arg("--help").output().is_err();
-    programs.iter().find(is_missing).inspect(|program| eprintln!("SKIPPED: this test needs {program}")).is_none()
+    programs.iter().find(is_missing).inspect(|program| crate::common::skip(program)).is_none()
 }

@@ -214,7 +214,7 @@ fn job_log_is_interchangeable_with_gnu_parallel() {
         command
     };
     if !parallel(&["--version"]).output().is_ok_and(|output| String::from_utf8_lossy(&output.stdout).contains("GNU")) {
-        return eprintln!("SKIPPED: GNU parallel is not here");
+        return crate::common::skip("parallel");
     }
     let command = ["echo", "did", "{2}", "{1/.}", ":::", "a b", "x/c.d", ":::"];
     let with = |numbers: &[&'static str]| [&command[..], numbers].concat();

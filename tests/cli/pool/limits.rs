@@ -79,7 +79,7 @@ fn jobs_do_not_inherit_raised_open_file_limit() {
         let mut lines = result.stdout.lines();
         let hard = lines.next().unwrap();
         if hard.parse::<u64>().is_ok_and(|hard| hard < 5000) {
-            eprintln!("skipped: the hard limit of {hard} files leaves nothing to raise");
+            crate::common::skip("a hard limit of 5000 open files");
             return;
         }
         assert_eq!(result.stderr, "", "there is a place for all");
@@ -102,7 +102,7 @@ fn idle_user() -> u32 {
 /// Returns a command that runs `tool` as `user`, with `processes` as the process limit. Returns `None` unless the test runs as root.
 fn limited_to(processes: u32, user: u32, dir: &Path, tool: &str) -> Option<Command> {
     if !rustix::process::geteuid().is_root() {
-        eprintln!("skipped: only root can become a user who has no other process");
+        crate::common::skip("root");
         return None;
     }
     // Copy the binary, because `user` may have no access to the build directory.

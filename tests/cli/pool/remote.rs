@@ -26,7 +26,7 @@ impl Farm {
     /// Starts the hosts, and adds `config` to the ssh client configuration. Returns `None` if the test must be skipped.
     fn start(config: &str) -> Option<Self> {
         if !Path::new(SSHD).exists() {
-            eprintln!("SKIPPED: this test needs openssh-server");
+            crate::common::skip("openssh-server");
             return None;
         }
         let (net, dir) = (Net::of(3, &["pool", "a", "b"])?, tempfile::tempdir().unwrap());

@@ -166,7 +166,7 @@ fn sigtstp_is_ignored_if_shell_has_no_job_control() {
 fn sigtstp_is_ignored_if_session_leader_is_outside_container() {
     let container = ["--pid", "--fork", "--mount-proc"];
     if !Command::new("unshare").args(container).arg("true").status().is_ok_and(|status| status.success()) {
-        return eprintln!("SKIPPED: no process namespace can be made here");
+        return crate::common::skip("root");
     }
     let dir = tempfile::tempdir().unwrap();
     fifo(&dir.path().join("gate"));

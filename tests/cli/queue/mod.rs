@@ -20,7 +20,7 @@ fn pool(arguments: &[&str]) -> Command {
 #[test]
 #[cfg(not(feature = "nats"))]
 fn build_without_the_feature_names_the_feature() {
-    eprintln!("SKIPPED: the tests with a NATS server need FEATURES=nats scripts/test.sh");
+    crate::common::skip("FEATURES=nats, for all tests of the queue");
     for subcommand in ["submit", "work", "results", "dead"] {
         run(pool(&[subcommand, "nats://127.0.0.1:1/resize"])).expect(2).expect_stderr(&["--features nats"]);
     }

@@ -27,8 +27,7 @@ impl Nats {
 
     pub(super) fn with_settings(settings: &str) -> Option<Self> {
         if server().arg("--version").output().is_err() {
-            assert!(std::env::var_os("NETBELT_CI").is_none(), "CI must have nats-server");
-            eprintln!("SKIPPED: this test needs nats-server");
+            crate::common::skip("nats-server");
             return None;
         }
         let addr = format!("127.0.0.1:{}", reserve_port());

@@ -224,7 +224,7 @@ fn start_as_nobody(folder: &Folder, peer: usize, to: &Server) -> Option<Server> 
     let mut other = Command::new("setpriv");
     other.args(["--reuid=65534", "--regid=65534", "--clear-groups"]).arg(program).args(command.get_args());
     if Command::new("setpriv").arg("--version").output().is_err() {
-        eprintln!("SKIPPED: this test wants setpriv of util-linux, or not to be run by root");
+        crate::common::skip("util-linux");
         return None;
     }
     Some(Server::start(other))

@@ -145,7 +145,7 @@ fn git_ignores_sync_state_directory() {
     let folder = Folder::of(1);
     let git = |arguments: &[&str]| Command::new("git").arg("-C").arg(folder.dir(0)).args(arguments).output();
     if git(&["init", "-q"]).is_err() {
-        return eprintln!("skipped: no git");
+        return crate::common::skip("git");
     }
     save(&folder.dir(0), &[("a", "1")]);
     let status = git(&["status", "--porcelain"]).unwrap();

@@ -49,7 +49,7 @@ fn capture_contains_ip_packets_with_kernel_timestamps() {
 #[test]
 fn tshark_reads_capture_without_errors() {
     if !Command::new("tshark").arg("--version").output().is_ok_and(|output| output.status.success()) {
-        return eprintln!("SKIPPED: there is no tshark");
+        return crate::common::skip("tshark");
     }
     let dir = tempfile::tempdir().unwrap();
     let file = dir.path().join("packets.pcap");

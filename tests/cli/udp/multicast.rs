@@ -10,7 +10,7 @@ fn lo_has_multicast() -> bool {
     let probe = UdpSocket::bind("127.0.0.1:0").unwrap();
     let joined = probe.join_multicast_v4(&Ipv4Addr::new(239, 255, 7, 7), &Ipv4Addr::LOCALHOST);
     if let Err(error) = &joined {
-        eprintln!("SKIPPED: the loopback interface takes no multicast here: {error}");
+        crate::common::skip(format!("multicast on loopback ({error})"));
     }
     joined.is_ok()
 }
@@ -56,7 +56,7 @@ fn listener_ignores_multicast_groups_it_has_not_joined() {
 fn listener_can_join_ipv6_multicast_group() {
     let probe = UdpSocket::bind("[::1]:0").unwrap();
     if probe.join_multicast_v6(&"ff15::7:7".parse().unwrap(), 1).is_err() {
-        return eprintln!("SKIPPED: the loopback interface takes no IPv6 multicast here");
+        return crate::common::skip("IPv6 multicast on loopback");
     }
     // One socket joins both an IPv6 group and an IPv4 group.
     let mut server = start_listener(&["--listen", "[::]:0", "--join", "ff15::7:8%lo", "--join", "239.255.7.11%lo"]);
@@ -68,7 +68,7 @@ fn listener_can_join_ipv6_multicast_group() {
     assert_eq!((&packets[0]["to"], &packets[0]["text"]), (&format!("239.255.7.11:{port}").into(), &"four".into()));
     if six.code == Some(3) || packets.len() == 1 {
         // Most kernels cannot deliver IPv6 multicast on the loopback interface. A route is missing, and adding a route does not help.
-        return eprintln!("SKIPPED: the loopback interface passes on no IPv6 groups here: {}", six.stderr);
+        return crate::common::skip("IPv6 multicast on loopback");
     }
     six.expect(0);
     assert_eq!((&packets[1]["to"], &packets[1]["text"]), (&format!("[ff15::7:8]:{port}").into(), &"six".into()));

@@ -69,7 +69,7 @@ fn datagram_from_same_port_number_gets_no_reply() {
 #[test]
 fn datagram_from_port_below_1024_gets_no_reply() {
     let Some(service) = (1000..1024).find_map(|port| std::net::UdpSocket::bind(("127.0.0.1", port)).ok()) else {
-        return eprintln!("SKIPPED: no port below 1024 may be bound here");
+        return crate::common::skip("root");
     };
     let mut server = listener(&["--reply", "echo"]);
     service.send_to(b"quarrel?", server.addr).unwrap();

@@ -115,7 +115,7 @@ fn send_through_qdisc(net: &Net, queue: &str, arguments: &[&str]) -> Option<Valu
     let made = net.on(1, &tc).output().unwrap();
     if !made.status.success() {
         let why = String::from_utf8_lossy(&made.stderr);
-        eprintln!("SKIPPED: this test wants tc, and a kernel that knows '{queue}' ({})", why.trim());
+        crate::common::skip(format!("tc, and a kernel that knows '{queue}' ({})", why.trim()));
         return None;
     }
     send(&[&["--stamp"], arguments].concat());

@@ -1,6 +1,13 @@
 //! Runs the shell transcripts in the documentation and compares their output with the pages. Each page runs in its own network and PID
 //! namespaces, so that its ports are free and it cannot kill the nodes of other tests.
 
+mod clusters;
+mod everyday;
+mod operation;
+mod pool;
+#[cfg(feature = "nats")]
+mod queue;
+
 use std::collections::BTreeSet;
 use std::fmt::Write as _;
 use std::fs;
@@ -91,9 +98,6 @@ const VARIES: &[&str] = &[
     r"([0-9.]+(?: [MG]B)?)(?: messages)?/s\b",
     r": ([0-9.]+) hours a second, ([0-9]+) times real time, ([0-9]+) at a time",
 ];
-
-/// Matches the columns of `raft-ctl status` that can differ between test runs. An extra election changes the leader, term and log index.
-const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ";
 
 /// Compiles the regular expressions in `varies` and in [`VARIES`].
 fn compile_patterns(varies: &[&str]) -> Vec<Regex> {
@@ -195,11 +199,10 @@ fn runs_as_written(page: &Page) {
     let mut missing: Vec<_> = wanted.filter(|tool| !works(Command::new(tool).arg("-V"))).collect();
     let network = "ip link set lo up && ip link add eth0 type veth peer name eth1";
     if !works(Command::new("unshare").args(container).args(["sh", "-c", network])) {
-        missing.push(&"namespaces (root, and unshare)");
+        missing.push(&"root");
     }
     if !missing.is_empty() {
-        assert!(std::env::var_os("NETBELT_CI").is_none(), "CI skips no transcript: it wants {missing:?}");
-        return eprintln!("SKIPPED: the transcript of {} wants {missing:?}", page.path);
+        return crate::common::skip(missing.into_iter().copied().collect::<Vec<_>>().join(", "));
     }
     let dir = tempfile::tempdir().unwrap();
     for name in ["docs", "scripts"] {
@@ -244,239 +247,10 @@ fn wrong_number_in_documented_output_is_detected() {
 }
 
 #[test]
-fn worker_pool_manual_matches_real_output() {
-    let varies = &["worker ([0-9]+):"];
-    runs_as_written(&Page { path: "docs/worker-pool.md", varies, ..Page::default() });
-}
-
-#[test]
-fn udp_manual_matches_real_output() {
-    // The manual sends a million packets. How many of them arrive, and when, depends on the machine's load.
-    let varies = &[
-        "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
-        "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
-    ];
-    runs_as_written(&Page { path: "docs/udp.md", varies, ..Page::default() });
-}
-
-#[test]
-fn dht_manual_matches_real_output() {
-    let after = &[("dht-get greeting", "echo"), ("--trace", "echo"), ("--keep kept.jsonl &", "")];
-    let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
-    runs_as_written(&Page { path: "docs/dht.md", varies, after, ..Page::default() });
-}
-
-#[test]
-fn tcp_echo_manual_matches_real_output() {
-    let varies = &[
-        r"^([0-9.]+) s ",
-        r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
-        r"([0-9]+) retransmits|cwnd ([0-9]+)",
-        r"\(0 open\), ([0-9]{5,}) bytes",
-        r"([0-9]+) of ([0-9]+) messages that were due were answered \(([0-9.]+) %",
-    ];
-    let before = "ip route add default dev eth0\n";
-    runs_as_written(&Page { path: "docs/tcp-echo.md", varies, before, ..Page::default() });
-}
-
-#[test]
-fn sync_peer_manual_matches_real_output() {
-    // Event IDs vary. The byte counts vary too, because a slow peer may skip some versions of a file.
-    let varies = &[r"\b([0-9a-f]{8})\b", "([0-9]+) bytes of log, ([0-9]+) of old", "([0-9]+) bytes of history"];
-    runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
-}
-
-#[test]
-fn netsim_manual_matches_real_output() {
-    runs_as_written(&Page { path: "docs/netsim.md", ..Page::default() });
-}
-
-#[test]
-fn bully_tutorial_matches_real_output() {
-    runs_as_written(&Page { path: "docs/bully-in-five-minutes.md", ..Page::default() });
-}
-
-#[test]
 fn readme_matches_real_output() {
     let after = &[
         ("replica-node --id node-1 --quiet &", "until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done"),
         ("dht-get greeting", "echo"), // dht-get prints no newline after the value
     ];
     runs_as_written(&Page { path: "README.md", after, ..Page::default() });
-}
-
-#[test]
-fn belt_view_manual_matches_real_output() {
-    // The leader, its term and the reason for its election depend on the timing of the first election.
-    let varies = &[
-        "^n([0-9]) leads term ([0-9]+);",
-        r"^n([0-9]) has led for ([0-9]+) s\. It was elected because ([a-z ]+)",
-        r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-9]+) n([0-9]) ([0-9]+) ([0-9]+) ([0-9.]+) ms",
-    ];
-    let after =
-        &[("up 3", r"until says '1 more may fail.*\(ms.*\)\{3\}' belt-view --once 127.0.0.1:7001; do sleep .1; done")];
-    runs_as_written(&Page { path: "docs/belt-view.md", varies, after, ..Page::default() });
-}
-
-#[test]
-fn first_minute_with_a_key_matches_real_output() {
-    let before = "mkdir -p /run/netns && mount -t tmpfs tmpfs /run/netns\n";
-    runs_as_written(&Page { path: "docs/keys.md", varies: &["key ([0-9a-f]{8})"], before, ..Page::default() });
-}
-
-#[test]
-#[cfg(feature = "nats")]
-fn queue_manual_matches_real_output() {
-    if Command::new("nats-server").arg("--version").output().is_err() {
-        return eprintln!("SKIPPED: the transcript of docs/queue.md needs nats-server");
-    }
-    let varies = &[r"^worker-pool: job [0-9]+ \([a-z.]+\) on ([A-Za-z0-9._-]+):"];
-    let before = "printf 'one\\n' >a.txt; printf 'one\\ntwo\\n' >b.txt\n";
-    runs_as_written(&Page { path: "docs/queue.md", varies, before, ..Page::default() });
-}
-
-#[test]
-fn bully_elect_manual_matches_real_output() {
-    let after = &[
-        (
-            "--listen 127.0.0.1:7103 &",
-            "until says '3 *127[^ ]* *leader.*1,2 ' bully-elect status 127.0.0.1:7103; do sleep .1; done",
-        ),
-        ("kill -9 $!", "wait $! 2>/dev/null"),
-    ];
-    // Election terms vary, because a busy machine causes extra elections. Either node 1 or node 2 may be the first to reject node 3.
-    let varies = &[
-        "(?:follower|leader) ([0-9]+) [0-9] ",
-        r#"(?:"leaderId":2|"role":"leader"),"term":([0-9]+)"#,
-        r"^bully-elect: ([12]) at 127\.0\.0\.1:710([12]) refuses",
-        "the settings of 3 are not those of ([12]):",
-    ];
-    runs_as_written(&Page { path: "docs/bully-elect.md", varies, after, ..Page::default() });
-}
-
-#[test]
-fn replica_node_manual_matches_real_output() {
-    let after = &[
-        ("leader=$!", "is_ready"),
-        (
-            "NODE_ID=node-3 PORT=4003 replica-node --quiet &",
-            "until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done
-            until says '\"alive\":true.*\"alive\":true' curl 127.0.0.1:4001/status; do sleep .1; done",
-        ),
-        ("kill -9 $leader", "until quietly curl -f 127.0.0.1:4002/leader; do sleep .1; done"),
-        ("-X DELETE 127.0.0.1:4002/key/user", "{ kill -9 $(jobs -p) && wait; rm -rf node-?.replica; } 2>/dev/null"),
-        (
-            "--cut --quiet & done",
-            "until says '\"alive\":true.*\"alive\":true' curl 127.0.0.1:4001/status; do sleep .1; done
-            until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done",
-        ),
-        ("127.0.0.1:4001/key/colour", "until quietly curl -f 127.0.0.1:4002/leader; do sleep .1; done"),
-        (
-            "'{\"peers\":[]}' 127.0.0.1:4001/cut",
-            "until [ -f node-1.replica/rejected/1-2.jsonl ]; do sleep .1; done
-            until says blue curl 127.0.0.1:4001/key/colour; do sleep .1; done",
-        ),
-    ];
-    runs_as_written(&Page { path: "docs/replica-node.md", after, ..Page::default() });
-}
-
-#[test]
-fn raft_ctl_manual_matches_real_output() {
-    let after = &[
-        ("raft-cluster.sh up 3", "quietly raft-ctl transfer n2"),
-        ("raft-node --id n3')\"", "until says 'n1, n2 warn' raft-ctl status; do sleep .1; done"),
-        ("watch user/ &", "until grep -q 'set.user/0' \"$OUT\"; do quietly raft-ctl set user/0 x; done"),
-        ("set user/7 ada", "until grep -q 'set.user/7' \"$OUT\"; do sleep .1; done"),
-    ];
-    let varies = &[
-        TABLE,
-        // The counts and versions vary, because `raft-ctl bench` and the retry loops above write more on a faster machine.
-        "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
-        "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
-    ];
-    runs_as_written(&Page { path: "docs/raft-ctl.md", varies, after, ..Page::default() });
-}
-
-#[test]
-fn raft_node_manual_matches_real_output() {
-    let after = &[
-        ("raft-cluster.sh kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),
-        ("n3=127.0.0.1:7003 &", "anew; quietly ./scripts/raft-cluster.sh up 3"),
-        ("prefix=user/' &", "until grep -q '^id: ' \"$OUT\"; do sleep .1; done"),
-        (
-            "-d '{\"key\":\"user/7\",\"value\":\"ada\"}' 127.0.0.1:7001/kv",
-            "until grep -q '^data: ' \"$OUT\"; do sleep .1; done",
-        ),
-        ("--join 127.0.0.1:7001 --quiet &", "until says 'n4 *[^ ]* *voter' raft-ctl members; do sleep .1; done"),
-        ("transfer n4", "anew; ./scripts/raft-cluster.sh down"),
-    ];
-    runs_as_written(&Page { path: "docs/raft-node.md", after, ..Page::default() });
-}
-
-#[test]
-fn cluster_node_guide_matches_real_output() {
-    let after = &[
-        (
-            "n3=127.0.0.1:7003 --quiet &",
-            "until says 'n2 (does not.*n3 (does not' curl 127.0.0.1:7001/health; do sleep .1; done",
-        ),
-        (
-            "7001/health",
-            "anew; cluster=./scripts/raft-cluster.sh; quietly $cluster up 3; $cluster down
-            $cluster wipe n1; $cluster wipe n2; $cluster restart n3; $cluster restart n2; $cluster restart n1
-            until says 'refused by n3' curl 127.0.0.1:7001/health; do sleep .1; done",
-        ),
-    ];
-    runs_as_written(&Page { path: "docs/nodes.md", after, ..Page::default() });
-}
-
-#[test]
-fn upgrade_guide_matches_real_output() {
-    let before = r#"
-quietly ./scripts/raft-cluster.sh up 3
-until says 'n1.*"netbelt".*n2.*"netbelt".*n3.*"netbelt"' curl 127.0.0.1:7001/status; do sleep .1; done
-"#;
-    let after = &[(
-        "| {id, netbelt, dataFormat})'",
-        "./scripts/raft-cluster.sh down; cp -r .raft-cluster/n1 n1.raft; sed -i 's/\"format\": *2/\"format\":3/' n1.raft/netbelt.json",
-    )];
-    runs_as_written(&Page { path: "docs/upgrades.md", before, after, ..Page::default() });
-}
-
-#[test]
-fn disaster_recovery_guide_matches_real_output() {
-    // Kill n2 and n3 and delete their data, while n1 appends entries that no other node has.
-    let before = r#"
-for id in 1 2 3; do
-    peers=$(for peer in 1 2 3; do [ $peer = $id ] || echo "--peer n$peer=127.0.0.1:700$peer"; done)
-    raft-node --id n$id --listen 127.0.0.1:700$id $peers --quiet >/dev/null 2>&1 &
-    eval "n$id=$!"
-done
-until quietly raft-ctl leader; do sleep .1; done
-quietly raft-ctl transfer n1
-quietly raft-ctl bench --clients 8 --reads 0 --duration 1m &
-until curl 127.0.0.1:7001/status | jq -e '.commitIndex > 20' >/dev/null; do sleep .1; done
-kill -9 $n2 $n3
-until curl 127.0.0.1:7001/status | jq -e '.lastIndex - .commitIndex > 1' >/dev/null; do sleep .1; done
-kill $!
-wait $! $n2 $n3 2>/dev/null
-rm -r n2.raft n3.raft
-"#;
-    let after = &[
-        ("lastTerm, lastIndex}'", "kill -9 $n1; wait $n1 2>/dev/null"),
-        (
-            "127.0.0.1:7003 --join 127.0.0.1:7001 --quiet &",
-            "until says 'voter.*voter.*voter' raft-ctl members; do sleep .1; done",
-        ),
-    ];
-    // These numbers in the output vary. They depend on how many writes n1 accepted before the test killed n2 and n3.
-    let varies = &[
-        "([0-9]+) keys, version ([0-9]+)",
-        "([0-9]+) bytes, all",
-        "up to ([0-9]+)",
-        "entry ([0-9]+)",
-        "entries ([0-9]+) to ([0-9]+)",
-        r#""lastTerm":([0-9]+),"lastIndex":([0-9]+)"#,
-    ];
-    runs_as_written(&Page { path: "docs/lost-majority.md", varies, before, after });
 }
