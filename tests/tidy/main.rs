@@ -2,6 +2,8 @@
 
 mod cycles;
 mod pages;
+#[path = "../cli/common/skip.rs"]
+mod skip;
 mod source;
 
 use std::collections::BTreeSet;
@@ -201,7 +203,8 @@ fn test_script_runs_every_test_crate() {
 fn no_file_exceeds_line_limit() {
     let lines = |path: &Path| fs::read_to_string(path).unwrap().lines().count();
     let all = ["src", "tests", "benches", "crates"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"));
-    let long: Vec<_> = all.filter(|path| lines(path) > MAX_LINES).collect();
+    let generated = root().join("tests/api/released");
+    let long: Vec<_> = all.filter(|path| !path.starts_with(&generated) && lines(path) > MAX_LINES).collect();
     assert!(long.is_empty(), "more than {MAX_LINES} lines: {long:#?}");
 }
 
@@ -217,7 +220,7 @@ fn files_in_src_bin_are_short() {
 #[test]
 fn repository_has_no_large_file() {
     if !root().join(".git").exists() {
-        return eprintln!("skipped: this is not a git repository");
+        return skip::skip("a git repository");
     }
     let mut git = std::process::Command::new("git");
     let listed = git.args(["-c", "safe.directory=*", "ls-files", "-z"]).current_dir(root()).output().unwrap();

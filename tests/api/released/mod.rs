@@ -1,0 +1,5 @@
+mod machines;
+mod net;
+mod sim;
+mod sync;
+mod tools;
