@@ -246,7 +246,7 @@ pub(super) fn data_dir_failure(error: &DataDirError) -> Failure {
         DataDirError::Other { id, .. } => format!(". Choose another --data-dir, or start the node as {id}"),
         DataDirError::Copied { id, .. } => format!(
             ". Start {id} with the original; if you moved the directory here for good, start once with --moved (see \
-             docs/nodes.md, 'A copy of a data directory')"
+             docs/operation.md, 'A copy of a data directory')"
         ),
         DataDirError::Io { .. }
         | DataDirError::Nothing(_)

@@ -218,7 +218,8 @@ fn survivor_hint(nodes: &Nodes) -> Option<String> {
     let has_data = answers.into_iter().filter(|status| !status["clusterId"].is_null());
     let newest = has_data.max_by_key(|status| last_entry(status))?;
     Some(format!(
-        "There is no leader. If the other nodes are lost for good, continue with {}, which has the newest data: see docs/lost-majority.md",
+        "There is no leader. If the other nodes are lost for good, continue with {}, which has the newest data: see \
+         docs/operation.md, 'When the majority is lost'",
         cell(&newest["nodeId"])
     ))
 }

@@ -84,7 +84,7 @@ pub struct Args {
     pub(super) peers_have_no_data: bool,
     /// After the majority is lost for good: turn the data directory into a new cluster with this node alone, and exit
     ///
-    /// The command prints what may be lost, and keeps a copy of the old directory. See docs/lost-majority.md.
+    /// The command prints what may be lost, and keeps a copy of the old directory. See docs/operation.md, 'When the majority is lost'.
     #[arg(long, conflicts_with = "join")]
     pub(super) force_new_cluster: bool,
     /// Interval between two heartbeats of the leader

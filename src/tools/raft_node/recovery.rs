@@ -206,7 +206,7 @@ fn recovery_failure(dir: &Path, error: &RecoverError) -> Failure {
     }
     Failure::local(format!(
         "cannot read the log in {}: {error}. Remove this member, and let it join again with an empty directory; see \
-         docs/nodes.md, 'A lost data directory'",
+         docs/operation.md, 'A lost data directory'",
         dir.display()
     ))
 }

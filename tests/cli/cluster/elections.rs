@@ -186,7 +186,7 @@ fn wiped_node_does_not_vote() {
     });
     assert!(why.contains("new, empty data directory") && !why.contains("raft"), "{why}");
     // The error shows the highest known term, because terms are fencing tokens and a new cluster must not reuse them.
-    assert!(why.contains("docs/nodes.md") && why.contains(&format!("knows is {term}")), "{why}");
+    assert!(why.contains("docs/operation.md") && why.contains(&format!("knows is {term}")), "{why}");
     electors.kill(3);
     let lone = electors.node(2).process.out.clone();
     eventually("2 to be without a leader", || {

@@ -34,7 +34,7 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
         if survivor_is_late {
             let name = Cluster::id(survivor);
             for number in wiped {
-                wait_for_health(&cluster, number, &["new, empty data directory", &name, "docs/nodes.md"]);
+                wait_for_health(&cluster, number, &["new, empty data directory", &name, "docs/operation.md"]);
             }
             assert_no_leader(&cluster, &wiped);
             cluster.restart(survivor);
@@ -44,13 +44,13 @@ fn wiped_nodes_form_no_new_cluster_if_peer_has_data() {
         let (name, keep) = (Cluster::id(survivor), format!("Keep the data directory of {}", Cluster::id(survivor)));
         let has_data = format!("{name} has data of cluster {id}");
         for number in wiped {
-            wait_for_health(&cluster, number, &["new, empty data directory", &has_data, &keep, "docs/nodes.md"]);
+            wait_for_health(&cluster, number, &["new, empty data directory", &has_data, &keep, "docs/operation.md"]);
             cluster.node(number).process.err.line_with(&has_data);
             let health = cluster.node(number).get("/health").expect(503).json();
             assert!(health["status"].as_str().is_some_and(|status| status.contains(&has_data)), "{health}");
             cluster.node(number).request("POST", "/kv?timeout=200ms", &set_body("x", "y")).expect(503);
         }
-        wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/nodes.md"]);
+        wait_for_health(&cluster, survivor, &[&has_data, &keep, "docs/operation.md"]);
         cluster.node(survivor).process.err.line_with(&has_data);
         assert_no_leader(&cluster, &[0, 1, 2]);
         for number in 0..3 {
@@ -66,7 +66,7 @@ fn new_cluster_waits_for_all_nodes_by_default() {
     cluster.restart(0);
     cluster.restart(1);
     for number in [0, 1] {
-        wait_for_health(&cluster, number, &["waits for n3 (does not answer)", "docs/nodes.md"]);
+        wait_for_health(&cluster, number, &["waits for n3 (does not answer)", "docs/operation.md"]);
     }
     assert_no_leader(&cluster, &[0, 1]);
     // The cluster must still form if a node crashes and restarts after its first contact with a peer.
@@ -91,7 +91,7 @@ fn new_cluster_waits_for_all_nodes_by_default() {
     cluster.kill(2);
     fs::remove_dir_all(cluster.dir().join("n3")).unwrap();
     cluster.restart(2);
-    wait_for_health(&cluster, 2, &["has data of cluster", "docs/nodes.md"]);
+    wait_for_health(&cluster, 2, &["has data of cluster", "docs/operation.md"]);
 }
 
 #[test]
@@ -105,7 +105,7 @@ fn new_cluster_cannot_be_forced_if_peer_reports_data() {
     }
     for number in wiped {
         cluster.restart_with(number, &["--peers-have-no-data"]);
-        wait_for_health(&cluster, number, &["has data of cluster", "docs/nodes.md"]);
+        wait_for_health(&cluster, number, &["has data of cluster", "docs/operation.md"]);
     }
     wait_for_health(&cluster, survivor, &["has data of cluster"]);
     assert_no_leader(&cluster, &[0, 1, 2]);
@@ -122,7 +122,7 @@ fn wiped_node_can_rejoin_as_new_member() {
     cluster.kill(victim);
     fs::remove_dir_all(cluster.dir().join(&name)).unwrap();
     cluster.restart(victim);
-    wait_for_health(&cluster, victim, &["has data of cluster", "docs/nodes.md"]);
+    wait_for_health(&cluster, victim, &["has data of cluster", "docs/operation.md"]);
     cluster.kill(victim);
     let mut remove = raft_ctl();
     remove.args(["members", "remove", &name, "--nodes", &cluster.addr(leader).to_string()]);

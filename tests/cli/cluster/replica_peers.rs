@@ -90,9 +90,9 @@ fn wiped_node_can_be_recovered_as_documented() {
     replicas.start(wiped);
     eventually("a refusal that names the page with the steps", || {
         let health = status(replicas.addr(wiped)).map_err(|error| error.to_string())?["health"].to_string();
-        if health.contains("docs/nodes.md, 'A lost data directory'") { Ok(()) } else { Err(health) }
+        if health.contains("docs/operation.md, 'A lost data directory'") { Ok(()) } else { Err(health) }
     });
-    // Follow the recovery steps in docs/nodes.md.
+    // Follow the recovery steps in docs/operation.md.
     let with_data = [leader, behind];
     replicas.start(behind);
     let now = replicas.leader_among(&with_data); // the two nodes with data keep serving

@@ -333,7 +333,7 @@ where
             let theirs = theirs.map_or("of an unknown version".to_owned(), |theirs| theirs.netbelt);
             format!(
                 "{id} runs netbelt {VERSION}, which speaks {protocol} with its peers, and was dialled by netbelt {theirs}, \
-                 which speaks {offered}: run versions whose protocols are the same (see docs/upgrades.md)"
+                 which speaks {offered}: run versions whose protocols are the same (see docs/operation.md, 'Upgrade a cluster')"
             )
         } else if offered.starts_with("netbelt-") {
             format!(

@@ -39,7 +39,7 @@ pub enum Error {
     /// Bytes that had been made durable are damaged or missing.
     #[error(
         "{} is damaged at offset {offset}: {why}. Nothing was changed; restore the file from a copy, or replace this node (see \
-         docs/nodes.md)",
+         docs/operation.md, 'A lost data directory')",
         file.display()
     )]
     Corrupt {

@@ -74,7 +74,7 @@ pub enum DataDirError {
         known: u32,
     },
     /// A file in the directory has invalid content.
-    #[error("{} is damaged: {why}. Replace this node; see docs/nodes.md, 'A lost data directory'", path.display())]
+    #[error("{} is damaged: {why}. Replace this node; see docs/operation.md, 'A lost data directory'", path.display())]
     Damaged { path: PathBuf, why: String },
 }
 

@@ -152,7 +152,7 @@ impl Bootstrap {
         if is_rejected {
             message
         } else {
-            format!("{message}. Start these nodes; if that is impossible, see docs/nodes.md, 'The first start'")
+            format!("{message}. Start these nodes; if that is impossible, see docs/operation.md, 'The first start'")
         }
     }
 }

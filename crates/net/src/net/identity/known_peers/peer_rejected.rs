@@ -4,23 +4,23 @@ use thiserror::Error;
 
 use crate::net::identity::random_id::RandomId;
 
-/// The reason why a peer is rejected. In each variant, `me` is the rejecting node. docs/nodes.md describes the remedies.
+/// The reason why a peer is rejected. In each variant, `me` is the rejecting node. docs/operation.md describes the remedies.
 #[derive(Debug, Error)]
 pub enum PeerRejected {
     #[error(
         "{peer} belongs to cluster {theirs}, and {me} belongs to cluster {ours}. Check --peer and --join of both nodes; see \
-         docs/nodes.md, 'Two clusters'"
+         docs/operation.md, 'Two clusters'"
     )]
     OtherCluster { me: String, peer: String, ours: RandomId, theirs: RandomId },
     /// The id of the peer's data directory differs from the id that this node has stored for the peer.
     #[error(
         "{me} knows {peer} by another data directory, and a node that lost its data must not vote. Start {peer} with its old \
-         directory; if that is lost, see docs/nodes.md, 'A lost data directory'"
+         directory; if that is lost, see docs/operation.md, 'A lost data directory'"
     )]
     OtherIncarnation { me: String, peer: String },
     /// The peer's data directory is new, but this node has data.
     #[error(
-        "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and see docs/nodes.md, \
+        "{peer} has a new, empty data directory, and {me} has data{}. Keep the data directory of {me}, and see docs/operation.md, \
          'A lost data directory'",
         .cluster.map_or_else(String::new, |cluster| format!(" of cluster {cluster}"))
     )]
@@ -34,7 +34,7 @@ pub enum PeerRejected {
     /// seen a start of the peer that is missing from the peer's directory.
     #[error(
         "{peer} runs on another copy of its data directory than the one that {me} knows, which has start {start}. Stop this \
-         copy and start the other one; if that is lost, see docs/nodes.md, 'A copy of a data directory'"
+         copy and start the other one; if that is lost, see docs/operation.md, 'A copy of a data directory'"
     )]
     OtherPast {
         me: String,
