@@ -28,6 +28,7 @@ mod stdio;
 mod sync;
 mod transcripts;
 mod udp;
+mod units;
 mod upgrades;
 mod usage;
 mod view;
