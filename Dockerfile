@@ -8,6 +8,7 @@ FROM scratch AS base
 # that are not published are reachable only from the networks of the container. With a key file, the node serves only holders of the key.
 ENV PATH=/ DATA_DIR=/data INSECURE=unless-key
 USER 65532:65532
+VOLUME /data
 CMD ["netbelt", "node"]
 
 # Before the first stage that needs a registry, because the classic builder runs all stages up to the target. It also runs this stage

@@ -5,20 +5,22 @@
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 
-# Builds the image. Exits with status 0 if this machine has no Docker engine.
+# skip WHAT: reports what the script needs, and exits with status 0.
+skip() {
+    echo "SKIPPED $name: needs $1" >&2
+    exit 0
+}
+
+# Builds the image.
 begin_containers() {
-    if ! why=$(docker info 2>&1); then
-        printf '%s: SKIPPED: no Docker engine answers (%s)\n' "$name" "$(printf '%s' "$why" | tail -n 1)"
-        exit 0
-    fi
+    docker info >/dev/null 2>&1 || skip "a running Docker engine"
     need curl jq
     if docker compose version >/dev/null 2>&1; then
         compose='docker compose'
     elif command -v docker-compose >/dev/null; then
         compose=docker-compose
     else
-        printf '%s: SKIPPED: neither "docker compose" nor docker-compose is installed\n' "$name"
-        exit 0
+        skip docker-compose
     fi
     project=$name-$$ file=''
     work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
@@ -34,9 +36,12 @@ begin_containers() {
     check "it runs as an ordinary user" [ "$(docker image inspect --format '{{.Config.User}}' netbelt)" = 65532:65532 ]
     for tool in "$root"/src/bin/*.rs; do
         tool=$(basename "$tool" .rs)
+        [ "$tool" != netbelt ] || continue # the other tools are links to it
         docker run --rm --network none netbelt "$tool" --version | grep -q "^$tool " || fail "the image has no $tool"
     done
     pass "it has all tools"
+    check "a read-only container can write to a new /data" \
+        docker run --rm --network none --read-only netbelt raft-node keygen --out /data/belt.key
 }
 end_containers() {
     trap '' HUP INT TERM # a second Ctrl-C would leave containers behind
@@ -57,13 +62,17 @@ quietly() { "$@" >"$work/log" 2>&1 || { cat "$work/log" >&2 && fail "'$*' fails"
 profile=''
 compose_up() {
     quietly run_compose ${profile:+--profile "$profile"} up -d
-    : >"$work/curl"
-    grep -q NETBELT_KEY_FILE "$file" || return 0
-    quietly docker cp "$(container_of node1):/key/belt.key" "$work/belt.key"
-    within_node node1 raft-node keygen --curl /key/belt.key | sed "s|/key/|$work/|" >"$work/curl"
+    : >"$work/belt.curl"
+    ! grep -q NETBELT_KEY_FILE "$file" || quietly fetch_key
 }
+# Runs the recipe at the top of the compose file, with plain docker commands, because Compose 1 has no `cp`.
+fetch_key() (
+    container=$(container_of node1)
+    recipe=$(sed -n "/^#   .*belt\.key/ { s/^#//; s/compose cp node1/cp $container/; s/compose exec -T node1/exec $container/; p; }" "$file")
+    cd "$work" && sh -ec "$recipe" && [ -s belt.curl ]
+)
 # Runs curl with the key of the running nodes, if they have one. The settings then select https.
-request() { curl -K "$work/curl" "$@"; }
+request() { curl -K "$work/belt.curl" "$@"; }
 # Removes the containers of all profiles.
 compose_down() { quietly run_compose --profile five down --timeout 5 "$@"; }
 container_of() { run_compose --profile five ps -q "$1"; }

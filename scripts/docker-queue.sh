@@ -5,10 +5,7 @@ name=docker-queue
 root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/docker-lib.sh
 . "$root/scripts/docker-lib.sh"
-if ! server=$(command -v nats-server); then
-    echo "$name: SKIPPED: nats-server is not installed"
-    exit 0
-fi
+server=$(command -v nats-server) || skip nats-server
 begin_containers
 
 for part in "$server" $(ldd "$server" | grep -o '/[^ ]*'); do

@@ -17,7 +17,17 @@ leads_instead() { new=$(leader_at "$1") && [ "$new" != "$2" ]; }
 another() { for node in node1 node2 node3; do [ "$node" = "$1" ] || echo $node; done | head -n 1; }
 healthy() { [ "$(docker inspect --format '{{.State.Health.Status}}' "$(container_of "$1")")" = healthy ]; }
 
-step "Three nodes elect a leader"
+step "The first try: no key, and belt-view"
+use docker/docker-compose.yml
+compose_up
+check "plain curl writes" within 300 curl -sS --fail --max-time 5 -d '{"key":"foo","value":"bar"}' localhost:3001/kv
+check "and reads from another node" reads node3 foo bar
+view_shows() { curl -sS --fail --max-time 5 localhost:7070 | grep -q "$1"; }
+check "the page of belt-view shows the cluster" within 100 view_shows '3 of 3 nodes answer'
+published=$(for service in node1 node2 node3 view; do docker port "$(container_of $service)"; done)
+check "all ports are on 127.0.0.1" [ "$(echo "$published" | sed 's/.* //; s/:[0-9]*$//' | sort -u)" = 127.0.0.1 ]
+
+step "Three nodes with a key elect a leader"
 use docker/raft/docker-compose.yml
 compose_up
 check "there is a leader" within 300 leader_at node1
@@ -90,4 +100,6 @@ use tests/data/lessons/raft.yml
 compose_up
 check "it takes a write" within 300 set_at node1 colour green
 check "and another node reads it" reads node3 colour green
+quietly run_compose up -d --force-recreate
+check "new containers keep the data, in the image's volume" within 300 reads node3 colour green
 verdict

@@ -1,7 +1,8 @@
 # Three nodes of a Raft key-value store, at 127.0.0.1:3001, 3002 and 3003. Each keeps its data in a volume of its own.
 #
-#   docker compose up -d --wait
-#   docker compose cp node1:/key/belt.key . && raft-node keygen --curl belt.key > belt.curl
+#   docker compose up -d --wait         # --wait and cp need Compose 2
+#   docker compose cp node1:/key/belt.key .
+#   (umask 077; docker compose exec -T node1 raft-node keygen --curl /key/belt.key | sed "s|/key|$PWD|" > belt.curl)
 #   curl -K belt.curl -d '{"key":"colour","value":"green"}' https://127.0.0.1:3001/kv
 #   curl -K belt.curl https://127.0.0.1:3003/kv/colour
 #

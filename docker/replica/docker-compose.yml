@@ -1,7 +1,8 @@
 # Three nodes that copy one leader's writes, at 127.0.0.1:4001, 4002 and 4003. Each keeps its data in a volume of its own.
 #
-#   docker compose up -d --wait
-#   docker compose cp node1:/key/belt.key . && replica-node keygen --curl belt.key > belt.curl
+#   docker compose up -d --wait         # --wait and cp need Compose 2
+#   docker compose cp node1:/key/belt.key .
+#   (umask 077; docker compose exec -T node1 replica-node keygen --curl /key/belt.key | sed "s|/key|$PWD|" > belt.curl)
 #   curl -K belt.curl -X PUT -d '"Ada"' https://127.0.0.1:4001/key/name
 #   curl -K belt.curl https://127.0.0.1:4003/key/name
 #
