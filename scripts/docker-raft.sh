@@ -102,4 +102,8 @@ check "it takes a write" within 300 set_at node1 colour green
 check "and another node reads it" reads node3 colour green
 quietly run_compose up -d --force-recreate
 check "new containers keep the data, in the image's volume" within 300 reads node3 colour green
+# Compose 1 does not remove the anonymous volumes of a recreated container.
+volumes=$(run_compose ps -q | xargs docker inspect --format '{{range .Mounts}}{{.Name}}{{end}}')
+compose_down -v
+echo "$volumes" | quietly xargs docker volume rm --force
 verdict
