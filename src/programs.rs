@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::cli::{self, main};
+use crate::cli::{self, main_as_task};
 use crate::tools;
 
 pub type Program = fn() -> ExitCode;
@@ -53,70 +53,70 @@ pub fn netbelt() -> ExitCode {
 
 #[must_use]
 pub fn belt_view() -> ExitCode {
-    main::<tools::belt_view::Args>()
+    main_as_task::<tools::belt_view::Args>()
 }
 
 #[must_use]
 pub fn bully_elect() -> ExitCode {
-    main::<tools::bully_elect::Invocation>()
+    main_as_task::<tools::bully_elect::Invocation>()
 }
 
 #[must_use]
 pub fn dht_get() -> ExitCode {
-    main::<tools::dht_get::Args>()
+    main_as_task::<tools::dht_get::Args>()
 }
 
 #[must_use]
 pub fn dht_node() -> ExitCode {
-    main::<tools::dht_node::Args>()
+    main_as_task::<tools::dht_node::Args>()
 }
 
 #[must_use]
 pub fn dht_put() -> ExitCode {
-    main::<tools::dht_put::Args>()
+    main_as_task::<tools::dht_put::Args>()
 }
 
 #[must_use]
 pub fn netsim() -> ExitCode {
-    main::<tools::netsim::Args>()
+    main_as_task::<tools::netsim::Args>()
 }
 
 #[must_use]
 pub fn raft_ctl() -> ExitCode {
-    main::<tools::raft_ctl::Args>()
+    main_as_task::<tools::raft_ctl::Args>()
 }
 
 #[must_use]
 pub fn raft_node() -> ExitCode {
-    main::<tools::raft_node::Invocation>()
+    main_as_task::<tools::raft_node::Invocation>()
 }
 
 #[must_use]
 pub fn replica_node() -> ExitCode {
-    main::<tools::replica_node::Invocation>()
+    main_as_task::<tools::replica_node::Invocation>()
 }
 
 #[must_use]
 pub fn sync_peer() -> ExitCode {
-    main::<tools::sync_peer::Args>()
+    main_as_task::<tools::sync_peer::Args>()
 }
 
 #[must_use]
 pub fn tcp_echo() -> ExitCode {
-    main::<tools::tcp_echo::Args>()
+    main_as_task::<tools::tcp_echo::Args>()
 }
 
 #[must_use]
 pub fn udp_listen() -> ExitCode {
-    main::<tools::udp_listen::Args>()
+    main_as_task::<tools::udp_listen::Args>()
 }
 
 #[must_use]
 pub fn udp_send() -> ExitCode {
-    main::<tools::udp_send::Args>()
+    main_as_task::<tools::udp_send::Args>()
 }
 
 #[must_use]
 pub fn worker_pool() -> ExitCode {
-    main::<tools::worker_pool::Args>()
+    main_as_task::<tools::worker_pool::Args>()
 }

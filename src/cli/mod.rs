@@ -23,6 +23,7 @@ use std::sync::OnceLock;
 
 use clap::{ColorChoice, Parser};
 use rustix::fs::{OFlags, fcntl_getfl};
+use tokio::runtime::LocalRuntime;
 
 pub mod address;
 pub mod args;
@@ -126,7 +127,19 @@ pub(crate) fn shift_arguments(name: &'static str) {
 }
 
 /// Parses the arguments, runs the tool on a single-threaded runtime, and returns the exit code. Prints the failure, if any.
-pub fn main<T: Tool + 'static>() -> ExitCode {
+pub fn main<T: Tool>() -> ExitCode {
+    main_with(|runtime, tool: T, output| runtime.block_on(tool.run(&output)))
+}
+
+/// Like [`main`], but runs the tool as a spawned task, which is faster: `block_on` checks for I/O events before every poll of its future.
+pub(crate) fn main_as_task<T: Tool + 'static>() -> ExitCode {
+    main_with(|runtime, tool: T, output| {
+        let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
+        result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
+    })
+}
+
+fn main_with<T: Tool>(drive: impl FnOnce(&LocalRuntime, T, Output) -> Result<(), Failure>) -> ExitCode {
     let mut words = arguments().skip(1);
     if words.next().is_some_and(|first| first == "--generate")
         && let (Some(share), None) = (words.next(), words.next())
@@ -154,12 +167,9 @@ pub fn main<T: Tool + 'static>() -> ExitCode {
     let output = Output::new(common.json);
     let result = threads::local_runtime().map_err(|error| Failure::local(format!("cannot start: {error}"))).and_then(
         |runtime| {
-            let output = output.clone();
-            // Run the tool as a spawned task, because that is faster. If `block_on` ran the tool's future directly, tokio would check for
-            // I/O events before every poll of that future.
-            let result = runtime.block_on(runtime.spawn_local(async move { tool.run(&output).await }));
+            let result = drive(&runtime, tool, output.clone());
             runtime.shutdown_background(); // does not wait for a pending DNS lookup
-            result.unwrap_or_else(|error| resume_unwind(error.into_panic()))
+            result
         },
     );
     match result {

@@ -1,3 +1,4 @@
+mod first;
 mod machines;
 mod net;
 mod sim;
