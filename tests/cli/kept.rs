@@ -1,59 +1,85 @@
-//! Tests that this build can read data from earlier builds. The data is in `tests/data` and was created by `make.sh`.
+//! Tests that this build opens everything that earlier builds have stored. `tests/data/make.sh` describes the samples.
 
-use std::collections::BTreeMap;
-use std::fs::{self, File};
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::net::UdpSocket;
+use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::process::Command;
 
-use serde_json::Value;
+use serde_json::{Value, json};
 
+use crate::common::electors::Electors;
 use crate::common::http::{Http, listing};
-use crate::common::{TestNode, node_in, raft_ctl, raft_node, run};
+use crate::common::replicas::Replicas;
+use crate::common::{
+    ProcessResult, Server, TestNode, WAIT_TIMEOUT, dht_get, dht_node, eventually, node_in, raft_ctl, raft_node, run,
+    run_with, sync_peer, worker_pool,
+};
 
-/// Preallocated size of a log segment.
-const SEGMENT_BYTES: u64 = 16 << 20;
-
-fn fixture_path(name: &str) -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data/before-rooms").join(name)
+fn sample_path(sample: &str, name: &str) -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("tests/data").join(sample).join(name)
 }
 
-/// Returns the value and version of each key in the test data. They come from `list.jsonl`, which an earlier build of netbelt wrote.
-fn list() -> BTreeMap<String, (String, u64)> {
-    let lines = fs::read_to_string(fixture_path("list.jsonl")).unwrap();
-    let text = |item: &Value, name: &str| item[name].as_str().unwrap().to_owned();
-    let items = lines.lines().map(|line| serde_json::from_str::<Value>(line).unwrap());
-    items.map(|item| (text(&item, "key"), (text(&item, "value"), item["version"].as_u64().unwrap()))).collect()
+fn sample_text(sample: &str, name: &str) -> String {
+    fs::read_to_string(sample_path(sample, name)).unwrap()
 }
 
-/// Copies a data directory and pads each log segment to its full size, because the test data omits the trailing zeros.
-fn copy(from: &Path, to: &Path) {
-    fs::create_dir_all(to).unwrap();
-    for entry in fs::read_dir(from).unwrap() {
-        let (from, to) = (entry.as_ref().unwrap().path(), to.join(entry.unwrap().file_name()));
-        if from.is_dir() {
-            copy(&from, &to);
-        } else {
-            fs::copy(&from, &to).unwrap();
-            if to.extension().is_some_and(|extension| extension == "log") {
-                File::options().write(true).open(&to).unwrap().set_len(SEGMENT_BYTES).unwrap();
-            }
-        }
+fn json_lines(text: &str) -> Vec<Value> {
+    text.lines().map(|line| serde_json::from_str(line).unwrap()).collect()
+}
+
+fn unpack(sample: &str, to: &Path) {
+    let mut tar = Command::new("tar");
+    tar.args(["--no-same-owner", "-xzpf"]).arg(sample_path(sample, "data.tar.gz")).current_dir(to);
+    run(tar).expect(0);
+}
+
+/// Copies files of a sample, with the mode that the tools give to secrets.
+fn copy(sample: &str, names: &[&str], to: &Path) {
+    for name in names {
+        fs::copy(sample_path(sample, name), to.join(name)).unwrap();
+        fs::set_permissions(to.join(name), fs::Permissions::from_mode(0o600)).unwrap();
     }
 }
 
+fn in_dir(mut command: Command, dir: &Path, arguments: &[&str]) -> Command {
+    command.args(arguments).current_dir(dir).env("XDG_DATA_HOME", dir);
+    command
+}
+
+/// Returns the value and version of each key, as the earlier build listed them.
+fn list(sample: &str) -> BTreeMap<String, (String, u64)> {
+    let text = |item: &Value, name: &str| item[name].as_str().unwrap().to_owned();
+    let items = json_lines(&sample_text(sample, "list.jsonl"));
+    items.iter().map(|item| (text(item, "key"), (text(item, "value"), item["version"].as_u64().unwrap()))).collect()
+}
+
 #[test]
-fn node_loads_data_directory_of_older_version() {
+fn raft_node_opens_format_1() {
+    assert_raft_node_opens("raft-node-1", 1);
+}
+
+#[test]
+fn raft_node_opens_format_2() {
+    assert_raft_node_opens("raft-node-2-early", 2);
+    assert_raft_node_opens("raft-node-2", 2);
+}
+
+fn assert_raft_node_opens(sample: &str, format: u64) {
     let dir = tempfile::tempdir().unwrap();
     let data = dir.path().join("n1");
-    copy(&fixture_path("n1"), &data);
+    unpack(sample, dir.path());
     let file = |name: &str| fs::read_to_string(data.join(name)).unwrap();
     let (identity, peers) = (serde_json::from_str::<Value>(&file("netbelt.json")).unwrap(), file("peers.json"));
+    assert_eq!(identity["format"], format);
 
     let dumped = dir.path().join("dumped.backup");
     let mut dump = raft_node();
     dump.args(["dump", "--data-dir"]).arg(&data).arg("--out").arg(&dumped);
     run(dump).expect(0);
     assert!(
-        fs::read(&dumped).unwrap() == fs::read(fixture_path("whole.backup")).unwrap(),
+        fs::read(&dumped).unwrap() == fs::read(sample_path(sample, "whole.backup")).unwrap(),
         "the same state, byte for byte"
     );
 
@@ -61,7 +87,7 @@ fn node_loads_data_directory_of_older_version() {
     start.arg("--moved");
     let node = TestNode::start(start);
     node.wait_healthy();
-    assert_eq!(listing(node.addr, "").unwrap(), list());
+    assert_eq!(listing(node.addr, "").unwrap(), list(sample));
     let status = node.get("/status").expect(200).json();
     assert_eq!(status["incarnation"], identity["incarnation"]);
     assert_eq!(
@@ -96,7 +122,7 @@ fn node_loads_data_directory_of_older_version() {
         assert_eq!(again.text().trim_end(), expected);
     }
     connection.request("POST", "/kv", &["idempotency-key: cafe:7"], order.as_bytes()).unwrap().expect(422);
-    assert_eq!(listing(node.addr, "").unwrap(), list(), "nothing was carried out again");
+    assert_eq!(listing(node.addr, "").unwrap(), list(sample), "nothing was carried out again");
 
     // `GET /watch` can replay only the changes that were made after the snapshot.
     let watch = |after: u64| {
@@ -118,13 +144,157 @@ fn node_loads_data_directory_of_older_version() {
 }
 
 #[test]
-fn backup_from_older_version_can_be_restored() {
+fn raft_ctl_restores_backups() {
+    for sample in ["raft-node-1", "raft-node-2-early", "raft-node-2"] {
+        let dir = tempfile::tempdir().unwrap();
+        let node = TestNode::alone(dir.path());
+        let mut restore = raft_ctl();
+        restore.env("RAFT_NODES", node.addr.to_string()).arg("restore").arg(sample_path(sample, "whole.backup"));
+        assert_eq!(run(restore).expect(0).stdout, "5 keys restored\n");
+        let values =
+            |list: BTreeMap<_, (String, u64)>| list.into_iter().map(|(key, (value, _))| (key, value)).collect();
+        let (restored, kept): (Vec<_>, Vec<_>) = (values(listing(node.addr, "").unwrap()), values(list(sample)));
+        assert_eq!(restored, kept, "{sample}");
+    }
+}
+
+#[test]
+fn replica_nodes_keep_keys_term_and_rolled_back_write() {
+    let before = &json_lines(&sample_text("replica-node", "status.json"))[0];
+    let mut replicas = Replicas::not_started(3, &["--rule", "vote", "--moved"], false);
+    unpack("replica-node", replicas.dir());
+    for number in 0..3 {
+        replicas.start(number);
+    }
+    let leader = replicas.leader();
+    replicas.wait_same();
+    for number in 0..3 {
+        let status = replicas.status(number);
+        assert_eq!(status["keys"], json!(["colour", "tail", "tea"]));
+        let values =
+            ["colour", "tail", "tea"].map(|key| replicas.get(number, &format!("/key/{key}")).json()["value"].take());
+        assert_eq!(values, [json!("blue"), json!("the last write"), json!({"name": "grün ☕"})]);
+        let rejected = replicas.get(number, "/rejected").expect(200).text();
+        let has_write = rejected.contains(r#""key":"lonely""#) && rejected.contains("rolled back");
+        assert_eq!(has_write, before["rolledBack"] == Replicas::id(number), "{rejected}");
+    }
+    let write = replicas.put(leader, "new", "1");
+    for field in ["term", "offset"] {
+        assert!(write[field].as_u64().unwrap() > before[field].as_u64().unwrap(), "{write} after {before}");
+    }
+}
+
+#[test]
+fn bully_elect_continues_above_stored_term() {
+    let before = json_lines(&sample_text("bully-elect", "status.json"))[0]["term"].as_u64().unwrap();
+    let electors = Electors::of(3, &["--quorum", "--moved"]);
+    unpack("bully-elect", electors.dir());
+    let term = electors.started().wait_for(3);
+    assert!(before > 1000 && term > before, "term {term} after {before}");
+}
+
+#[test]
+fn sync_peers_keep_files_history_and_trust() {
     let dir = tempfile::tempdir().unwrap();
-    let node = TestNode::alone(dir.path());
-    let mut restore = raft_ctl();
-    restore.env("RAFT_NODES", node.addr.to_string()).arg("restore").arg(fixture_path("whole.backup"));
-    assert_eq!(run(restore).expect(0).stdout, "5 keys restored\n");
-    let values = |list: BTreeMap<_, (String, u64)>| list.into_iter().map(|(key, (value, _))| (key, value)).collect();
-    let (restored, kept): (Vec<_>, Vec<_>) = (values(listing(node.addr, "").unwrap()), values(list()));
-    assert_eq!(restored, kept);
+    let dir = dir.path();
+    unpack("sync-peer", dir);
+    let sync = |arguments: &[&str]| run(in_dir(sync_peer(), dir, arguments)).expect(0);
+    let start = |peer: &str, more: &[&str]| {
+        let arguments = ["run", peer, "--json", "--no-discovery", "--listen", "127.0.0.1:0", "--keep", "36500d"];
+        Server::start(in_dir(sync_peer(), dir, &[&arguments, more].concat()))
+    };
+    let ada = start("ada", &[]);
+    let _ben = start("ben", &["--peer", &ada.addr.to_string()]);
+    let text = |path: &str| fs::read_to_string(dir.join(path)).unwrap();
+    let history = json_lines(&sample_text("sync-peer", "log.jsonl"));
+    // Each peer lists concurrent changes in its own order.
+    let facts = |log: &[Value]| -> BTreeSet<_> {
+        let fields = ["id", "time", "device", "what", "path", "bytes"];
+        log.iter().map(|change| fields.map(|field| change[field].to_string())).collect()
+    };
+    for peer in ["ada", "ben"] {
+        sync(&["wait", peer]);
+        sync(&["verify", peer]);
+        assert_eq!(facts(&json_lines(&sync(&["log", peer, "--json"]).stdout)), facts(&history), "{peer}");
+        let files = ["edited", "both", "both.sync-conflict-992a2a73-dcc0506", "link"];
+        assert_eq!(
+            files.map(|file| text(&format!("{peer}/{file}"))),
+            ["second\n", "by ben\n", "by ada\n", "grün ☕\n"]
+        );
+        assert!(dir.join(peer).join("empty").is_dir() && !dir.join(peer).join("gone").exists());
+        assert_eq!(dir.join(peer).join("deep/tea").metadata().unwrap().permissions().mode() & 0o777, 0o755);
+    }
+    // Only ada has stored these old versions, so ben must fetch them.
+    for (file, old) in [("edited", "first\n"), ("gone", "deleted\n")] {
+        let first = history.iter().find(|change| change["path"] == file).unwrap();
+        sync(&["restore", "ben", file, "--at", first["id"].as_str().unwrap()]);
+        sync(&["wait", "ben"]);
+        assert_eq!([text(&format!("ada/{file}")), text(&format!("ben/{file}"))], [old, old]);
+    }
+}
+
+#[test]
+fn worker_pool_resumes_job_log() {
+    let dir = tempfile::tempdir().unwrap();
+    copy("job-log", &["jobs.log"], dir.path());
+    let resume = |option: &str| -> ProcessResult {
+        let job = r#"echo "$1"; [ "$1" != fails ]"#;
+        let arguments = ["--joblog", "jobs.log", option, "--", "sh", "-c", job, "sh", "{}"];
+        run_with(in_dir(worker_pool(), dir.path(), &arguments), "one\ntwo words\nit's\nfails\nnew\n")
+    };
+    assert_eq!(resume("--resume").stdout, "new\n");
+    assert_eq!(resume("--resume-failed").expect(1).stdout, "fails\n");
+    let log = fs::read_to_string(dir.path().join("jobs.log")).unwrap();
+    assert!(log.starts_with(&sample_text("job-log", "jobs.log")) && log.lines().count() == 7, "{log}");
+}
+
+#[test]
+fn dht_node_keeps_id_and_contacts() {
+    let dir = tempfile::tempdir().unwrap();
+    let contact = UdpSocket::bind("127.0.0.1:0").unwrap();
+    let state = sample_text("dht-node", "state.json");
+    let state = state.replace("127.0.0.1:21951", &contact.local_addr().unwrap().to_string());
+    fs::write(dir.path().join("state.json"), &state).unwrap();
+    let arguments = ["--json", "--listen", "127.0.0.1:0", "--state", "state.json"];
+    let node = Server::start(in_dir(dht_node(), dir.path(), &arguments));
+    assert_eq!(node.ready["id"], json_lines(&state)[0]["id4"]);
+    contact.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
+    assert_eq!(contact.recv_from(&mut [0; 2000]).unwrap().1, node.addr);
+}
+
+#[test]
+fn dht_node_serves_stored_and_kept_values() {
+    let dir = tempfile::tempdir().unwrap();
+    copy("dht-node", &["state.json.values", "kept.jsonl", "dht.key"], dir.path());
+    let start = |more: &[&str]| {
+        Server::start(in_dir(dht_node(), dir.path(), &[&["--json", "--listen", "127.0.0.1:0"], more].concat()))
+    };
+    let node = start(&["--state", "state.json"]);
+    let addr = node.addr.to_string();
+    let get = |arguments: &[&str]| run(in_dir(dht_get(), dir.path(), &[&["--bootstrap", &addr], arguments].concat()));
+    assert_eq!(get(&["--public", "sample"]).expect(0).stdout, "signed");
+    assert_eq!(get(&["e5f96f6f38320f0f33959cb4d3d656452117aadb"]).expect(0).stdout, "Hello World!");
+    let large: String = (1..=600).map(|number| format!("{number}\n")).collect();
+    assert_eq!(get(&["--public", "large"]).expect(0).stdout, large);
+
+    let _keeper = start(&["--bootstrap", &addr, "--keep", "kept.jsonl"]);
+    eventually("the kept value", || {
+        let found = get(&["--key", "dht.key", "greeting"]);
+        if found.stdout == "hello" { Ok(()) } else { Err(found.stderr) }
+    });
+}
+
+#[test]
+fn key_files_admit_their_holders_only() {
+    let dir = tempfile::tempdir().unwrap();
+    copy("key-file", &["cluster.key", "client.key"], dir.path());
+    run(in_dir(raft_node(), dir.path(), &["keygen", "--out", "other.key"])).expect(0);
+    let node = TestNode::start(in_dir(node_in(dir.path(), "n1"), dir.path(), &["--key-file", "cluster.key"]));
+    let ctl = |key: &str, arguments: &[&str]| {
+        let options = ["--nodes", &node.addr.to_string(), "--timeout", "60s", "--key-file", key];
+        run(in_dir(raft_ctl(), dir.path(), &[&options, arguments].concat()))
+    };
+    ctl("cluster.key", &["set", "colour", "green"]).expect(0);
+    assert_eq!(ctl("client.key", &["get", "colour"]).expect(0).stdout.trim_end(), "green");
+    ctl("other.key", &["get", "colour"]).expect(5);
 }
