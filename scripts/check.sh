@@ -1,5 +1,5 @@
 #!/bin/sh
-# Runs all checks of CI: formatting, lints, documentation, the demo, the exercises and the tests.
+# Runs all checks of CI: formatting, lints, licences, documentation, the demo, the exercises and the tests.
 set -eu
 name=check
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -7,6 +7,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
+[ -n "${NETBELT_SKIPS_LISTED:-}" ] || exec scripts/skips.sh scripts/check.sh
 
 began=$(date +%s)
 step() { printf '\n== %s (after %s s)\n' "$*" $(($(date +%s) - began)); }
@@ -36,9 +37,15 @@ step "format"
 cargo fmt --all --check
 step "scripts"
 if command -v shellcheck >/dev/null; then
-    shellcheck -x scripts/*.sh benches/*.sh docs/*.sh tests/data/*.sh tests/interop/*.sh .ci/run
+    find . \( -name target -o -name node_modules \) -prune -o -name '*.sh' -exec shellcheck -x .ci/run {} +
 else
-    echo "shellcheck is not installed: skipped"
+    echo "SKIPPED the check of the scripts: needs shellcheck" >&2
+fi
+step "licences and duplicate crates"
+if command -v cargo-deny >/dev/null; then
+    cargo deny --locked check licenses bans sources
+else
+    echo "SKIPPED the check of the dependencies: needs cargo-deny" >&2
 fi
 step "build"
 export FEATURES=nats

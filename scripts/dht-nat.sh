@@ -12,7 +12,7 @@ apart="unshare --net --mount --pid --fork --kill-child --mount-proc"
 if [ "${1:-}" != apart ]; then
     probe='mount -t tmpfs none /run && ip netns add probe && ip netns exec probe nft add table ip probe'
     if ! $apart sh -c "$probe" >/dev/null 2>&1; then
-        echo "$name: skipped: it needs root, ip (iproute2) and nft (nftables)"
+        echo "SKIPPED $name: needs root, iproute2 and nftables" >&2
         exit 0
     fi
     find_tools dht-node dht-put dht-get

@@ -48,7 +48,7 @@ if command -v curl >/dev/null; then
     second=$(once n2)
     check "the same answer twice: $first" [ "$first" = "$second" ]
 else
-    echo "skipped: curl is not installed"
+    echo "SKIPPED a part of $name: needs curl" >&2
 fi
 
 step "All nodes hold the same"

@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds and runs all tests. Arguments are passed to cargo test.
+# Builds and runs all tests, and lists those that were skipped. Arguments are passed to cargo test.
 # FEATURES=nats adds the tests of the queue of worker-pool, which need more crates and nats-server.
 set -eu
 name=test.sh
@@ -8,6 +8,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 cd "$root"
 need_cargo
+[ -n "${NETBELT_SKIPS_LISTED:-}" ] || exec scripts/skips.sh scripts/test.sh "$@"
 # Raise the priority, because tests with time limits fail if other programs use all the processor time. This works only as root.
 renice -n -10 -p $$ >/dev/null 2>&1 || true
 # Make the kernel kill each test program when cargo exits, even if cargo is killed.

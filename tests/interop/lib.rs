@@ -10,3 +10,5 @@ mod process;
 mod program;
 mod quirks;
 mod raw;
+#[path = "../cli/common/skip.rs"]
+mod skip;

@@ -78,7 +78,7 @@ impl Foreign {
             command
         };
         if !command().args(import).output().is_ok_and(|output| output.status.success()) {
-            println!("left out: {interpreter} {} does not work here", import.join(" "));
+            crate::skip::skip(if interpreter == "node" { "bittorrent-dht from npm" } else { "python3-libtorrent" });
             return None;
         }
         let mut process = Process::start(command().args(script).args(bootstrap.iter().map(ToString::to_string)));

@@ -10,6 +10,6 @@ find_tools dht-node dht-put dht-get
 export NETBELT_BIN
 cd "$root/tests/interop"
 if command -v npm >/dev/null && ! npm ls >/dev/null 2>&1; then
-    npm ci --ignore-scripts --no-audit --no-fund --loglevel=error || echo "bittorrent-dht could not be installed"
+    npm ci --ignore-scripts --no-audit --no-fund --loglevel=error || true # the tests that need it report their skip
 fi
 exec cargo test --locked --target-dir "$root/target/interop" "$@"

@@ -4,6 +4,7 @@ mod cycles;
 mod pages;
 #[path = "../cli/common/skip.rs"]
 mod skip;
+mod skip_list;
 mod source;
 
 use std::collections::BTreeSet;

@@ -17,12 +17,14 @@ fn vectors(below: &str) -> Option<PathBuf> {
     let beside = crate::in_repository("../shared/vectors");
     let found = given.into_iter().chain([beside]).map(|place| place.join(below)).find(|place| place.exists());
     if found.is_none() {
-        print_uncaptured(&format!("SKIPPED: no {below} in $NETBELT_VECTORS or ../shared/vectors"));
+        let thread = std::thread::current();
+        let test = thread.name().unwrap_or("a test");
+        print_uncaptured(&format!("SKIPPED {test}: needs test files of etcd-io/raft in $NETBELT_VECTORS/{below}"));
     }
     found
 }
 
-/// Writes directly to stderr, because the test harness hides the output of `eprintln!` in passing tests.
+/// Writes a line directly to stderr, because the test harness hides the output of `eprintln!` in passing tests.
 fn print_uncaptured(line: &str) {
-    writeln!(std::io::stderr(), "{line}").expect("stderr takes a line");
+    std::io::stderr().write_all(format!("{line}\n").as_bytes()).expect("stderr takes a line");
 }

@@ -487,7 +487,6 @@ fn log_is_rejected_if_record_length_is_wrong() {
 
 /// Direct I/O writes whole blocks, so an append rewrites the end of the previous frame.
 #[test]
-#[expect(clippy::print_stdout, reason = "a skipped test says so")]
 fn direct_io_preserves_earlier_records_in_same_block() {
     let root = tempfile::tempdir().unwrap();
     let (dir, options) = (root.path().join("log"), options(16 << 10));
@@ -496,8 +495,8 @@ fn direct_io_preserves_earlier_records_in_same_block() {
         let (mut log, recovered) = open(&dir, options).expect("open");
         assert_eq!(recovered.records, expected, "round {round}");
         if !log.appender.is_direct() {
-            println!("skipped: no direct I/O in {}", dir.display());
-            return;
+            let line = "SKIPPED direct_io_preserves_earlier_records_in_same_block: needs direct I/O in TMPDIR\n";
+            return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
         }
         for (number, bytes) in [1, 30, 700, 4000, 4096, 9000, 13].into_iter().enumerate() {
             let record = vec![(1 + round * 7 + number) as u8; bytes];

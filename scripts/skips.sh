@@ -1,0 +1,38 @@
+#!/bin/sh
+# Runs a command, and then lists the tests that it skipped: skips.sh [--allow FILE] COMMAND...
+#
+# A test or script reports a skip with the line `SKIPPED NAME: needs WHAT`. With --allow, a skip is a failure, unless `NAME: needs WHAT`
+# matches one of the extended regular expressions in FILE.
+set -eu
+name=skips.sh
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+work=$(mktemp -d)
+# shellcheck disable=SC2317
+clean() { rm -rf "$work"; }
+end_with clean
+if [ "${1:-}" = --allow ]; then
+    sed '/^#/d; /^$/d' "$2" >"$work/allowed"
+    shift 2
+fi
+
+# The variable tells test.sh and check.sh that they need not list their skips themselves.
+{ NETBELT_SKIPS_LISTED=1 "$@" 2>&1 && echo 0 >"$work/status" || echo $? >"$work/status"; } | tee "$work/output"
+result=$(cat "$work/status")
+
+grep -ao 'SKIPPED .*: needs .*' "$work/output" | sed 's/^SKIPPED //' | sort -u >"$work/skips"
+if [ ! -s "$work/skips" ]; then
+    [ "$result" != 0 ] || echo "No test was skipped."
+    exit "$result"
+fi
+step "Skipped tests, by what they need"
+sed 's/: needs /\t/' "$work/skips" | sort -s -t "$(printf '\t')" -k 2 |
+    awk -F '\t' '$2 != last { print last = $2 } { print "    " $1 }'
+if [ -e "$work/allowed" ]; then
+    # grep exits with 1 only if it has understood all expressions and every skip matches one.
+    found=0
+    grep -v -x -E -f "$work/allowed" "$work/skips" >"$work/unlisted" || found=$?
+    [ "$found" = 1 ] || fail "these skips are not allowed: $(echo && cat "$work/unlisted")"
+fi
+exit "$result"
