@@ -49,7 +49,7 @@ write_to() {
         else
             request="url = \"$(url "$1")/key/&?timeout=500ms\"\nrequest = PUT\ndata = \"1\""
         fi
-        seq -f "$1-$batch-%.0f" 20 |
+        seq 20 | sed "s/^/$1-$batch-/" |
             sed "s|.*|next\n$request\nwrite-out = \"%{http_code} &\\\\\\\\n\"\noutput = /dev/null\nmax-time = 5\nsilent|" | tail -n +2 >"$work/writes.$1"
         curl -K "$work/writes.$1" >>"$work/answers.$1" || sleep 0.1
     done

@@ -16,7 +16,7 @@ usage: scripts/dht-cluster.sh up [N] | down | kill ID.. | kill half | status
 Environment:
   DHT_DIR      directory for logs, ids and ports  (default: .dht-cluster)
   DHT_PORT     port of n1; n2 has the next port   (default: 6881)
-  NETBELT_BIN  directory of the tools             (default: target/debug, built first)
+  NETBELT_BIN  directory of the tools             (default: installed, or built first)
 END
 }
 
@@ -35,7 +35,7 @@ load() {
     [ -f "$dir/cluster" ] || fail "$dir has no cluster: start one with scripts/$name.sh up 20"
     read -r size first_port <"$dir/cluster"
 }
-ids() { seq -f 'n%.0f' 1 "$size"; }
+ids() { seq 1 "$size" | sed 's/^/n/'; }
 address_of() { echo "127.0.0.1:$((first_port + ${1#n} - 1))"; }
 # Succeeds if the node is running. Checks the command line, because another process may have reused the PID.
 running() {

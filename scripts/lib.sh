@@ -57,9 +57,22 @@ dev) built=$root/target/debug ;;
 *) built=$root/target/$build_profile ;;
 esac
 
-# find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, builds the tools and sets it.
+# Prints the version of this checkout.
+version() { sed -n 's/^version = "\(.*\)"$/\1/p' "$root/Cargo.toml"; }
+
+# installed TOOL...: prints the directory of the netbelt on the PATH, if it has the tools in the version of this checkout.
+installed() {
+    found=$(command -v netbelt) || return 1
+    for tool in netbelt "$@"; do
+        [ "$("${found%/*}/$tool" --version 2>/dev/null)" = "$tool $(version)" ] || return 1
+    done
+    echo "${found%/*}"
+}
+
+# find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, sets it to the installed tools of this version, or
+# else builds the tools. A benchmark always builds them, because it needs its own profile.
 find_tools() {
-    if [ -z "${NETBELT_BIN:-}" ]; then
+    if [ -z "${NETBELT_BIN:-}" ] && { [ "$build_profile" != dev ] || ! NETBELT_BIN=$(installed "$@"); }; then
         NETBELT_BIN=$built
         if command -v cargo >/dev/null; then
             cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bins
@@ -74,6 +87,32 @@ find_tools() {
             fail "no $tool in $NETBELT_BIN: install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN"
     done
     export NETBELT_BIN
+}
+
+# link_tools DIR: creates a link to DIR/netbelt for each tool.
+link_tools() {
+    for source in "$root"/src/bin/*.rs; do
+        tool=$(basename "$source" .rs)
+        [ "$tool" = netbelt ] || ln -sf netbelt "$1/$tool"
+    done
+}
+
+# run_cluster KIND ARGUMENT...: runs `netbelt cluster` for raft-cluster.sh and replica-cluster.sh, and exits with 0, with 1 after a failure,
+# or with 2 for an unknown command. The nodes come from NETBELT_BIN, which need not have `netbelt` itself.
+run_cluster() {
+    kind=$1
+    shift
+    # Only `up` builds again, so that a cluster can be stopped while the code does not compile.
+    netbelt=$(
+        [ -x "${NETBELT_BIN:-}/netbelt" ] || NETBELT_BIN=$(installed) ||
+            if [ "${1:-}" != up ] && [ -x "$built/netbelt" ]; then NETBELT_BIN=$built; fi
+        find_tools netbelt && echo "$NETBELT_BIN/netbelt"
+    )
+    "$netbelt" cluster --kind "$kind" "$@" && exit
+    status=$?
+    [ "$status" != 2 ] || "$netbelt" cluster help "${1:-?}" >/dev/null 2>&1 || exit 2
+    [ "$status" -gt 128 ] || status=1
+    exit "$status"
 }
 
 # how_to_call DIR TOOL: prints the name of TOOL if it is on the PATH, and otherwise its path in DIR.
@@ -133,7 +172,7 @@ ctl_at() {
     shift
     "$NETBELT_BIN/raft-ctl" --nodes "$at" "$@"
 }
-ids() { seq -f 'n%.0f' 1 "$(echo "$nodes" | tr , '\n' | grep -c .)"; }
+ids() { seq 1 "$(echo "$nodes" | tr , '\n' | grep -c .)" | sed 's/^/n/'; }
 
 # within TENTHS COMMAND...: retries COMMAND until it succeeds, for about TENTHS tenths of a second.
 within() {
@@ -165,4 +204,10 @@ field() {
     ctl_at "$1" status --json | grep "\"nodeId\":\"$1\"" |
         sed -n "s/.*\"$2\":\"\{0,1\}\([^,\"]*\)\"\{0,1\}[,}].*/\1/p" | head -n 1
 }
-now_ms() { date +%s%3N; }
+# Prints a time in milliseconds. Some builds of BusyBox's date lack %N; the uptime has hundredths of a second.
+now_ms() {
+    case $(date +%3N) in
+    [0-9][0-9][0-9]) date +%s%3N ;;
+    *) sed 's/\.\(..\) .*/\10/' /proc/uptime ;;
+    esac
+}

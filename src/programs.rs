@@ -47,7 +47,7 @@ pub fn netbelt() -> ExitCode {
             cli::shift_arguments(name);
             run()
         }
-        None => ExitCode::FAILURE,
+        None => main::<tools::netbelt::Invocation>(),
     }
 }
 

@@ -22,7 +22,9 @@ pub(super) fn write(command: Command, dir: &Path) -> io::Result<()> {
 }
 
 fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
-    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set()) {
+    // The tools inside `netbelt` have a version, unlike `netbelt cluster`. They write their own pages.
+    let is_tool = |subcommand: &Command| command.get_name() == "netbelt" && subcommand.get_version().is_some();
+    for subcommand in command.get_subcommands().filter(|subcommand| !subcommand.is_hide_set() && !is_tool(subcommand)) {
         write_pages(subcommand, dir)?;
     }
     // Work around two faults of clap_mangen. It joins the lines of `after_help`, and it omits the description of any option that has

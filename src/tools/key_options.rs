@@ -53,6 +53,11 @@ fn insecure(text: &str) -> Result<Insecure, String> {
 }
 
 impl KeyFiles {
+    /// Returns the files in `NETBELT_KEY_FILE`, for a command that has no `--key-file`.
+    pub(super) fn from_environment() -> Self {
+        Self { key_file: std::env::var_os("NETBELT_KEY_FILE").into_iter().collect() }
+    }
+
     /// Makes all connections of this client use the keys, if there are any.
     pub(super) fn install(&self) -> Result<(), Failure> {
         let keys = self.read()?;

@@ -12,6 +12,7 @@ mod health;
 mod invocation;
 mod key_options;
 mod keygen;
+pub(crate) mod netbelt;
 pub mod netsim;
 mod node;
 mod node_status;

@@ -43,6 +43,8 @@ fn calls(tool: &Path, call: Vec<String>) -> Vec<Vec<String>> {
     let listed = help.split("Commands:\n").nth(1).unwrap_or_default();
     let listed = listed.lines().take_while(|line| !line.is_empty()).filter(|line| !line.starts_with("   "));
     let subcommands = listed.filter_map(|line| line.split_whitespace().next()).filter(|name| *name != "help");
+    // The tools inside `netbelt` are tested under their own names.
+    let subcommands = subcommands.filter(|name| netbelt::programs::ALL.iter().all(|(tool, _)| tool != name));
     let deeper = subcommands.flat_map(|name| calls(tool, [&call[..], &[name.to_owned()]].concat())).collect::<Vec<_>>();
     [vec![call], deeper].concat()
 }
@@ -117,6 +119,8 @@ fn bash_completes_the_values_of_options() {
         (&["replica-node", "--replication", "s"], &["", "semi-sync", "sync"]),
         (&["netsim", "replica", "--rule", "l"], &["", "lowest"]),
         (&["worker-pool", "--halt", ""], &["", "never", "soon", "now"]),
+        (&["netbelt", "raft-n"], &["", "raft-node"]),
+        (&["netbelt", "tcp-echo", "serve", "--frame", "r"], &["", "raw"]),
         // File completion also offers directories, because the file may be inside one.
         (&["udp-listen", "--out", "no"], &["-o filenames", "notes", "notes.txt"]),
         (&["raft-node", "--data-dir", "no"], &["-o plusdirs"]),

@@ -1,0 +1,141 @@
+//! The command line of `netbelt cluster`.
+
+use std::path::PathBuf;
+
+use clap::{Subcommand, ValueEnum};
+
+use crate::cli::args;
+
+/// Run a cluster on this machine, and kill or disconnect its nodes
+#[derive(Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    netbelt cluster up 5\n  \
+    export RAFT_NODES=$(netbelt cluster nodes)\n  \
+    netbelt cluster kill leader\n  \
+    netbelt cluster cut n1 n2 && netbelt cluster heal\n  \
+    netbelt cluster --kind replica up -- --rule vote\n  \
+    netbelt cluster down\n\n\
+    The nodes are called n1 to nN. Each has a data directory and a log file in --dir. RAFT_FLAGS has more options for each start of a \
+    raft-node. With NETBELT_KEY_FILE, the cluster uses that key.\n\n\
+    Exit codes: 0 done, 1 the cluster or node is not in the required state, 2 wrong command line,\n\
+    3 no leader or no answer, 5 rejected, 6 a node cannot start")]
+pub(in crate::tools::netbelt) struct Options {
+    /// The kind of nodes
+    #[arg(long, global = true, value_enum, default_value_t = NodeKind::Raft)]
+    pub(super) kind: NodeKind,
+    /// Directory of the cluster [default: RAFT_DIR or .raft-cluster; REPLICA_DIR or .replica-cluster]
+    #[arg(long, global = true, value_name = "DIR")]
+    pub(super) dir: Option<PathBuf>,
+    /// Take the nodes from this directory, such as those of another version
+    #[arg(long, global = true, env = "NETBELT_BIN", value_name = "DIR", hide_env_values = true)]
+    pub(super) bin: Option<std::ffi::OsString>,
+    #[command(subcommand)]
+    pub(super) action: Action,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
+pub(super) enum NodeKind {
+    Raft,
+    Replica,
+}
+
+impl NodeKind {
+    pub(super) const fn name(self) -> &'static str {
+        match self {
+            Self::Raft => "raft",
+            Self::Replica => "replica",
+        }
+    }
+
+    pub(super) const fn tool(self) -> &'static str {
+        match self {
+            Self::Raft => "raft-node",
+            Self::Replica => "replica-node",
+        }
+    }
+
+    /// Returns the name of an environment variable, such as `RAFT_DIR` for `DIR`.
+    pub(super) fn variable(self, suffix: &str) -> String {
+        format!("{}_{suffix}", self.name().to_uppercase())
+    }
+}
+
+#[derive(Debug, Subcommand)]
+pub(super) enum Action {
+    /// Start all nodes, with their old data if there is any, and wait for a leader
+    Up(Up),
+    /// Stop all nodes, and keep their data
+    Down,
+    /// Stop nodes with SIGKILL
+    Kill(Targets),
+    /// Stop nodes with SIGTERM
+    Stop(Targets),
+    /// Start stopped nodes again
+    Restart(Targets),
+    /// Freeze nodes with SIGSTOP
+    Pause(Targets),
+    /// Continue frozen nodes
+    Resume(Targets),
+    /// Disconnect nodes from all others, in both directions; this replaces an earlier cut
+    Cut(Targets),
+    /// Connect all nodes again
+    Heal,
+    /// Delete the data of stopped nodes
+    Wipe(Targets),
+    /// Start a raft-node without data, and let it join the cluster
+    Join {
+        /// The node to start
+        id: String,
+        /// The member through which it joins
+        #[arg(default_value = "n1")]
+        at: String,
+    },
+    /// Print the name of the leader
+    Leader,
+    /// Print a table of all nodes
+    Status,
+    /// Print the addresses, for RAFT_NODES and belt-view
+    Nodes,
+}
+
+impl Action {
+    pub(super) const fn targets(&self) -> Option<&Targets> {
+        match self {
+            Self::Kill(targets)
+            | Self::Stop(targets)
+            | Self::Restart(targets)
+            | Self::Pause(targets)
+            | Self::Resume(targets)
+            | Self::Cut(targets)
+            | Self::Wipe(targets) => Some(targets),
+            Self::Up(_) | Self::Down | Self::Heal | Self::Join { .. } | Self::Leader | Self::Status | Self::Nodes => {
+                None
+            }
+        }
+    }
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Up {
+    /// Number of nodes, from 1 to 9 [default: 3]
+    #[arg(value_name = "N", value_parser = size)]
+    pub(super) size: Option<u16>,
+    /// Port of n1; the others follow [default: RAFT_PORT or 7001; REPLICA_PORT or 4001]
+    #[arg(long, value_parser = args::port)]
+    pub(super) port: Option<u16>,
+    /// Options for all nodes; the cluster keeps them until `up` gets others
+    #[arg(last = true, value_name = "NODE_OPTIONS")]
+    pub(super) options: Vec<String>,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Targets {
+    /// Names of nodes, such as n1, or `leader`
+    #[arg(value_name = "ID", required = true)]
+    pub(super) ids: Vec<String>,
+}
+
+pub(super) fn size(text: &str) -> Result<u16, String> {
+    let size = text.parse().ok().filter(|size| (1..=9).contains(size));
+    size.ok_or_else(|| format!("'{text}' is no number of nodes from 1 to 9"))
+}

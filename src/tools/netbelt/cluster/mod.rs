@@ -1,0 +1,158 @@
+//! `netbelt cluster`: runs the nodes of a cluster as processes on this machine. No process supervises them, so each command finds the nodes
+//! through the cluster's directory.
+
+mod args;
+mod directory;
+mod process;
+mod requests;
+mod up;
+
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::{env, fs, io};
+
+use rustix::process::{Pid, Signal};
+use serde_json::json;
+
+use crate::cli::signals::interruptible;
+use crate::cli::{Failure, Kind, Output};
+use crate::tools::key_options::KeyFiles;
+pub(super) use args::Options;
+use args::{Action, NodeKind, Targets};
+use directory::{Cluster, Node, cannot, names};
+use process::Started;
+
+const LEADER: &str = "leader";
+
+pub(super) async fn run(Options { kind, dir, bin, action }: Options, output: &Output) -> Result<(), Failure> {
+    let variable = env::var_os(kind.variable("DIR")).filter(|dir| !dir.is_empty());
+    let dir = dir.or(variable.map(PathBuf::from)).unwrap_or_else(|| format!(".{}-cluster", kind.name()).into());
+    let bin = bin.as_ref().filter(|bin| !bin.is_empty()).map(Path::new);
+    KeyFiles::from_environment().install()?;
+    if let Action::Up(up) = &action {
+        return up::run(kind, &dir, bin, up, output).await;
+    }
+    let cluster = Cluster::load(kind, &dir)?
+        .ok_or_else(|| no(format!("no cluster in {}. Start one with `netbelt cluster up`", dir.display())))?;
+    interruptible(act(&cluster, bin, action, output)).await
+}
+
+async fn act(cluster: &Cluster, bin: Option<&Path>, action: Action, output: &Output) -> Result<(), Failure> {
+    let (nodes, names_leader) = match action.targets() {
+        Some(targets) => (select(cluster, targets).await?, targets.ids.iter().any(|id| id == LEADER)),
+        None => (cluster.nodes().collect(), false),
+    };
+    let (event, nodes) = match action {
+        Action::Up(_) => unreachable!("`up` needs no existing cluster"),
+        Action::Down => {
+            let pids: Vec<_> = nodes.iter().filter_map(|node| process::find(cluster, *node)).collect();
+            process::end(&pids, Signal::TERM).await.map(|()| ("down", nodes))?
+        }
+        Action::Kill(_) => process::end(&running(cluster, &nodes)?, Signal::KILL).await.map(|()| ("killed", nodes))?,
+        Action::Stop(_) => process::end(&running(cluster, &nodes)?, Signal::TERM).await.map(|()| ("stopped", nodes))?,
+        Action::Pause(_) => signal(cluster, &nodes, Signal::STOP).map(|()| ("paused", nodes))?,
+        Action::Resume(_) => signal(cluster, &nodes, Signal::CONT).map(|()| ("resumed", nodes))?,
+        Action::Restart(_) => start(cluster, bin, &nodes, None).await.map(|()| ("restarted", nodes))?,
+        Action::Wipe(_) => wipe(cluster, &nodes).map(|()| ("wiped", nodes))?,
+        Action::Cut(_) if nodes.len() == usize::from(cluster.size) => {
+            return Err(no("these are all the nodes. Name the nodes on one side of the cut".to_owned()));
+        }
+        Action::Cut(_) => requests::cut(cluster, &nodes).await.map(|()| ("cut", nodes))?,
+        Action::Heal => requests::cut(cluster, &[]).await.map(|()| ("healed", nodes))?,
+        Action::Join { id, at } => ("joined", vec![join(cluster, bin, &id, &at).await?]),
+        Action::Leader => {
+            let leaders = names(&requests::leaders(cluster).await?);
+            let first = leaders.first().ok_or_else(|| Failure::new(Kind::NoLeader, "there is no leader"))?;
+            return output.result(&json!({ "leader": first, "leaders": leaders }), || leaders.join(" "));
+        }
+        Action::Nodes => return output.result(&json!({ "addrs": cluster.addrs() }), || cluster.addrs().join(",")),
+        Action::Status => return Err(exec_status(cluster, output)),
+    };
+    if output.is_json() || names_leader {
+        let nodes = names(&nodes);
+        output.result(&json!({ "event": event, "nodes": nodes }), || format!("{event} {}", nodes.join(" ")))?;
+    }
+    Ok(())
+}
+
+fn no(message: String) -> Failure {
+    Failure::new(Kind::No, message)
+}
+
+/// Returns the named nodes. For `leader`, waits until there is one.
+async fn select(cluster: &Cluster, targets: &Targets) -> Result<Vec<Node>, Failure> {
+    let mut nodes = Vec::new();
+    for id in &targets.ids {
+        if id != LEADER {
+            nodes.push(cluster.node(id)?);
+            continue;
+        }
+        match requests::wait_for_leaders(cluster, || Ok(())).await?[..] {
+            [leader] => nodes.push(leader),
+            ref several => return Err(no(format!("{} lead. Name one of them", names(several).join(" and ")))),
+        }
+    }
+    nodes.sort();
+    nodes.dedup();
+    Ok(nodes)
+}
+
+/// Returns the processes of `nodes`. Fails unless all of them run.
+fn running(cluster: &Cluster, nodes: &[Node]) -> Result<Vec<Pid>, Failure> {
+    nodes.iter().map(|node| process::find(cluster, *node).ok_or_else(|| no(format!("{node} is not running")))).collect()
+}
+
+fn require_stopped(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
+    let running = nodes.iter().find(|node| process::find(cluster, **node).is_some());
+    running.map_or(Ok(()), |node| Err(no(format!("{node} is running. Stop it first"))))
+}
+
+fn signal(cluster: &Cluster, nodes: &[Node], signal: Signal) -> Result<(), Failure> {
+    running(cluster, nodes)?.into_iter().try_for_each(|pid| process::signal(pid, signal))
+}
+
+async fn start(cluster: &Cluster, bin: Option<&Path>, nodes: &[Node], join: Option<Node>) -> Result<(), Failure> {
+    require_stopped(cluster, nodes)?;
+    for node in nodes {
+        Started::new(cluster, bin, *node, join)?.wait_until_ready(cluster).await?;
+    }
+    Ok(())
+}
+
+fn wipe(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
+    require_stopped(cluster, nodes)?;
+    nodes.iter().map(|node| cluster.file(*node, "")).try_for_each(|data| match fs::remove_dir_all(&data) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        result => result.map_err(cannot("delete", &data)),
+    })
+}
+
+async fn join(cluster: &Cluster, bin: Option<&Path>, id: &str, at: &str) -> Result<Node, Failure> {
+    let (node, member) = (cluster.node(id)?, cluster.node(at)?);
+    if cluster.kind != NodeKind::Raft {
+        return Err(Failure::usage("only a raft-node can join. Use `restart`"));
+    }
+    if node == member {
+        return Err(no(format!("{node} cannot join through itself. Name another member after it")));
+    }
+    let data = cluster.file(node, "");
+    if data.exists() {
+        return Err(no(format!("{node} has data in {}. Use `restart`, or `wipe` it first", data.display())));
+    }
+    start(cluster, bin, &[node], Some(member)).await.map(|()| node)
+}
+
+/// Replaces this process with the tool that prints the table. Returns only after a failure.
+fn exec_status(cluster: &Cluster, output: &Output) -> Failure {
+    let (tool, addrs) = match cluster.kind {
+        NodeKind::Raft => ("raft-ctl", vec!["--nodes".to_owned(), cluster.addrs().join(",")]),
+        NodeKind::Replica => ("replica-node", cluster.addrs()),
+    };
+    match process::tool(None, tool) {
+        Ok(mut command) => {
+            let error = command.arg("status").args(addrs).args(output.is_json().then_some("--json")).exec();
+            cannot("run", Path::new(tool))(error)
+        }
+        Err(failure) => failure,
+    }
+}

@@ -1,0 +1,156 @@
+//! Starts, finds and signals the processes of the nodes.
+
+use std::fs::{self, File};
+use std::os::unix::process::CommandExt;
+use std::path::Path;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+use std::{env, io};
+
+use rustix::process::{Pid, Signal, kill_process};
+use tokio::time::{Instant, sleep};
+
+use super::args::NodeKind;
+use super::directory::{Cluster, Node, cannot};
+use crate::cli::Failure;
+
+pub(super) const POLL: Duration = Duration::from_millis(20);
+const START_TIMEOUT: Duration = Duration::from_secs(30);
+/// Longer than the 5 s in which a node finishes its work after SIGTERM.
+const STOP_TIMEOUT: Duration = Duration::from_secs(8);
+
+/// Variables that configure a single node. The nodes of a cluster must not inherit them.
+const NODE_VARIABLES: [&str; 9] =
+    ["NODE_ID", "LISTEN", "PORT", "PEER_IDS", "PEERS", "JOIN", "ADVERTISE", "DATA_DIR", "NOTIFY_SOCKET"];
+
+/// Returns a command that runs `tool` from the directory `bin`, or else from this executable.
+pub(super) fn tool(bin: Option<&Path>, tool: &str) -> Result<Command, Failure> {
+    if let Some(bin) = bin {
+        return Ok(Command::new(bin.join(tool)));
+    }
+    let this = env::current_exe().map_err(|error| Failure::local(format!("cannot find this program: {error}")))?;
+    let mut command = Command::new(this);
+    command.arg(tool);
+    Ok(command)
+}
+
+/// A node that this process has started.
+#[derive(Debug)]
+pub(super) struct Started {
+    node: Node,
+    child: Child,
+    /// Length of the node's log before this start.
+    log_start: u64,
+}
+
+impl Started {
+    /// Starts `node`. With `join`, the node joins through that member instead of founding the cluster.
+    pub(super) fn new(cluster: &Cluster, bin: Option<&Path>, node: Node, join: Option<Node>) -> Result<Self, Failure> {
+        let mut command = tool(bin, cluster.kind.tool())?;
+        let [ready, log, pid] = ["ready", "log", "pid"].map(|extension| cluster.file(node, extension));
+        command.args(["--id", &node.to_string(), "--listen", &cluster.addr(node), "--cut"]);
+        command.arg("--data-dir").arg(cluster.file(node, "")).arg("--ready-file").arg(&ready);
+        match join {
+            Some(member) => command.args(["--join", &cluster.addr(member)]),
+            None => {
+                let peers = cluster.nodes().filter(|peer| *peer != node);
+                command.args(peers.flat_map(|peer| ["--peer".to_owned(), format!("{peer}={}", cluster.addr(peer))]))
+            }
+        };
+        command.args(cluster.options()?);
+        if cluster.kind == NodeKind::Raft {
+            command.args(env::var("RAFT_FLAGS").unwrap_or_default().split_whitespace());
+        }
+        for variable in NODE_VARIABLES {
+            command.env_remove(variable);
+        }
+        let _ = fs::remove_file(&ready); // exists only if the node was killed
+        let open = || {
+            let file = File::options().create(true).append(true).open(&log)?;
+            io::Result::Ok((file.metadata()?.len(), file.try_clone()?, file))
+        };
+        let (log_start, stdout, stderr) = open().map_err(cannot("write", &log))?;
+        // In a process group of its own, the node does not get the terminal's signals.
+        let spawned = command.stdin(Stdio::null()).stdout(stdout).stderr(stderr).process_group(0).spawn();
+        let mut child = spawned.map_err(cannot("run", Path::new(command.get_program())))?;
+        if let Err(error) = fs::write(&pid, format!("{}\n", child.id())) {
+            let _ = child.kill(); // no later command could find the node
+            return Err(cannot("write", &pid)(error));
+        }
+        Ok(Self { node, child, log_start })
+    }
+
+    pub(super) fn pid(&self) -> Pid {
+        Pid::from_child(&self.child)
+    }
+
+    /// Fails with the node's last log lines if the node has exited.
+    pub(super) fn check(&self, cluster: &Cluster) -> Result<(), Failure> {
+        if has_exited(self.pid()) { Err(self.failure(cluster, "did not start")) } else { Ok(()) }
+    }
+
+    pub(super) async fn wait_until_ready(&self, cluster: &Cluster) -> Result<(), Failure> {
+        let ready = cluster.file(self.node, "ready");
+        if !within(START_TIMEOUT, || ready.exists() || has_exited(self.pid())).await {
+            return Err(self.failure(cluster, &format!("is not ready after {START_TIMEOUT:?}")));
+        }
+        self.check(cluster)
+    }
+
+    fn failure(&self, cluster: &Cluster, what: &str) -> Failure {
+        let log = fs::read(cluster.file(self.node, "log")).unwrap_or_default();
+        let log = String::from_utf8_lossy(log.get(self.log_start as usize..).unwrap_or_default());
+        let lines: Vec<_> = log.lines().filter(|line| !line.is_empty()).collect();
+        // A usage error begins with its cause, and any other failure ends with it.
+        let cause = lines.iter().find(|line| line.starts_with("error: ")).or(lines.last()).unwrap_or(&"no message");
+        // The node suggests its own option, which the cluster sets.
+        let cause = cause.replace("with --listen", "with `netbelt cluster up --port`, for a new cluster");
+        Failure::local(format!("{} {what}: {cause}", self.node))
+    }
+}
+
+/// Returns the process of `node` if it runs. Checks the command line, because another process may have reused the ID.
+pub(super) fn find(cluster: &Cluster, node: Node) -> Option<Pid> {
+    let pid = fs::read_to_string(cluster.file(node, "pid")).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?;
+    let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    let words = format!("\0--id\0{node}\0--listen\0{}\0", cluster.addr(node));
+    memchr::memmem::find(&line, words.as_bytes()).and(Pid::from_raw(pid))
+}
+
+pub(super) fn signal(pid: Pid, signal: Signal) -> Result<(), Failure> {
+    match kill_process(pid, signal) {
+        Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
+        Err(error) => Err(Failure::local(format!("cannot signal process {}: {error}", pid.as_raw_pid()))),
+    }
+}
+
+/// Sends `first` to the processes, and waits until they have exited. Kills those that take too long.
+pub(super) async fn end(pids: &[Pid], first: Signal) -> Result<(), Failure> {
+    for next in [first, Signal::KILL] {
+        for pid in pids.iter().filter(|pid| !has_exited(**pid)) {
+            signal(*pid, next)?;
+            signal(*pid, Signal::CONT)?; // the node may be paused
+        }
+        if within(STOP_TIMEOUT, || pids.iter().all(|pid| has_exited(*pid))).await {
+            return Ok(());
+        }
+    }
+    Err(Failure::local("a node is still running after SIGKILL. Check its disk"))
+}
+
+/// Returns true if all threads of the process have exited, so that its port and its lock are free.
+fn has_exited(pid: Pid) -> bool {
+    let Ok(status) = fs::read_to_string(format!("/proc/{}/status", pid.as_raw_pid())) else { return true };
+    status.contains("\nState:\tZ") && status.contains("\nThreads:\t1\n")
+}
+
+async fn within(timeout: Duration, is_done: impl Fn() -> bool) -> bool {
+    let deadline = Instant::now() + timeout;
+    while !is_done() {
+        if Instant::now() >= deadline {
+            return false;
+        }
+        sleep(POLL).await;
+    }
+    true
+}

@@ -1,0 +1,116 @@
+//! `netbelt cluster up`. If it fails, it stops the nodes that it started, and deletes what it created for a new cluster.
+
+use std::env;
+use std::fs::{self, File};
+use std::io::Write;
+use std::path::{Path, PathBuf};
+
+use rustix::process::Signal;
+use serde_json::json;
+
+use super::args::{NodeKind, Up};
+use super::directory::{Cluster, Node, cannot, names};
+use super::process::{self, Started};
+use super::requests;
+use crate::cli::signals::interruptible;
+use crate::cli::{self, Failure, Kind, Output, args, stdio};
+
+pub(super) async fn run(
+    kind: NodeKind,
+    dir: &Path,
+    bin: Option<&Path>,
+    up: &Up,
+    output: &Output,
+) -> Result<(), Failure> {
+    let is_new = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
+    let new_dirs: Vec<_> = dir.ancestors().take_while(is_new).collect();
+    let started = start_or_undo(kind, dir, bin, up).await;
+    if started.is_err() {
+        new_dirs.into_iter().for_each(|dir| drop(fs::remove_dir(dir)));
+    }
+    let (cluster, leaders) = started?;
+    let (leader, addrs) = (names(&leaders).join(" "), cluster.addrs());
+    let json = json!({ "event": "up", "dir": dir.to_string_lossy(), "addrs": addrs, "leader": leader });
+    let nodes = crate::tools::counted(cluster.size.into(), "node");
+    output.result(&json, || format!("{nodes} in {}, leader {leader}", dir.display()))?;
+    if !output.is_json() && tracing::enabled!(tracing::Level::INFO) {
+        let _ = writeln!(stdio::stderr(), "watch them: {} --web {}", belt_view(), addrs.join(","));
+    }
+    Ok(())
+}
+
+async fn start_or_undo(
+    kind: NodeKind,
+    dir: &Path,
+    bin: Option<&Path>,
+    up: &Up,
+) -> Result<(Cluster, Vec<Node>), Failure> {
+    let lock = fs::create_dir_all(dir).and_then(|()| File::open(dir)).map_err(cannot("create", dir))?;
+    if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
+        return Err(Failure::new(Kind::No, format!("another `up` is starting the cluster in {}", dir.display())));
+    }
+    let (cluster, new_files) = choose(kind, dir, up)?;
+    let old_options = cluster.options()?;
+    let changes_options = !up.options.is_empty() && up.options != old_options;
+    if changes_options && cluster.nodes().any(|node| process::find(&cluster, node).is_some()) {
+        return Err(Failure::new(Kind::No, "the options of running nodes cannot change. Run `down` first"));
+    }
+    let mut started = Vec::new();
+    let start = async {
+        cluster.save()?;
+        if changes_options {
+            cluster.save_options(&up.options)?;
+        }
+        for node in cluster.nodes().filter(|node| process::find(&cluster, *node).is_none()) {
+            started.push(Started::new(&cluster, bin, node, None)?);
+        }
+        for node in &started {
+            node.wait_until_ready(&cluster).await?;
+        }
+        requests::wait_for_leaders(&cluster, || started.iter().try_for_each(|node| node.check(&cluster))).await
+    };
+    let leaders = interruptible(start).await;
+    if leaders.is_err() {
+        process::end(&started.iter().map(Started::pid).collect::<Vec<_>>(), Signal::TERM).await?;
+        if changes_options {
+            let _ = cluster.save_options(&old_options); // the first failure is the one to report
+        }
+        for path in new_files {
+            let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)); // it may not have been created yet
+        }
+    }
+    Ok((cluster, leaders?))
+}
+
+/// Returns the cluster in `dir`, or a new cluster with the files that its start will create.
+fn choose(kind: NodeKind, dir: &Path, up: &Up) -> Result<(Cluster, Vec<PathBuf>), Failure> {
+    let variable = kind.variable("PORT");
+    let port = match (up.port, env::var(&variable).ok().filter(|port| !port.is_empty())) {
+        (None, Some(port)) => Some(args::port(&port).map_err(|why| Failure::usage(format!("{variable}: {why}")))?),
+        (port, _) => port,
+    };
+    if let Some(cluster) = Cluster::load(kind, dir)? {
+        let Cluster { size, first_port, .. } = cluster;
+        if up.size.is_some_and(|wanted| wanted != size) || port.is_some_and(|wanted| wanted != first_port) {
+            let has = format!("{} holds a cluster of {size} from port {first_port} on", dir.display());
+            return Err(Failure::new(Kind::No, format!("{has}. Run `down` and delete it, or choose another --dir")));
+        }
+        return Ok((cluster, Vec::new()));
+    }
+    let (size, port) = (up.size.unwrap_or(3), port.unwrap_or(if kind == NodeKind::Raft { 7001 } else { 4001 }));
+    let cluster = Cluster::new(kind, dir, size, port).ok_or_else(|| {
+        Failure::usage(format!("the first of {size} ports must be from 1 to {}", u16::MAX - (size - 1)))
+    })?;
+    let of_nodes = cluster.nodes().flat_map(|node| ["", "log", "pid", "ready"].map(|end| cluster.file(node, end)));
+    let files = of_nodes.chain(["cluster", "options"].map(|name| dir.join(name)));
+    let new_files = files.filter(|path| path.symlink_metadata().is_err()).collect();
+    Ok((cluster, new_files))
+}
+
+/// Returns the words with which the user can call `belt-view`.
+fn belt_view() -> String {
+    if env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join("belt-view").exists()) {
+        return "belt-view".to_owned();
+    }
+    format!("{} belt-view", cli::arguments().next().unwrap_or_default().display())
+}

@@ -1,0 +1,91 @@
+//! `netbelt` under its own name: the list of tools, and `netbelt cluster`. `programs` starts the other tools before these arguments are
+//! parsed.
+
+mod cluster;
+
+use clap::error::ErrorKind;
+use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
+
+use crate::cli::{Common, Failure, Output, Tool};
+use crate::tools;
+
+const CLUSTER: &str = "cluster";
+
+const EXAMPLES: &str = "Examples:\n  \
+    netbelt cluster up                     # three raft-nodes on this machine\n  \
+    netbelt raft-ctl set colour green\n  \
+    netbelt tcp-echo --help\n\n\
+    A link to netbelt with the name of a tool runs that tool. `netbelt node` runs raft-node, or replica-node if PEERS is set.\n\n\
+    Exit codes: those of the tool; 2 wrong command line";
+
+#[derive(Debug)]
+pub(crate) struct Invocation {
+    common: Common,
+    cluster: cluster::Options,
+}
+
+impl Parser for Invocation {}
+
+impl CommandFactory for Invocation {
+    /// Includes the definitions of all tools, for `netbelt help TOOL` and for completions.
+    fn command() -> Command {
+        Common::augment_args(Command::new("netbelt"))
+            .about("Small networking tools that run alone, print JSON lines and compose in shell scripts")
+            .long_about(None)
+            .version(env!("CARGO_PKG_VERSION"))
+            .after_help(EXAMPLES)
+            .subcommand_required(true)
+            .arg_required_else_help(true)
+            .subcommand(cluster::Options::augment_args(Command::new(CLUSTER)))
+            .subcommands([
+                tools::tcp_echo::Args::command(),
+                tools::udp_listen::Args::command(),
+                tools::udp_send::Args::command(),
+                tools::worker_pool::Args::command(),
+                tools::bully_elect::Invocation::command(),
+                tools::replica_node::Invocation::command(),
+                tools::raft_node::Invocation::command(),
+                tools::raft_ctl::Args::command(),
+                tools::dht_node::Args::command(),
+                tools::dht_put::Args::command(),
+                tools::dht_get::Args::command(),
+                tools::sync_peer::Args::command(),
+                tools::belt_view::Args::command(),
+                tools::netsim::Args::command(),
+            ])
+    }
+
+    fn command_for_update() -> Command {
+        Self::command()
+    }
+}
+
+impl FromArgMatches for Invocation {
+    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+        match matches.subcommand().expect("a subcommand is required") {
+            (CLUSTER, options) => Ok(Self {
+                common: Common::from_arg_matches(matches)?,
+                cluster: cluster::Options::from_arg_matches(options)?,
+            }),
+            (tool, _) => {
+                Err(clap::Error::raw(ErrorKind::ArgumentConflict, format!("options must follow the name '{tool}'")))
+            }
+        }
+    }
+
+    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
+        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
+    }
+}
+
+impl Tool for Invocation {
+    const NAME: &'static str = "netbelt";
+
+    fn common(&self) -> &Common {
+        &self.common
+    }
+
+    async fn run(self, output: &Output) -> Result<(), Failure> {
+        cluster::run(self.cluster, output).await
+    }
+}
