@@ -1,5 +1,5 @@
 #!/bin/sh
-# Builds all tools as static executables for this machine's architecture, and puts them into a directory: see --help.
+# Fills a directory with the files of the container image: see --help.
 set -eu
 name=static.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
@@ -10,10 +10,10 @@ usage() {
     cat <<END
 usage: scripts/static.sh DIR
 
-Fills DIR with the executable 'netbelt', which contains all tools and needs no shared libraries, a link to it for each tool, and an
-empty directory 'data'. That is all that the container image needs (Dockerfile). The build takes about 9 minutes on two cores.
+Fills DIR with all that the container image needs (Dockerfile): the executable 'netbelt', a link to it for each tool, its shared
+libraries, and an empty directory 'data'. For other hosts, use the packages of scripts/release.sh.
 
-If NETBELT_BIN names a directory of cargo's, the executable comes from there, together with the shared libraries that it needs.
+If NETBELT_BIN names a directory, 'netbelt' comes from there, and nothing is built.
 END
 }
 
@@ -29,30 +29,19 @@ case ${1:-} in
 esac
 [ $# -eq 1 ] || { usage >&2 && exit 2; }
 dir=$1
-mkdir -p "$dir/data"
 
 if [ -z "${NETBELT_BIN:-}" ]; then
     need_cargo
-    host=$(rustc -vV | sed -n 's/^host: //p')
-    # Call the getrandom system call directly, because a static program cannot look up the libc function at run time.
-    export RUSTFLAGS='-C target-feature=+crt-static --cfg getrandom_backend="linux_getrandom"'
-    # With --target, the flags do not apply to procedural macros, which cannot be linked statically.
-    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target/static" --target "$host" --release --locked \
-        --config 'profile.release.strip=true' --features nats --bin netbelt
-    executable=$root/target/static/$host/release/netbelt
-else
-    executable=$NETBELT_BIN/netbelt
-    [ -x "$executable" ] || fail "$executable is missing: cargo build --bin netbelt"
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile dist --locked --features nats --bin netbelt
+    NETBELT_BIN=$root/target/dist
 fi
-
-cp "$executable" "$dir/netbelt"
-for tool in "$root"/src/bin/*.rs; do
-    tool=$(basename "$tool" .rs)
-    [ "$tool" = netbelt ] || ln -sf netbelt "$dir/$tool"
+find_tools netbelt
+mkdir -p "$dir/data"
+cp "$NETBELT_BIN/netbelt" "$dir/netbelt"
+! command -v strip >/dev/null || strip "$dir/netbelt"
+link_tools "$dir"
+# glibc is not linked statically, because a static glibc crashes in the name service modules of a host, such as systemd's myhostname.
+for library in $(ldd "$dir/netbelt" | grep -o '/[^ ]*'); do
+    mkdir -p "$dir$(dirname "$library")"
+    cp -L "$library" "$dir$library"
 done
-if [ -n "${NETBELT_BIN:-}" ]; then
-    for library in $(ldd "$executable" | grep -o '/[^ ]*'); do
-        mkdir -p "$dir$(dirname "$library")"
-        cp -L "$library" "$dir$library"
-    done
-fi

@@ -1,0 +1,144 @@
+#!/bin/sh
+# Builds the files of a release: see --help.
+set -eu
+name=release.sh
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+
+usage() {
+    cat <<END
+usage: scripts/release.sh [DIR]
+
+Writes a .tar.gz, a .deb and SHA256SUMS to DIR (default: target/packages). Each has the executable 'netbelt' with the queue, a link for each
+tool, man pages, completions, systemd units and the manual. The packages need the glibc of this machine, or a newer one.
+
+On x86_64, it also builds for arm64 if aarch64-linux-gnu-gcc and Rust's target aarch64-unknown-linux-gnu are installed.
+
+Environment:
+  PROFILE      cargo's profile (default: dist)
+  NETBELT_BIN  pack the 'netbelt' in this directory, and build nothing
+END
+}
+
+case $#:${1:-} in
+1:-h | 1:--help) usage && exit ;;
+0: | 1:[!-]*) ;;
+*) usage >&2 && exit 2 ;;
+esac
+out=${1:-$root/target/packages}
+mkdir -p "$out"
+out=$(cd "$out" && pwd)
+need tar gzip sha256sum strip
+need_cargo
+umask 022
+version=$(version)
+profile=${PROFILE:-dist}
+SOURCE_DATE_EPOCH=${SOURCE_DATE_EPOCH:-$(git -C "$root" log -1 --format=%ct 2>/dev/null || date +%s)}
+export SOURCE_DATE_EPOCH
+work=$(mktemp -d)
+remove_work() { rm -rf "$work"; }
+end_with remove_work
+
+# build [TARGET]: builds netbelt, and prints its directory.
+build() {
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$profile" --locked --features nats --bin netbelt \
+        ${1:+--target "$1"} >&2 || fail "the build failed"
+    echo "$root/target/${1:+$1/}$(echo "$profile" | sed 's/^dev$/debug/')"
+}
+
+# Prints the licences of the crates in the executable, most of which require that a copy goes with it.
+licences() {
+    cargo tree --manifest-path "$root/Cargo.toml" --locked --package netbelt --features nats --edges normal,no-proc-macro --prefix none \
+        --format '{p} {l}' >"$work/crates"
+    grep -v '^netbelt' "$work/crates" | sed 's/ (\*)$//' | sort -u | while read -r crate release licence; do
+        printf '\n==== %s %s: %s\n' "$crate" "$release" "$licence"
+        find "${CARGO_HOME:-$HOME/.cargo}"/registry/src/*/"$crate-${release#v}" -maxdepth 2 -type f \
+            \( -iname 'licen[cs]e*' -o -iname 'copying*' -o -iname 'notice*' \) | sort | while read -r file; do cat "$file"; done
+    done
+}
+
+# Fills $work/common with the files that are the same on all architectures, laid out as in /usr/local.
+stage_common() {
+    to=$work/common
+    doc=$to/share/doc/netbelt
+    mkdir -p "$to/bin" "$to/lib/systemd/system" "$to/lib/systemd/user" "$doc"
+    link_tools "$to/bin"
+    "$NETBELT_BIN/netbelt" --generate "$to/share"
+    for tool in "$to"/bin/*; do "$NETBELT_BIN/netbelt" "${tool##*/}" --generate "$to/share"; done
+    gzip -9n "$to"/share/man/man1/*
+    cp "$root"/systemd/*.service "$to/lib/systemd/system"
+    cp "$root"/systemd/user/*.service "$to/lib/systemd/user"
+    cp -R "$root"/*.md "$root"/LICENSE-* "$root/docs" "$doc"
+    licences >"$doc/THIRD-PARTY"
+    gzip -9n "$doc/THIRD-PARTY"
+    chmod -R u+w,go=rX "$to"
+}
+
+# pack EXECUTABLE ARCHITECTURE STRIP: makes the packages for one architecture, which is named as by uname.
+pack() {
+    tree=netbelt-$version-$2-linux
+    cp -a "$work/common" "$work/$tree"
+    "$3" -o "$work/$tree/bin/netbelt" "$1"
+    chmod 755 "$work/$tree/bin/netbelt"
+    tar -C "$work" --sort=name --owner=0 --group=0 --numeric-owner --mtime="@$SOURCE_DATE_EPOCH" -czf "$work/files/$tree.tar.gz" "$tree"
+    if command -v dpkg-deb >/dev/null; then
+        pack_deb "$work/$tree" "$(echo "$2" | sed 's/x86_64/amd64/; s/aarch64/arm64/')"
+    else
+        echo "no .deb for $2: install dpkg" >&2
+    fi
+}
+
+# pack_deb TREE ARCHITECTURE: moves TREE to /usr of a package. The package starts no service, and an upgrade restarts none.
+pack_deb() {
+    deb=$work/deb-$2
+    mkdir -p "$deb/DEBIAN" "$deb/etc/netbelt"
+    mv "$1" "$deb/usr"
+    mv "$deb/usr/share/zsh/site-functions" "$deb/usr/share/zsh/vendor-completions"
+    cp "$root/LICENSE-MIT" "$deb/usr/share/doc/netbelt/copyright"
+    sed -i 's|/usr/local/bin/|/usr/bin/|' "$deb"/usr/lib/systemd/*/*
+    glibc=$(grep -ao 'GLIBC_2\.[0-9]*' "$deb/usr/bin/netbelt" | sort -V | tail -n 1)
+    cat >"$deb/DEBIAN/control" <<END
+Package: netbelt
+Version: $version
+Architecture: $2
+Maintainer: ${DEBFULLNAME:-netbelt maintainers}${DEBEMAIL:+ <$DEBEMAIL>}
+Installed-Size: $(du -sk --apparent-size "$deb" | cut -f 1)
+Depends: libc6 (>= ${glibc#GLIBC_}), libgcc-s1
+Suggests: curl, jq, nats-server, openssh-client
+Section: net
+Priority: optional
+Description: small networking tools that compose in shell scripts
+ A Raft key-value store, leader election, a DHT, directory synchronisation, a
+ parallel job runner, TCP and UDP testers, and a simulator for the protocols.
+END
+    units=$(cd "$root/systemd" && echo *.service | sed "s/[^ ]*@\.service/'&'/g; s/@/@*/g")
+    reload='[ ! -d /run/systemd/system ] || systemctl daemon-reload || true'
+    printf '#!/bin/sh\n%s\n' "$reload" | tee "$deb/DEBIAN/postinst" >"$deb/DEBIAN/postrm"
+    # shellcheck disable=SC2016  # the script expands it
+    printf '#!/bin/sh\n[ "$1" != remove ] || [ ! -d /run/systemd/system ] || systemctl stop %s || true\n' "$units" >"$deb/DEBIAN/prerm"
+    chmod 755 "$deb/DEBIAN/postinst" "$deb/DEBIAN/postrm" "$deb/DEBIAN/prerm"
+    (cd "$deb" && find usr -type f -exec md5sum {} + | sort -k 2 >DEBIAN/md5sums)
+    dpkg-deb --root-owner-group -Zgzip -z6 --build "$deb" "$work/files/netbelt_${version}_$2.deb" >/dev/null
+}
+
+arm64=aarch64-unknown-linux-gnu
+if [ -n "${NETBELT_BIN:-}" ] || [ "$(uname -m)" != x86_64 ]; then
+    arm64=''
+elif ! command -v aarch64-linux-gnu-gcc >/dev/null || [ ! -d "$(rustc --print target-libdir --target $arm64)" ]; then
+    echo "no packages for arm64: install gcc-aarch64-linux-gnu, and run rustup target add $arm64" >&2
+    arm64=''
+fi
+[ -n "${NETBELT_BIN:-}" ] || NETBELT_BIN=$(build)
+find_tools netbelt
+[ "$("$NETBELT_BIN/netbelt" --version)" = "netbelt $version" ] || fail "$NETBELT_BIN/netbelt is not version $version"
+mkdir "$work/files"
+stage_common
+pack "$NETBELT_BIN/netbelt" "$(uname -m)" strip
+if [ -n "$arm64" ]; then
+    export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER=aarch64-linux-gnu-gcc
+    cross=$(build $arm64)
+    pack "$cross/netbelt" aarch64 aarch64-linux-gnu-strip
+fi
+(cd "$work/files" && sha256sum netbelt* >SHA256SUMS && cat SHA256SUMS && cp -- * "$out")
+echo "The packages are in $out."

@@ -1,0 +1,71 @@
+#!/bin/sh
+# Tries the packages of scripts/release.sh: packages.sh DIR
+#
+# Installs the .deb, runs the README's example in an empty directory, and purges the .deb. This happens in namespaces with overlays on /usr,
+# /etc and /var, so the machine does not change.
+set -eu
+name=packages
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+packages=$(cd "${1:?usage: tests/packages.sh DIR}" && pwd)
+
+isolated='unshare --mount --net --pid --fork --mount-proc'
+if [ -z "${2:-}" ]; then
+    if ! command -v dpkg >/dev/null || ! command -v curl >/dev/null || ! $isolated ip link set lo up 2>/dev/null; then
+        echo "SKIPPED tests/packages.sh: needs root, dpkg, curl and iproute2" >&2
+        exit
+    fi
+    work=$(mktemp -d)
+    # shellcheck disable=SC2317
+    remove_work() { rmdir "$work"; }
+    end_with remove_work
+    $isolated env -i PATH=/usr/bin:/usr/sbin:/bin:/sbin HOME=/nonexistent "$0" "$packages" "$work"
+    exit
+fi
+work=$2
+mount -t tmpfs tmpfs "$work"
+mount -t tmpfs tmpfs /run # hides systemd from the package's scripts
+for dir in usr etc var; do
+    mkdir "$work/$dir" "$work/$dir.work"
+    mount -t overlay overlay -o "lowerdir=/$dir,upperdir=$work/$dir,workdir=$work/$dir.work" "/$dir"
+done
+ip link set lo up
+
+cd "$packages"
+check "the checksums are right" sha256sum --check --strict SHA256SUMS
+deb=netbelt_$(version)_$(dpkg --print-architecture).deb
+# Some images configure dpkg to leave out documentation.
+check "$deb installs" dpkg --path-include='/usr/share/*' --install "$deb"
+check "/etc/netbelt exists" test -d /etc/netbelt
+for source in "$root"/src/bin/*.rs; do
+    tool=$(basename "$source" .rs)
+    [ "$("$tool" --version)" = "$tool $(version)" ] || fail "$tool runs"
+    ls "/usr/share/man/man1/$tool.1.gz" "/usr/share/bash-completion/completions/$tool" "/usr/share/zsh/vendor-completions/_$tool" \
+        "/usr/share/fish/vendor_completions.d/$tool.fish" >/dev/null || fail "$tool has a man page and completions"
+done
+pass "each tool runs, and has a man page and completions"
+for unit in $(dpkg --listfiles netbelt | grep '\.service$'); do
+    check "${unit#/usr/lib/systemd/} names an installed program" test -x "$(sed -n 's/^ExecStart=\([^ ]*\).*/\1/p' "$unit")"
+done
+has_queue() { worker-pool results nats://127.0.0.1:4222/none || [ $? = 3 ]; }
+check "worker-pool has the queue" has_queue
+
+step "The README's example"
+mkdir "$work/empty"
+cd "$work/empty"
+sed -n 's/^    \$ //p' /usr/share/doc/netbelt/README.md >"$work/example"
+sh -ev "$work/example" >"$work/printed" 2>&1 || { cat "$work/printed" && fail "the example runs"; }
+cat "$work/printed"
+survives() { sed -n '/^killed n[123]$/,$p' "$work/printed" | grep -x green; }
+check "the value is read after the leader was killed" survives
+
+step "Removal"
+check "the package purges" dpkg --purge netbelt
+left=$(cd "$work" && find usr etc ! -type d ! -type c | grep -v '^etc/ld.so.cache$' || true)
+check "no file is left${left:+, except $left}" test -z "$left"
+check "/etc/netbelt is gone" test ! -e /etc/netbelt
+
+check "the .tar.gz unpacks" tar -xzf "$packages/netbelt-$(version)-$(uname -m)-linux.tar.gz" -C /usr/local --strip-components 1
+check "its tools run" /usr/local/bin/raft-ctl --version
+verdict
