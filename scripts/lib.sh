@@ -102,17 +102,20 @@ link_tools() {
 run_cluster() {
     kind=$1
     shift
-    # Only `up` builds again, so that a cluster can be stopped while the code does not compile.
-    netbelt=$(
-        [ -x "${NETBELT_BIN:-}/netbelt" ] || NETBELT_BIN=$(installed) ||
-            if [ "${1:-}" != up ] && [ -x "$built/netbelt" ]; then NETBELT_BIN=$built; fi
-        find_tools netbelt && echo "$NETBELT_BIN/netbelt"
-    )
+    netbelt=$(find_netbelt "${1:-}")
     "$netbelt" cluster --kind "$kind" "$@" && exit
     status=$?
     [ "$status" != 2 ] || "$netbelt" cluster help "${1:-?}" >/dev/null 2>&1 || exit 2
     [ "$status" -gt 128 ] || status=1
     exit "$status"
+}
+
+# find_netbelt COMMAND: prints the path of netbelt. Only `up` builds again, so that a cluster can be stopped while the code does not compile.
+find_netbelt() {
+    [ -x "${NETBELT_BIN:-}/netbelt" ] || NETBELT_BIN=$(installed) ||
+        if [ "$1" != up ] && [ -x "$built/netbelt" ]; then NETBELT_BIN=$built; fi
+    find_tools netbelt
+    echo "$NETBELT_BIN/netbelt"
 }
 
 # how_to_call DIR TOOL: prints the name of TOOL if it is on the PATH, and otherwise its path in DIR.

@@ -55,14 +55,15 @@ step "The README's example"
 mkdir "$work/empty"
 cd "$work/empty"
 sed -n 's/^    \$ //p' /usr/share/doc/netbelt/README.md >"$work/example"
-sh -ev "$work/example" >"$work/printed" 2>&1 || { cat "$work/printed" && fail "the example runs"; }
+echo silent >"$work/.curlrc"
+CURL_HOME=$work sh -ev "$work/example" >"$work/printed" 2>&1 || { cat "$work/printed" && fail "the example runs"; }
 cat "$work/printed"
 survives() { sed -n '/^killed n[123]$/,$p' "$work/printed" | grep -x green; }
 check "the value is read after the leader was killed" survives
 
 step "Removal"
 check "the package purges" dpkg --purge netbelt
-left=$(cd "$work" && find usr etc ! -type d ! -type c | grep -v '^etc/ld.so.cache$' || true)
+left=$(cd "$work" && find usr etc ! -type d ! -type c ! -name ld.so.cache)
 check "no file is left${left:+, except $left}" test -z "$left"
 check "/etc/netbelt is gone" test ! -e /etc/netbelt
 
