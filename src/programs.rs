@@ -47,7 +47,7 @@ pub fn netbelt() -> ExitCode {
             cli::shift_arguments(name);
             run()
         }
-        None => main::<tools::netbelt::Invocation>(),
+        None => main_as_task::<tools::netbelt::Invocation>(),
     }
 }
 
