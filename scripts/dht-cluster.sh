@@ -45,8 +45,11 @@ gone() { ! running "$1"; }
 start_node() {
     rm -f "$dir/$1.ready"
     # Use two bootstrap nodes, because one of them may be down.
-    DHT_BOOTSTRAP=$(address_of n1),$(address_of n2) nohup "$NETBELT_BIN/dht-node" --listen "$(address_of "$1")" --state "$dir/$1.json" \
-        --ready-file "$dir/$1.ready" --json >"$dir/$1.events" 2>>"$dir/$1.log" </dev/null &
+    (
+        trap '' HUP # not every BusyBox has nohup
+        DHT_BOOTSTRAP=$(address_of n1),$(address_of n2) exec "$NETBELT_BIN/dht-node" --listen "$(address_of "$1")" \
+            --state "$dir/$1.json" --ready-file "$dir/$1.ready" --json
+    ) >"$dir/$1.events" 2>>"$dir/$1.log" </dev/null &
     echo $! >"$dir/$1.pid"
 }
 # Checks the PID instead of calling `running`, because a child still has this shell's command line right after the fork.

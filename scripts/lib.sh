@@ -75,7 +75,8 @@ find_tools() {
     if [ -z "${NETBELT_BIN:-}" ] && { [ "$build_profile" != dev ] || ! NETBELT_BIN=$(installed "$@"); }; then
         NETBELT_BIN=$built
         if command -v cargo >/dev/null; then
-            cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bins
+            cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bins ||
+                fail "the build failed"
         fi
     fi
     case $NETBELT_BIN in

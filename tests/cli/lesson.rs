@@ -31,7 +31,7 @@ fn shell(dir: &Path) -> Command {
 }
 
 /// Returns the first of three consecutive free ports. The ports are outside the ephemeral range that outgoing connections use.
-fn free_ports() -> u16 {
+pub(crate) fn free_ports() -> u16 {
     static NEXT: AtomicU16 = AtomicU16::new(0);
     let begin = 20_000 + (std::process::id() % 1_000) as u16 * 10;
     let free = |port| TcpListener::bind(("127.0.0.1", port)).is_ok();

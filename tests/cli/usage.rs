@@ -253,3 +253,35 @@ fn raft_ctl_accepts_put_as_alias_for_set() {
     ctl(&["--nodes", &node.addr.to_string(), "put", "a", "1"]).expect(0);
     assert_eq!(node.value("a").as_deref(), Some("1"));
 }
+
+#[test]
+fn duration_of_two_to_the_64_seconds_is_rejected() {
+    let huge = "18446744073709551615s1000000000ns";
+    let range = format!("1s..{huge}");
+    let calls: [&[&str]; 5] = [
+        &["worker-pool", "--timeout", huge, "true", ":::", "a"],
+        &["raft-node", "--id", "n1", "--busy-poll", huge],
+        &["raft-node", "--id", "n1", "--election-timeout", &range],
+        &["replica-node", "--id", "n1", "--busy-poll", huge],
+        &["netsim", "draw", "-", "--from", huge],
+    ];
+    for words in calls {
+        let mut command = crate::common::netbelt();
+        command.args(words);
+        run(command).expect(2).expect_stderr(&[huge]);
+    }
+    let dir = tempfile::tempdir().unwrap();
+    TestNode::alone(dir.path()).get(&format!("/kv/a?timeout={huge}")).expect(400);
+}
+
+#[test]
+fn longest_duration_does_not_overflow_a_deadline() {
+    let longest = "18446744073709551615s";
+    let mut simulator = netsim();
+    simulator.args(["dht", "--nodes", "3", "--lookups", "1", "--session", longest, "--churn", "1s"]);
+    run(simulator).expect(0);
+    let mut sender = udp_send();
+    let receiver = std::net::UdpSocket::bind("127.0.0.1:0").unwrap();
+    sender.arg(receiver.local_addr().unwrap().to_string()).args(["x", "--count", "1", "--duration", longest]);
+    run(sender).expect(0);
+}

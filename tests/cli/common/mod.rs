@@ -55,6 +55,10 @@ pub(crate) fn raft_node() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_raft-node")))
 }
 
+pub(crate) fn netbelt() -> Command {
+    clean(Command::new(env!("CARGO_BIN_EXE_netbelt")))
+}
+
 pub(crate) fn belt_view() -> Command {
     clean(Command::new(env!("CARGO_BIN_EXE_belt-view")))
 }
