@@ -200,7 +200,7 @@ fn setuid_and_setgid_bits_are_cleared_on_files() {
 fn new_file_version_inherits_owner_and_attributes() {
     let skip_part = |needs: &str| {
         let line = format!("SKIPPED a part of new_file_version_inherits_owner_and_attributes: needs {needs}\n");
-        std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+        io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
     };
     let place = Fixture::new();
     let disk = Disk::open(&place.root).unwrap();
