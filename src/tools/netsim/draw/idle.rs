@@ -20,9 +20,10 @@ pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
     kept.retain(|arrow| !is_idle(arrow) || !answers_idle(arrow));
     (timeline.arrows, timeline.words) = (kept, words);
     if !idle.is_empty() {
-        timeline
-            .notes
-            .push(format!("Not shown: {} heartbeats that change nothing (--heartbeats shows them)", idle.len()));
+        timeline.notes.push(match idle.len() {
+            1 => "Not shown: 1 heartbeat that changes nothing (--heartbeats shows it)".to_owned(),
+            count => format!("Not shown: {count} heartbeats that change nothing (--heartbeats shows them)"),
+        });
     }
     if timeline.axis == Axis::Steps {
         remove_empty_columns(timeline);
