@@ -17,7 +17,7 @@ use crate::tools::dht::client::NetworkOptions;
 use crate::tools::dht::owner;
 use crate::wire::hex;
 
-/// Largest value that can be stored in the public Mainline DHT without `--force`. Each kilobyte costs other people's nodes about 30
+/// Largest value that can be stored in the public Mainline DHT without `--force`. Each kilobyte costs other people's nodes about 50
 /// datagrams.
 const DHT_POLITE_BYTES: usize = 16 << 10;
 

@@ -4,7 +4,7 @@ use super::{Page, runs_as_written};
 
 #[test]
 fn udp_manual_matches_real_output() {
-    // The manual sends a million packets. How many of them arrive, and when, depends on the machine's load.
+    // The manual sends 75,000 packets. How many of them arrive, and when, depends on the machine's load.
     let varies = &[
         "([0-9]{5,}) packets, ([0-9]+) bytes, ([0-9]+) dropped",
         "([0-9]+) packets, ([0-9]+) bytes, ([0-9]+) dropped, [0-9.]+ s, [0-9.]+/s now",
@@ -14,7 +14,7 @@ fn udp_manual_matches_real_output() {
 
 #[test]
 fn dht_manual_matches_real_output() {
-    let after = &[("dht-get greeting", "echo"), ("--trace", "echo"), ("--keep kept.jsonl &", "")];
+    let after = &[("dht-get greeting", "echo"), ("--trace", "echo")];
     let varies = &[r"2\^([0-9]+) ([0-9.]+ [mun]?s)"]; // the distance to a random ID, and the round-trip time
     runs_as_written(&Page { path: "docs/dht.md", varies, after, ..Page::default() });
 }
@@ -22,11 +22,9 @@ fn dht_manual_matches_real_output() {
 #[test]
 fn tcp_echo_manual_matches_real_output() {
     let varies = &[
-        r"^([0-9.]+) s ",
         r"([0-9.]+ [mun]?s) - ([0-9.]+ [mun]?s) ([0-9.]+) %",
         r"([0-9]+) retransmits|cwnd ([0-9]+)",
-        r"\(0 open\), ([0-9]{5,}) bytes",
-        r"([0-9]+) of ([0-9]+) messages that were due were answered \(([0-9.]+) %",
+        r"^52 connections \(0 open\), ([0-9]+) bytes",
     ];
     let before = "ip route add default dev eth0\n";
     runs_as_written(&Page { path: "docs/tcp-echo.md", varies, before, ..Page::default() });
