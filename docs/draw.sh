@@ -1,11 +1,16 @@
 #!/bin/sh
 # Generates the diagrams in docs/ from the .netsim scripts in the same directory. Needs netsim in PATH or in NETBELT_BIN.
+# usage: docs/draw.sh [NAME.netsim..]    (default: all diagrams)
 set -eu
 cd "$(dirname "$0")"
 netsim=${NETBELT_BIN:+$NETBELT_BIN/}netsim
 trace=$(mktemp)
 trap 'rm -f "$trace"' EXIT
-for script in raft-*.netsim bully-*.netsim replica-bridge*.netsim replica-sentinel*.netsim; do
+if [ $# -eq 0 ]; then
+    "$netsim" dht --nodes 10000 --dead 0.3 --lookups 1 --trace - | "$netsim" draw - >dht-lookup.svg
+    set -- raft-*.netsim bully-*.netsim replica-bridge*.netsim replica-sentinel*.netsim
+fi
+for script in "$@"; do
     name=${script%.netsim}
     "$netsim" "${script%%-*}" --script "$script" --trace "$trace" >/dev/null
     # If the script has this marker, leave the set-up steps before the marker out of the diagram.
@@ -17,4 +22,3 @@ for script in raft-*.netsim bully-*.netsim replica-bridge*.netsim replica-sentin
         raft-*) "$netsim" draw "$@" --html --title "Raft: $(echo "${name#raft-}" | tr - ' ')" >"$name.html" ;;
     esac
 done
-"$netsim" dht --nodes 10000 --dead 0.3 --lookups 1 --trace - | "$netsim" draw - >dht-lookup.svg

@@ -1,4 +1,4 @@
-//! Tests of the tutorial `docs/raft-in-five-minutes.md`, its pictures, and the scripts that run demo clusters.
+//! Tests of the tutorials, their pictures, and the scripts that run demo clusters.
 
 use std::fs;
 use std::net::TcpListener;
@@ -76,11 +76,11 @@ fn raft_tutorial_commands_print_documented_output() {
     let place = temp_project_root();
     let page = fs::read_to_string(root().join("docs/raft-in-five-minutes.md")).unwrap();
     let commands = transcript(&page);
-    assert!(commands.len() >= 12, "{commands:?}");
-    let mut lines = "set -e\ntrap '[ ! -e .raft-cluster ] || ./scripts/raft-cluster.sh down' EXIT\n".to_owned();
+    assert!(commands.len() >= 10, "{commands:?}");
+    let mut lines = "set -e\ntrap '[ ! -e .raft-cluster ] || netbelt cluster down' EXIT\n".to_owned();
     for (command, _) in &commands {
-        // The page shows the hint that the script prints to stderr.
-        let redirection = if command.contains("raft-cluster.sh up") { " 2>&1" } else { "" };
+        // The page shows the hint that `up` prints to stderr.
+        let redirection = if command.contains("cluster up") { " 2>&1" } else { "" };
         lines += &format!("{command}{redirection}\nprintf '\\036'\n");
     }
     let mut command = shell(place.path());
@@ -97,24 +97,46 @@ fn raft_tutorial_commands_print_documented_output() {
         let of = |text: &str| normalise(&text.lines().take(lines).collect::<Vec<_>>().join("\n"));
         assert_eq!(of(printed), of(documented), "{command} printed\n{printed}");
     }
-    let mut pictures = 0;
-    for (command, _) in &commands {
-        let Some((_, file)) = command.split_once("> ").filter(|(_, file)| file.ends_with(".svg")) else { continue };
-        pictures += 1;
-        let (drawn, shown) = (place.path().join(file), root().join("docs").join(format!("raft-{file}")));
-        let read = |path: &Path| fs::read_to_string(path).unwrap_or_else(|error| panic!("{}: {error}", path.display()));
-        assert!(read(&drawn) == read(&shown), "{} is not what its command draws: run docs/draw.sh", shown.display());
-        assert!(page.contains(&format!("](raft-{file})")), "{file} is not in the page");
-        let steps = format!("raft-{}", file.replace(".svg", ".html"));
-        assert!(
-            page.contains(&format!("]({steps})")) && read(&root().join("docs").join(&steps)).contains("<svg"),
-            "{steps}"
-        );
-    }
-    assert_eq!(pictures, 6, "an election, a write, a lost leader, a split vote, a repair, a partition");
+    let (drawn, shown) = (place.path().join("election.svg"), root().join("docs/raft-election.svg"));
+    assert!(fs::read(drawn).unwrap() == fs::read(shown).unwrap(), "the last command draws the first picture");
     let readme = fs::read_to_string(root().join("README.md")).unwrap();
     let top: Vec<_> = readme.lines().take(30).collect();
     assert!(top.iter().any(|line| line.contains("docs/raft-in-five-minutes.md")), "{top:#?}");
+}
+
+#[test]
+fn tutorial_pictures_match_their_scripts_and_are_linked() {
+    let docs = root().join("docs");
+    let names = |dir: &Path| fs::read_dir(dir).unwrap().map(|entry| entry.unwrap().file_name().into_string().unwrap());
+    for (protocol, expected_pictures) in [("raft", 12), ("bully", 8)] {
+        let place = tempfile::tempdir().unwrap();
+        let scripts: Vec<_> =
+            names(&docs).filter(|name| name.starts_with(protocol) && name.ends_with(".netsim")).collect();
+        for name in scripts.iter().map(String::as_str).chain(["draw.sh"]) {
+            fs::copy(docs.join(name), place.path().join(name)).unwrap();
+        }
+        let mut command = shell(place.path());
+        command.arg("draw.sh").args(&scripts);
+        run(command).expect(0);
+        let page = fs::read_to_string(docs.join(format!("{protocol}-in-five-minutes.md"))).unwrap();
+        let pictures: Vec<_> =
+            names(place.path()).filter(|name| name.ends_with(".svg") || name.ends_with(".html")).collect();
+        assert_eq!(pictures.len(), expected_pictures, "{pictures:?}");
+        for name in pictures {
+            let is_current = fs::read(place.path().join(&name)).unwrap() == fs::read(docs.join(&name)).unwrap();
+            assert!(is_current, "docs/{name} is stale: run docs/draw.sh");
+            assert!(page.contains(&format!("]({name})")), "the tutorial does not link to {name}");
+        }
+    }
+}
+
+#[test]
+fn tutorials_are_short_enough_for_five_minutes() {
+    for protocol in ["raft", "bully"] {
+        let page = fs::read_to_string(root().join(format!("docs/{protocol}-in-five-minutes.md"))).unwrap();
+        let words = page.split_whitespace().count();
+        assert!(words <= 950, "the tutorial on {protocol} has {words} words");
+    }
 }
 
 #[test]
