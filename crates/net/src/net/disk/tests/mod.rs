@@ -496,7 +496,7 @@ fn direct_io_preserves_earlier_records_in_same_block() {
         assert_eq!(recovered.records, expected, "round {round}");
         if !log.appender.is_direct() {
             let line = "SKIPPED direct_io_preserves_earlier_records_in_same_block: needs direct I/O in TMPDIR\n";
-            return std::io::Write::write_all(&mut std::io::stderr(), line.as_bytes()).unwrap();
+            return io::Write::write_all(&mut io::stderr(), line.as_bytes()).unwrap();
         }
         for (number, bytes) in [1, 30, 700, 4000, 4096, 9000, 13].into_iter().enumerate() {
             let record = vec![(1 + round * 7 + number) as u8; bytes];
