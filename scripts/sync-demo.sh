@@ -36,7 +36,9 @@ start() {
 }
 addr_of() { echo "127.0.0.1:$(sed 's/.*"addr":"[^"]*:\([0-9]*\)".*/\1/' "$1.ready")"; }
 has() { [ "$(cat "$1" 2>/dev/null)" = "$2" ]; }
-are_same() { diff -r -x .sync ada ben >/dev/null && diff -r -x .sync ada cho >/dev/null; }
+# differences DIR DIR: prints how the directories differ, except for their own state. BusyBox's diff cannot exclude a name.
+differences() { LC_ALL=C diff -rq "$1" "$2" 2>&1 | grep -v '[/ ]\.sync\([/: ]\|$\)' || true; }
+are_same() { [ -z "$(differences ada ben)$(differences ada cho)" ]; }
 
 step "Prepare three directories; each gets its own key and id"
 for peer in ada ben cho; do
@@ -76,7 +78,7 @@ else
 fi
 mkdir ben/photos
 seq 1 200000 >ben/photos/large
-within 200 are_same || fail "the directories differ: $(diff -r -x .sync ada ben)"
+within 200 are_same || fail "the directories differ: $(differences ada ben)"
 check "all peers have the new directory and its large file" cmp ben/photos/large cho/photos/large
 
 step "Cause a conflict: while cho is disconnected, ada and cho change the same file, and ben deletes another file"
@@ -89,7 +91,7 @@ rm ben/photos/large
 within 100 has ben/shopping 'milk, bread, cheese' || fail "ben did not receive the change of ada"
 ask "cho connects again with its own version of the shopping list. Which version keeps the name, and what happens to the other one?"
 start cho "$(addr_of ada)"
-within 200 are_same || fail "the directories differ: $(diff -r -x .sync ada cho)"
+within 200 are_same || fail "the directories differ: $(differences ada cho)"
 check "all peers have both versions" [ "$(cat ada/shopping* | sort | tr '\n' ';')" = 'milk, bread, cheese;milk, bread, wine;' ]
 printf '$ sync-peer conflicts ada\n'
 sync-peer conflicts ada
@@ -111,7 +113,8 @@ check "checkout wrote all files of that time to another directory" sh -c 'seq 1 
 printf '$ sync-peer restore ada photos/large\n'
 sync-peer restore ada photos/large
 sync-peer wait ada --timeout 30s || fail "the other peers did not receive the restored file"
-check "all peers have the restored file, with every byte" sh -c 'seq 1 200000 | cmp - cho/photos/large && diff -r -x .sync ada ben'
+is_restored() { seq 1 200000 | cmp - cho/photos/large && [ -z "$(differences ada ben)" ]; }
+check "all peers have the restored file, with every byte" is_restored
 printf '$ sync-peer verify cho\n'
 sync-peer verify cho
 verdict
