@@ -1,9 +1,8 @@
 //! The last phase in the simulation of a small DHT: after fault injection ends, new nodes join, and then each node restarts once.
 
-use std::cell::RefCell;
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::rc::Rc;
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
@@ -17,8 +16,8 @@ use crate::sim::world::World;
 /// Time to wait after a restart or after the last node has joined, so that the nodes can pass their items on to closer nodes.
 const SETTLE: Duration = Duration::from_secs(20);
 
-/// The saved id and items that each node loads at its next start.
-pub(super) type Disks = Rc<RefCell<BTreeMap<Endpoint, (Option<Id>, Vec<StoredItem>)>>>;
+/// The saved id and items that each node loads at its next start. `Arc` keeps the public scenario `Send`.
+pub(super) type Disks = Arc<Mutex<BTreeMap<Endpoint, (Option<Id>, Vec<StoredItem>)>>>;
 
 /// The schedule of the joins and restarts that happen after fault injection ends.
 pub(super) struct Aftermath {
@@ -61,7 +60,7 @@ impl Aftermath {
             Step::Restart(node) => {
                 if let Some(machine) = world.machine(node).map(Witness::machine).filter(|_| self.has_state) {
                     let disk = (machine.id(Family::V4), machine.items_since(0).cloned().collect());
-                    self.disks.borrow_mut().insert(node, disk);
+                    self.disks.lock().expect("no holder of the lock panics").insert(node, disk);
                 }
                 world.crash(node);
                 world.restart(node);

@@ -226,7 +226,7 @@ impl Scenario for Nodes {
         Box::new(move |at, seed, _| {
             let manner = nodes.get(&at).copied().unwrap_or_default();
             let contacts = well_known.iter().copied().filter(|other| *other != at).collect();
-            let (id, items) = disks.borrow_mut().remove(&at).unwrap_or_default();
+            let (id, items) = disks.lock().expect("no holder of the lock panics").remove(&at).unwrap_or_default();
             let (networks, read_only) = (vec![(Family::V4, id)], manner == Manner::ReadOnly);
             let mut node = Witness::new(manner, Config { networks, contacts, read_only, limits, ..Config::new(seed) });
             items.iter().for_each(|stored| node.restore(stored));
