@@ -12,7 +12,7 @@ pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
     else {
         return;
     };
-    let words: Vec<_> = super::arguments().skip(1).filter_map(|word| word.into_string().ok()).collect();
+    let words: Vec<_> = super::command_line::arguments().skip(1).filter_map(|word| word.into_string().ok()).collect();
     command.build();
     let command = words.iter().fold(&command, |command, word| command.find_subcommand(word).unwrap_or(command));
     if let Some(tip) = tip(command, &words, invalid_arg) {

@@ -19,7 +19,6 @@ use std::os::fd::AsFd;
 use std::panic::resume_unwind;
 use std::path::Path;
 use std::process::ExitCode;
-use std::sync::OnceLock;
 
 use clap::{ColorChoice, Parser};
 use rustix::fs::{OFlags, fcntl_getfl};
@@ -29,6 +28,7 @@ pub mod address;
 pub mod args;
 pub mod bar;
 pub mod closed;
+mod command_line;
 pub mod escape;
 pub mod events;
 pub mod failure;
@@ -42,6 +42,7 @@ pub mod ready;
 pub mod signals;
 pub mod stdio;
 
+pub(crate) use command_line::{arguments, shift_arguments};
 pub use failure::{Failure, Kind};
 pub use output::Output;
 
@@ -107,23 +108,6 @@ pub trait Tool: Parser {
     fn common(&self) -> &Common;
 
     fn run(self, output: &Output) -> impl Future<Output = Result<(), Failure>>;
-}
-
-/// The name of the tool, if the first argument has selected the tool, as in `netbelt raft-node`.
-static SELECTED: OnceLock<&str> = OnceLock::new();
-
-/// Returns the command line of the tool, starting with its name.
-pub(crate) fn arguments() -> std::vec::IntoIter<OsString> {
-    let mut words: Vec<_> = std::env::args_os().collect();
-    if let Some(name) = SELECTED.get() {
-        words.splice(..2, [name.into()]);
-    }
-    words.into_iter()
-}
-
-/// Makes [`arguments`] return `name` in place of the program's name and the first argument.
-pub(crate) fn shift_arguments(name: &'static str) {
-    SELECTED.get_or_init(|| name);
 }
 
 /// Parses the arguments, runs the tool on a single-threaded runtime, and returns the exit code. Prints the failure, if any.

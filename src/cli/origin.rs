@@ -40,5 +40,5 @@ fn is_on_command_line(option: &str) -> bool {
         let rest = argument.as_encoded_bytes().strip_prefix(option.as_bytes());
         rest.is_some_and(|rest| rest.is_empty() || rest[0] == b'=')
     };
-    super::arguments().skip(1).any(|argument| is_it(&argument))
+    super::command_line::arguments().skip(1).any(|argument| is_it(&argument))
 }
