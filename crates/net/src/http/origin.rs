@@ -66,7 +66,7 @@ pub(super) fn check_host<B>(
 fn check_host_name(host: Option<Authority<'_>>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
     let Some(Authority { host, .. }) = host else { return Ok(()) };
     if on_loopback && !is_address(host) && !is_own_name(host, names) {
-        let names: String = names.iter().map(|name| format!(", {name}")).collect();
+        let names: String = names.iter().filter(|name| *name != "localhost").map(|name| format!(", {name}")).collect();
         let message = format!(
             "{} is not a name of this node, which answers to its IP address, localhost{names}. Use one of these, or start the \
              node with that name in --listen or --advertise",
