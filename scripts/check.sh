@@ -64,6 +64,9 @@ for exercise in basics failover partition persistence disaster; do
 done
 step "exercise: dht-nat"
 scripts/dht-nat.sh </dev/null
+step "packages"
+scripts/release.sh "$outputs/packages"
+tests/packages.sh "$outputs/packages"
 finish lints
 step "beside other programs, and in containers"
 together containers sh -c 'scripts/docker-raft.sh && scripts/docker-replica.sh && scripts/docker-queue.sh'

@@ -144,6 +144,8 @@ install_tools() {
     *:"$prefix/bin":*) ;;
     *) echo "Add $prefix/bin to PATH to call the tools by name." ;;
     esac
+    # The system units read their settings from here. Only root can install them where systemd finds them.
+    case $units:$prefix in yes:/usr | yes:/usr/local) mkdir -p /etc/netbelt || true ;; esac
     [ -z "$units" ] || echo "The units are below $prefix/lib/systemd and $prefix/share/systemd. docs/operation.md explains them."
 }
 
