@@ -4,7 +4,7 @@
 #   docker compose run --rm -T worker worker-pool submit nats://nats/seeds ::: 1 2 3 4 5 6
 #   docker compose run --rm -T worker worker-pool results nats://nats/seeds --follow
 #
-# For your own jobs, copy /worker-pool from the image into an image that has your program, and change `command`.
+# For your own jobs, install the .deb or .tar.gz of netbelt in an image that has your program, and change `image` and `command`.
 # The port is published on 127.0.0.1 only, because the server has no password.
 
 services:

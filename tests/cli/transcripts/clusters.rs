@@ -79,7 +79,7 @@ fn replica_node_manual_matches_real_output() {
 #[test]
 fn raft_ctl_manual_matches_real_output() {
     let after = &[
-        ("raft-cluster.sh up 3", "quietly raft-ctl transfer n2"),
+        ("netbelt cluster up 3", "quietly raft-ctl transfer n2"),
         ("raft-node --id n3')\"", "until says 'n1, n2 warn' raft-ctl status; do sleep .1; done"),
         ("watch user/ &", "until grep -q 'set.user/0' \"$OUT\"; do quietly raft-ctl set user/0 x; done"),
         ("set user/7 ada", "until grep -q 'set.user/7' \"$OUT\"; do sleep .1; done"),
@@ -96,15 +96,15 @@ fn raft_ctl_manual_matches_real_output() {
 #[test]
 fn raft_node_manual_matches_real_output() {
     let after = &[
-        ("raft-cluster.sh kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),
-        ("n3=127.0.0.1:7003 &", "anew; quietly ./scripts/raft-cluster.sh up 3"),
+        ("netbelt cluster kill n2", "until says 'n[13]' raft-ctl --nodes 127.0.0.1:7001 leader; do sleep .1; done"),
+        ("n3=127.0.0.1:7003 &", "anew; quietly netbelt cluster up 3"),
         ("prefix=user/' &", "until grep -q '^id: ' \"$OUT\"; do sleep .1; done"),
         (
             "-d '{\"key\":\"user/7\",\"value\":\"ada\"}' 127.0.0.1:7001/kv",
             "until grep -q '^data: ' \"$OUT\"; do sleep .1; done",
         ),
         ("--join 127.0.0.1:7001 --quiet &", "until says 'n4 *[^ ]* *voter' raft-ctl members; do sleep .1; done"),
-        ("transfer n4", "anew; ./scripts/raft-cluster.sh down"),
+        ("transfer n4", "anew; netbelt cluster down"),
     ];
     runs_as_written(&Page { path: "docs/raft-node.md", after, ..Page::default() });
 }

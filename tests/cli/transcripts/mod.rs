@@ -248,9 +248,5 @@ fn wrong_number_in_documented_output_is_detected() {
 
 #[test]
 fn readme_matches_real_output() {
-    let after = &[
-        ("replica-node --id node-1 --quiet &", "until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done"),
-        ("dht-get greeting", "echo"), // dht-get prints no newline after the value
-    ];
-    runs_as_written(&Page { path: "README.md", after, ..Page::default() });
+    runs_as_written(&Page { path: "README.md", varies: &["^killed n([0-9])"], ..Page::default() });
 }
