@@ -3,75 +3,89 @@
 # python3-libtorrent), and a server that only sends fixed responses. dht-node/json also prints an event for each query.
 # For dht-node, also measures signed puts, the ping latency during a flood of puts with invalid tokens, and the memory use, both when idle
 # and after puts from a million addresses.
-# Environment: NETBELT_BIN, the directory of the tools (default: target/dist); ROUNDS (3); SECONDS_EACH (3); VALUES (1000000)
+# Environment: see lib.sh; SECONDS_EACH (3); VALUES, the number of these puts (1000000; 0 stops after the comparison); DHT_LOAD, the built
+# tests/interop/load.rs
 set -eu
 
-name=dht-bench
+name=dht.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
+# shellcheck source=benches/lib.sh
+. "$root/benches/lib.sh"
 find_tools dht-node
-cargo build --manifest-path "$root/tests/interop/Cargo.toml" --target-dir "$root/target/interop" --release --locked --quiet --example load
-load=$root/target/interop/release/examples/load
-work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-server='' neighbours=''
-clean() {
-    # shellcheck disable=SC2086  # one word a process
-    kill $server $neighbours 2>/dev/null || true
-    rm -rf "$work"
-}
-end_with clean
+load=${DHT_LOAD:-$root/target/interop/release/examples/load}
+[ -n "${DHT_LOAD:-}" ] ||
+    cargo build --manifest-path "$root/tests/interop/Cargo.toml" --target-dir "$root/target/interop" \
+        --release --locked --quiet --example load
 
-mkfifo "$work/silence" # a stdin that never ends, because some servers exit at the end of their input
-exec 9<>"$work/silence"
+mkfifo "$dir/silence" # a stdin that never ends, because some servers exit at the end of their input
+exec 9<>"$dir/silence"
 
 number() { sed -n "s/.*\"$1\":\([0-9.]*\).*/\1/p"; }
 # serve COMMAND...: starts a server on CPU 0, and stores its port in `port`.
 serve() {
-    : >"$work/ready"
-    taskset -c 0 "$@" >"$work/ready" 2>"$work/trouble" <&9 &
+    : >"$dir/ready"
+    taskset -c 0 "$@" >"$dir/ready" 2>"$dir/trouble" <&9 &
     server=$!
-    eventually grep -Eq 'port|127.0.0.1:' "$work/ready" || fail "$1: $(cat "$work/trouble")"
-    port=$(sed -n '1s/.*\("port": *\|127.0.0.1:\)\([0-9]*\).*/\2/p' "$work/ready")
+    pids="$neighbours $server"
+    eventually grep -Eq 'port|127.0.0.1:' "$dir/ready" || fail "$1: $(cat "$dir/trouble")"
+    port=$(sed -n '1s/.*\("port": *\|127.0.0.1:\)\([0-9]*\).*/\2/p' "$dir/ready")
 }
 stop() {
     kill "$server"
     wait "$server" 2>/dev/null || true
-    server=''
+    pids=$neighbours
 }
 kib() { awk '/VmRSS/ { print $2 }' "/proc/$server/status"; }
 
-"$load" neighbours >"$work/neighbours" &
+"$load" neighbours >"$dir/neighbours" &
 neighbours=$!
-eventually grep -q ports "$work/neighbours"
-others=$(tr -dc '0-9,' <"$work/neighbours" | sed 's/[0-9][0-9]*/127.0.0.1:&/g')
+pids=$neighbours
+eventually grep -q ports "$dir/neighbours"
+others=$(tr -dc '0-9,' <"$dir/neighbours" | sed 's/[0-9][0-9]*/127.0.0.1:&/g')
+# The libtorrent node of the interop tests logs every packet, which would slow it down. This one has no logs, rate limits or discovery.
+libtorrent='
+import signal, sys, time, libtorrent
+session = libtorrent.session({
+    "listen_interfaces": "127.0.0.1:0", "dht_bootstrap_nodes": "", "enable_lsd": False, "enable_upnp": False, "enable_natpmp": False,
+    "dht_restrict_routing_ips": False, "dht_restrict_search_ips": False, "dht_block_ratelimit": 10**6, "dht_upload_rate_limit": 7 * 10**8,
+})
+while not session.is_dht_running():
+    time.sleep(0.1)
+for node in sys.argv[1:]:
+    session.add_dht_node(("127.0.0.1", int(node.split(":")[1])))
+print(f"127.0.0.1:{session.listen_port()}", flush=True)
+signal.pause()
+'
 # shellcheck disable=SC2046,SC2086  # one word a node
 node() {
     case $1 in
     dht-node) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" ;;
     dht-node/json) serve "$NETBELT_BIN/dht-node" --json --listen 127.0.0.1:0 --bootstrap "$others" ;;
-    dht-node/state) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" --state "$work/state" ;;
+    dht-node/state) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" --state "$dir/state" ;;
     echo) serve "$load" echo 282 ;;
     mainline) serve "$load" mainline $(echo $others | tr , ' ') ;;
-    libtorrent) serve /usr/bin/python3 "$root/tests/interop/libtorrent_node.py" $(echo $others | tr , ' ') ;;
+    libtorrent) serve /usr/bin/python3 -c "$libtorrent" $(echo $others | tr , ' ') ;;
     esac
 }
 
 each=${SECONDS_EACH:-3}
-echo "find_node answered in a second of the processor"
-for round in $(seq "${ROUNDS:-3}"); do
-    line="round $round:"
-    for program in dht-node dht-node/json echo libtorrent mainline; do
-        if [ $program = libtorrent ] && ! /usr/bin/python3 -c 'import libtorrent' 2>/dev/null; then continue; fi
-        node $program
-        if [ $program = echo ]; then what='answers'; else what='find'; fi
-        "$load" $what "$port" "$server" "$each" >"$work/said" || fail "$program is not measured"
-        line="$line $program $(number per_processor_second <"$work/said")"
+programs='dht-node dht-node/json echo mainline'
+if /usr/bin/python3 -c 'import libtorrent; print("libtorrent", libtorrent.__version__)' 2>/dev/null; then
+    programs="$programs libtorrent"
+else
+    echo 'skipped: libtorrent is not installed'
+fi
+for _ in $(seq "$rounds"); do
+    for program in $programs; do
+        node "$program"
+        if [ "$program" = echo ]; then what='answers'; else what='find'; fi
+        record 'find_node: answers per processor second' "$program" \
+            "$("$load" $what "$port" "$server" "$each" | number per_processor_second)"
         stop
     done
-    echo "$line"
 done
+report
+[ "${VALUES:-1000000}" -gt 0 ] || exit 0
 
 node dht-node
 printf 'idle: %s KiB resident\n' "$(kib)"

@@ -1,138 +1,64 @@
 #!/bin/sh
-# Compares tcp-echo with socat, sockperf and a minimal epoll server (built with cc). In each of several rounds, the servers receive the same
-# load in turn. A server that is not installed is reported as absent.
+# Compares tcp-echo with socat and with epoll-echo.c, a minimal server that shows what the machine allows. `tcp-echo bench` is the client
+# of all three. Then measures the memory of tcp-echo with many idle connections.
+# Environment: see lib.sh; SECONDS_EACH (2); IDLE, the number of idle connections (10000; 0 skips them)
 set -eu
 
+name=echo.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-bin=${NETBELT_BIN:-$root/target/dist}
-rounds=${ROUNDS:-5}
-seconds=${SECONDS_EACH:-2}
+# shellcheck source=benches/lib.sh
+. "$root/benches/lib.sh"
+need jq
+find_tools tcp-echo
 idle=${IDLE:-10000}
-[ -x "$bin/tcp-echo" ] || cargo build --manifest-path "$root/Cargo.toml" --profile dist --locked --bins --target-dir "$root/target"
-command -v jq >/dev/null || {
-    echo "echo.sh: jq is not installed" >&2
-    exit 6
-}
 
-dir=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-bench.XXXXXX")
-pids=''
-cleanup() {
-    status=$?
-    trap - EXIT INT TERM
-    # shellcheck disable=SC2086  # one word a process
-    [ -z "$pids" ] || kill $pids 2>/dev/null || true
-    rm -rf "$dir"
-    exit "$status"
-}
-trap cleanup EXIT
-trap 'exit 130' INT
-trap 'exit 143' TERM
-
-port=$((20000 + $$ % 10000))
-peers=tcp-echo
-# Waits up to 5 s until an echo server responds on port $1.
-up() {
-    tries=50
-    while ! "$bin/tcp-echo" send "127.0.0.1:$1" x --timeout 1s >/dev/null 2>&1; do
-        tries=$((tries - 1))
-        [ "$tries" -gt 0 ] || return 1
-        sleep 0.1
-    done
-}
-start() { # NAME COMMAND...: starts a server, and stores its port in $dir/NAME.port
-    name=$1
+servers=''
+# serve NAME COMMAND...: starts a server that listens on $port, and adds NAME:PORT to `servers`.
+serve() {
+    servers="$servers $1:$port"
     shift
-    "$@" >"$dir/$name.log" 2>&1 &
-    pids="$pids $!"
-    echo $! >"$dir/$name.pid"
-    echo "$port" >"$dir/$name.port"
-    up "$port" || {
-        echo "$name does not serve:" >&2
-        cat "$dir/$name.log" >&2
-        exit 6
-    }
+    spawn "$@"
+    await "$NETBELT_BIN/tcp-echo" send "127.0.0.1:$port" x --timeout 1s
     port=$((port + 1))
 }
-start tcp-echo "$bin/tcp-echo" serve --listen "127.0.0.1:$port" --max-conns 20000
-if command -v socat >/dev/null; then
-    start socat socat "TCP-LISTEN:$port,fork,reuseaddr,bind=127.0.0.1,nodelay,backlog=4096" PIPE
-    peers="$peers socat"
-else
-    echo "socat: absent"
+own_port=$port
+serve tcp-echo "$NETBELT_BIN/tcp-echo" serve --listen "127.0.0.1:$port" --max-conns 20000
+own_pid=$!
+if installed socat; then
+    socat -V | grep '^socat version' | cut -d ' ' -f 1-3
+    # The default of 8 KiB for each read would slow down large messages. More than a pipe holds could block socat.
+    serve socat socat -b 65536 "TCP-LISTEN:$port,fork,reuseaddr,bind=127.0.0.1,nodelay,backlog=4096" PIPE
 fi
-if command -v cc >/dev/null; then
+if installed cc; then
     cc -O2 -pthread -o "$dir/epoll-echo" "$root/benches/epoll-echo.c"
-    start epoll "$dir/epoll-echo" "$port"
-    peers="$peers epoll"
-else
-    echo "bare epoll loop: absent (no cc)"
+    serve epoll "$dir/epoll-echo" "$port"
 fi
 
-median() { sort -g | awk '{ all[NR] = $1 } END { print all[int((NR + 1) / 2)] }'; }
-# compare TITLE FIELD ARGUMENT...: benchmarks all servers. Prints each server's median of FIELD, and tcp-echo's ratio to that median.
-compare() {
-    title=$1 field=$2
+# measure ROW FIELD ARGUMENT...: runs `tcp-echo bench` against each server, and records FIELD of its summary.
+measure() {
+    row=$1 field=$2
     shift 2
-    round=0
-    for peer in $peers; do : >"$dir/$peer.results"; done
-    while [ "$round" -lt "$rounds" ]; do
-        for peer in $peers; do
-            "$bin/tcp-echo" bench "127.0.0.1:$(cat "$dir/$peer.port")" --duration "${seconds}s" --warm-up 500ms --json "$@" \
-                >"$dir/last" || true
-            jq "if .event == \"summary\" and .errors == 0 then .$field else empty end" "$dir/last" >>"$dir/$peer.results"
-        done
-        round=$((round + 1))
-    done
-    own=$(median <"$dir/tcp-echo.results")
-    for peer in $peers; do
-        result=$(median <"$dir/$peer.results")
-        if [ -z "$result" ]; then
-            printf '%-34s %-9s %12s\n' "$title" "$peer" "failed"
-        else
-            printf '%-34s %-9s %12.1f   tcp-echo: %.2fx\n' "$title" "$peer" "$result" "$(echo "$own $result" | awk '{ print $1 / $2 }')"
-        fi
+    for server in $servers; do
+        record "$row" "${server%:*}" "$(
+            "$NETBELT_BIN/tcp-echo" bench "127.0.0.1:${server#*:}" --duration "${SECONDS_EACH:-2}s" --warm-up 500ms --json "$@" |
+                jq "select(.event == \"summary\" and .errors == 0).$field"
+        )"
     done
 }
-compare '50 connections, 64 B, messages/s' msgs_per_s --conns 50 --size 64
-compare '50 connections, 64 KiB, MB/s' mb_per_s --conns 50 --size 64KiB
-compare 'connect, echo, close, a second' msgs_per_s --conns 8 --reconnect
-compare '1 connection, 64 B, p50 us' p50_us --conns 1 --size 64
+for _ in $(seq "$rounds"); do
+    measure '50 connections, 64 bytes: messages/s' msgs_per_s --conns 50 --size 64
+    measure '50 connections, 64 KiB: MB/s' mb_per_s --conns 50 --size 64KiB
+    measure 'a new connection for each message: messages/s' msgs_per_s --conns 8 --reconnect
+    measure '1 connection, 64 bytes: median round trip, us' p50_us --conns 1 --size 64
+done
 
-if command -v sockperf >/dev/null; then
-    sockperf server --tcp -i 127.0.0.1 -p "$port" >"$dir/sockperf.log" 2>&1 &
-    pids="$pids $!"
-    : >"$dir/sockperf.results"
-    : >"$dir/own.results"
-    round=0
-    while [ "$round" -lt "$rounds" ]; do
-        # Without --full-rtt, sockperf reports half of the round-trip time. The unit is microseconds.
-        sockperf ping-pong --tcp -i 127.0.0.1 -p "$port" -m 64 -t "$seconds" --full-rtt 2>&1 |
-            sed 's/\x1b\[[0-9;]*m//g' | awk '/percentile 50/ { print $NF }' >>"$dir/sockperf.results"
-        "$bin/tcp-echo" bench "127.0.0.1:$(cat "$dir/tcp-echo.port")" --conns 1 --duration "${seconds}s" --warm-up 500ms --json |
-            jq .p50_us >>"$dir/own.results"
-        round=$((round + 1))
+all_open() { [ "$(find "/proc/$own_pid/fd" -lname 'socket:*' | wc -l)" -gt "$idle" ]; }
+if [ "$idle" -gt 0 ]; then
+    # Two clients share the connections, because each connection needs two file descriptors: a socket and a timer.
+    for _ in 1 2; do
+        spawn "$NETBELT_BIN/tcp-echo" bench "127.0.0.1:$own_port" --conns $(((idle + 1) / 2)) --rate 1 --warm-up 0s --duration 60s
     done
-    theirs=$(median <"$dir/sockperf.results") own=$(median <"$dir/own.results")
-    printf '%-34s %-9s %12.1f   tcp-echo: %.2fx (%.1f)\n' '1 connection, 64 B, p50 us' sockperf "$theirs" \
-        "$(echo "$own $theirs" | awk '{ print $1 / $2 }')" "$own"
-else
-    echo "sockperf: absent"
+    await all_open
+    record "$idle idle connections: resident MiB" tcp-echo "$(awk '/VmRSS/ { print $2 / 1024 }' "/proc/$own_pid/status")"
 fi
-
-# Split the idle connections between two clients, because each connection needs two file descriptors: a socket and a timer.
-for half in 1 2; do
-    "$bin/tcp-echo" bench "127.0.0.1:$(cat "$dir/tcp-echo.port")" --conns "$((idle / 2))" --rate 1 --warm-up 0s --duration 10s \
-        --json >"$dir/idle.$half" &
-    loader=$!
-    pids="$pids $loader"
-done
-most=0
-while kill -0 "$loader" 2>/dev/null; do
-    open=$(find "/proc/$(cat "$dir/tcp-echo.pid")/fd" -type l 2>/dev/null | wc -l)
-    [ "$open" -le "$most" ] || {
-        most=$open
-        resident=$(awk '/VmRSS/ { print $2 / 1024 }' "/proc/$(cat "$dir/tcp-echo.pid")/status")
-    }
-    sleep 0.5
-done
-printf '%-34s %-9s %12.1f\n' "$most files open, resident MB" tcp-echo "$resident"
+report

@@ -167,7 +167,7 @@ for which in in-sync away copy; do
 done
 echo "$sent whole copies begun, $(wc -l <"$dir/copies") taken to their end under load, the quickest in $(sort -n "$dir/copies" | head -n 1) ms"
 awk -v with="$(median "$dir/copy" 3)" -v without="$(median "$dir/in-sync" 3)" \
-    'BEGIN { printf "p99 with a whole copy on its way: %.2f times that without (goal: at most 2)\n", with / without }'
+    'BEGIN { printf "p99 with a whole copy on its way: %.2f times that without\n", with / without }'
 if [ "${CHECK:-0}" = 1 ]; then
     within_twice() { awk -v with="$(median "$dir/copy" 3)" -v without="$(median "$dir/in-sync" 3)" 'BEGIN { exit !(with <= 2 * without) }'; }
     check "with a whole copy on its way the p99 is at most twice that without" within_twice

@@ -1,166 +1,172 @@
 #!/bin/sh
-# Compares sync-peer with rsync (as a daemon with and without --fsync, and over ssh), tar over socat, and unison. The data is 10,000 small
-# files or one file of 1 GiB. Measures the first transfer, a run without changes, and a run after one small change.
-# Then measures two long-running sync-peer processes: latency, a directory rename, start-up time, and use of memory, CPU and disk.
-# All directories are below TMPDIR. Only sync-peer and rsync --fsync sync the files to disk before they report success.
-# Environment: NETBELT_BIN, the directory of the tools (default: target/dist); ROUNDS (3; 0 skips the comparison); GIB (1); FILES (100000),
-# the number of files for the long-running processes
+# Compares sync-peer with syncthing, and with rsync and unison over ssh. All four encrypt. Measures the first copy of 10,000 small files and
+# of one large file, and the time for one small change to each. Every copy is compared with its source.
+#
+# The times include the scan of the source. sync-peer and syncthing are connected before the files appear, and call fsync. rsync and
+# unison log in each time, and do not call fsync; add rsync-fsync to PROGRAMS to see its cost. The private sshd needs root.
+# Environment: see lib.sh; PROGRAMS (sync-peer rsync unison syncthing); DIRS, of 100 small files each (100); MIB, the large file (1024)
 set -eu
 
-name=sync-bench
+name=sync.sh
 root=$(cd "$(dirname "$0")/.." && pwd)
-export build_profile=dist
-# shellcheck source=scripts/lib.sh
-. "$root/scripts/lib.sh"
+# shellcheck source=benches/lib.sh
+. "$root/benches/lib.sh"
+need curl python3
 find_tools sync-peer
-need rsync python3 jq
 PATH=$NETBELT_BIN:$PATH
-work=$(mktemp -d "${TMPDIR:-/tmp}/netbelt-$name.XXXXXX")
-pids=''
-stop_all() {
-    # shellcheck disable=SC2086  # one word a process
-    [ -z "$pids" ] || kill $pids 2>/dev/null || true
-    # shellcheck disable=SC2086
-    [ -z "$pids" ] || wait $pids 2>/dev/null || true
-    pids=''
-}
-clean() {
-    stop_all
-    rm -rf "$work"
-}
-end_with clean
-cd "$work"
-gib=${GIB:-1}
+dirs=${DIRS:-100}
+mib=${MIB:-1024}
+cd "$dir"
 
-now() { date +%s.%N; }
-# timed COMMAND...: runs COMMAND and prints its duration in seconds.
-timed() {
-    began=$(now)
-    "$@" >"$work/said" 2>&1 || fail "$*: $(tail -n 3 "$work/said")"
-    echo "$(now) $began" | awk '{ printf "%.2f", $1 - $2 }'
+# Each program has two functions. `start_` serves the empty directory run/from, and `copy_` returns when run/to has the same files.
+start_sync_peer() {
+    for side in from to; do sync-peer init "run/$side" --folder bench >"run/$side.id" 2>>log; done
+    sync-peer trust run/from "$(cat run/to.id)" -q
+    sync-peer trust run/to "$(cat run/from.id)" -q
+    spawn sync-peer run run/from --no-discovery --listen "127.0.0.1:$port" --ready-file run/ready
+    await test -s run/ready
+    spawn sync-peer run run/to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$port"
+    await copy_sync_peer
 }
-port_of() { sed -n 's/.*"addr":"[^"]*:\([0-9]*\)".*/\1/p' "$1"; }
+copy_sync_peer() { sync-peer wait run/from --timeout 10m; }
 
-# Each program has two functions. The one that ends in `_up` serves the directory `from`, and the other copies it to the directory `to`.
-sync_peer_up() {
-    rm -rf from/.sync to/.sync
-    sync-peer init from --folder bench >from.id
-    sync-peer init to --folder bench >to.id
-    sync-peer trust from "$(cat to.id)"
-    sync-peer trust to "$(cat from.id)"
-    sync-peer run from --no-discovery --listen 127.0.0.1:0 --ready-file ready -q &
-    pids="$pids $!"
-    within 300 test -s ready || fail "sync-peer does not start"
-    within 3000 settled || fail "sync-peer does not come to rest"
+start_sshd() {
+    mkdir -p /run/sshd
+    [ -f key ] || ssh-keygen -q -t ed25519 -N '' -f key
+    # With another HOME, the login does not run the user's start-up files, and unison does not touch the user's archives.
+    spawn /usr/sbin/sshd -D -e -f /dev/null -p "$port" -h "$dir/key" -o ListenAddress=127.0.0.1 -o AuthorizedKeysFile="$dir/key.pub" \
+        -o StrictModes=no -o PidFile=none -o PasswordAuthentication=no -o KbdInteractiveAuthentication=no \
+        -o SetEnv="HOME=$dir/run"
+    # AES-GCM is faster than ssh's default cipher on processors with AES instructions.
+    printf '%s\n' "Port $port" "IdentityFile $dir/key" "UserKnownHostsFile $dir/known" 'StrictHostKeyChecking accept-new' \
+        'Ciphers aes128-gcm@openssh.com' 'KexAlgorithms curve25519-sha256' >ssh_config
+    await ssh -F ssh_config 127.0.0.1 true
 }
-settled() { sync-peer status from --json | jq -e '.running and .left.files == 0 and .files >= '"$(find from -name .sync -prune -o -type f -print | wc -l)" >/dev/null; }
-sync_peer() { sync-peer once to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$(port_of ready)" -q --timeout 10m; }
-
-rsync_up() {
-    # Set uid, because a daemon that root has started would otherwise run as user `nobody`, who has no access to this directory.
-    printf 'use chroot = no\nuid = %s\n[from]\npath = %s/from\n' "$(id -u)" "$work" >rsyncd.conf
-    rsync --daemon --no-detach --port 27873 --address 127.0.0.1 --config rsyncd.conf --log-file rsyncd.log &
-    pids="$pids $!"
-    within 100 sh -c 'rsync rsync://127.0.0.1:27873/from/ >/dev/null 2>&1' || fail "rsync does not start"
-}
-rsync_plain() { rsync -a --exclude .sync rsync://127.0.0.1:27873/from/ to/; }
-rsync_fsync_up() { rsync_up; }
-rsync_fsync() { rsync -a --fsync --exclude .sync rsync://127.0.0.1:27873/from/ to/; }
-
-ssh_up() {
-    mkdir -p ssh /run/sshd
-    [ -f ssh/key ] || { ssh-keygen -q -t ed25519 -N '' -f ssh/key && ssh-keygen -q -t ed25519 -N '' -f ssh/host; }
-    cp ssh/key.pub ssh/authorized
-    chmod 700 ssh "$work"
-    /usr/sbin/sshd -D -p 27822 -h "$work/ssh/host" -o ListenAddress=127.0.0.1 -o AuthorizedKeysFile="$work/ssh/authorized" \
-        -o StrictModes=no -o PidFile=none -o UsePAM=no 2>ssh/log &
-    pids="$pids $!"
-    within 100 through_ssh true || fail "sshd does not start: $(cat ssh/log)"
-}
-through_ssh() {
-    ssh -q -p 27822 -i "$work/ssh/key" -o UserKnownHostsFile="$work/ssh/known" -o StrictHostKeyChecking=accept-new 127.0.0.1 "$@"
-}
-rsync_ssh() {
-    rsync -a --exclude .sync -e "ssh -q -p 27822 -i $work/ssh/key -o UserKnownHostsFile=$work/ssh/known" "127.0.0.1:$work/from/" to/
-}
-unison_run() {
-    unison -batch -silent -confirmbigdel=false -ignore 'Name .sync' -times -perms 0o777 \
-        -sshargs "-q -p 27822 -i $work/ssh/key -o UserKnownHostsFile=$work/ssh/known" "$work/to" "ssh://127.0.0.1/$work/from"
+start_rsync() { start_sshd; }
+copy_rsync() { rsync -a "$@" -e 'ssh -F ssh_config' "127.0.0.1:$dir/run/from/" run/to/; }
+start_rsync_fsync() { start_sshd; }
+copy_rsync_fsync() { copy_rsync --fsync; }
+start_unison() { start_sshd; }
+copy_unison() {
+    UNISON=$dir/run/unison unison -batch -silent -times -sshargs "-F $dir/ssh_config" run/to "ssh://127.0.0.1/$dir/run/from"
 }
 
-tar_up() {
-    socat -b 262144 TCP-LISTEN:27874,bind=127.0.0.1,reuseaddr,fork SYSTEM:"tar -C from --exclude=.sync -cf - ." &
-    pids="$pids $!"
+# syncthing_config SIDE NUMBER: switches off everything that would contact another host, and the delay of 1 s before a download.
+syncthing_config() {
+    cat <<END
+<configuration version="37">
+  <folder id="bench" path="$dir/run/$1" fsWatcherEnabled="false">
+    <device id="$from_id"/><device id="$to_id"/><pullerDelayS>0</pullerDelayS>
+  </folder>
+  <device id="$from_id"><address>tcp://127.0.0.1:$port</address></device>
+  <device id="$to_id"><address>tcp://127.0.0.1:$((port + 1))</address></device>
+  <gui enabled="true" tls="false"><address>127.0.0.1:$((port + 2 + $2))</address><apikey>$api_key</apikey></gui>
+  <options>
+    <listenAddress>tcp://127.0.0.1:$((port + $2))</listenAddress>
+    <globalAnnounceEnabled>false</globalAnnounceEnabled><localAnnounceEnabled>false</localAnnounceEnabled>
+    <relaysEnabled>false</relaysEnabled><natEnabled>false</natEnabled><stunKeepaliveStartS>0</stunKeepaliveStartS>
+    <autoUpgradeIntervalH>0</autoUpgradeIntervalH><urAccepted>-1</urAccepted><crashReportingEnabled>false</crashReportingEnabled>
+    <startBrowser>false</startBrowser><setLowPriority>false</setLowPriority>
+  </options>
+</configuration>
+END
 }
-tar_socat() { socat -b 262144 -u TCP:127.0.0.1:27874,retry=50,interval=0.05 STDOUT | tar -C to -xf -; }
+# rest NUMBER PATH [OPTION...]: calls the API of the source (0) or the destination (1).
+rest() {
+    url=http://127.0.0.1:$((port + 2 + $1))/rest/$2
+    shift 2
+    curl -sf -H "X-API-Key: $api_key" "$@" "$url"
+}
+is_connected() { rest "$1" system/connections | grep -q '"connected": true'; }
+start_syncthing() {
+    api_key=$(od -An -N16 -tx1 /dev/urandom | tr -d ' ')
+    for side in from to; do syncthing generate --home "run/$side.home" --no-port-probing >>log 2>&1; done
+    from_id=$(syncthing device-id --home run/from.home) to_id=$(syncthing device-id --home run/to.home)
+    number=0
+    for side in from to; do
+        syncthing_config $side $number >"run/$side.home/config.xml"
+        spawn syncthing serve --home "run/$side.home" --no-browser --no-upgrade --no-restart --no-port-probing
+        await rest $number system/ping
+        number=$((number + 1))
+    done
+    await is_connected 0
+    await is_connected 1
+}
+status_field() { sed -n "s/^ *\"$1\": \([0-9]*\).*/\1/p"; }
+# Each scanned or pulled item raises a side's sequence number by one.
+has_pulled() {
+    rest 1 'db/status?folder=bench' >run/status
+    [ "$(status_field sequence <run/status)" -ge "$1" ] && [ "$(status_field needTotalItems <run/status)" = 0 ]
+}
+copy_syncthing() {
+    rest 0 'db/scan?folder=bench' -X POST
+    within 6000 has_pulled "$(rest 0 'db/status?folder=bench' | status_field sequence)"
+}
 
-programs='sync_peer rsync_fsync rsync_plain'
-if command -v ssh >/dev/null && [ -x /usr/sbin/sshd ] && [ "$(id -u)" = 0 ]; then programs="$programs rsync_ssh"; fi
-if command -v unison >/dev/null && [ "${programs% rsync_ssh}" != "$programs" ]; then programs="$programs unison_run"; fi
-if command -v socat >/dev/null; then programs="$programs tar_socat"; fi
-up_for() {
-    case $1 in
-    sync_peer) sync_peer_up ;;
-    rsync_plain | rsync_fsync) rsync_up ;;
-    rsync_ssh | unison_run) ssh_up ;;
-    tar_socat) tar_up ;;
+has_sshd() {
+    installed ssh && installed /usr/sbin/sshd || return 1
+    [ "$(id -u)" = 0 ] || ! echo "skipped: $program, because sshd needs root"
+}
+has_syncthing() {
+    installed syncthing || return 1
+    syncthing --version | grep -o '^syncthing v2[^ ]*' || ! echo 'skipped: syncthing, because it is not version 2'
+}
+programs=''
+for program in ${PROGRAMS:-sync-peer rsync unison syncthing}; do
+    case $program in
+    sync-peer) ;;
+    rsync | rsync-fsync) { installed rsync && has_sshd && rsync --version | sed -n 1p; } || continue ;;
+    unison) { installed unison && has_sshd && unison -version; } || continue ;;
+    syncthing) has_syncthing || continue ;;
+    *) fail "unknown program in PROGRAMS: $program" ;;
     esac
-}
+    programs="$programs $program"
+done
 
-# measure ROW CHANGE: times each program three times: for the first transfer, without changes, and after the command CHANGE.
+# timed ROW: records the duration of one copy, and checks the result.
+timed() {
+    began=$(now_ms)
+    "copy_$function" >>log 2>&1 || fail "$program: $(tail -n 3 log)"
+    record "$1: seconds" "$program" "$(echo $(($(now_ms) - began)) | awk '{ print $1 / 1000 }')"
+    diff -rq run/from/data run/to/data >&2 || fail "$program made a wrong copy"
+}
+# measure ROW CHANGE: times each program for the first copy of the directory `data`, and after the command CHANGE.
 measure() {
-    for round in $(seq "${ROUNDS:-3}"); do
-        line="$1, $round:"
+    for round in $(seq "$rounds"); do
         for program in $programs; do
-            rm -rf to ready "$HOME/.unison/ar"* "$HOME/.unison/fp"*
-            mkdir to
-            up_for "$program"
-            first=$(timed "$program")
-            [ "$program" = tar_socat ] || { idle=$(timed "$program") && "$2" && again=$(timed "$program"); }
-            diff -rq -x .sync from to >/dev/null || fail "$program has not brought everything"
-            line="$line $program $first"
-            [ "$program" = tar_socat ] || line="$line/$idle/$again"
+            function=$(echo "$program" | tr - _)
+            mkdir -p run/from run/to
+            # rsync and unison would miss a change within the second of the previous one.
+            find data -type f -mmin -10 -exec touch -d yesterday {} +
+            "start_$function"
+            sync # otherwise a program that calls fsync would pay for its predecessor's writes
+            mv data run/from/
+            timed "$1, first copy"
+            sync
+            "$2"
+            timed "$1, one change"
             stop_all
+            mv run/from/data .
+            # Small files stay until the end, because ext4 creates files more slowly after many deletions.
+            find run -type f -size +10M -delete
+            mv run "done-$2-$program-$round"
         done
-        echo "$line"
     done
 }
-one_more() { echo "$round $program" >from/d7/one-more; }
-one_byte() { printf '%s' "$round" | dd of=from/large bs=1 seek=$((gib * 500000000 + $$)) conv=notrunc status=none; }
+change_file() { now_ms >run/from/data/0/0; }
+change_bytes() { now_ms | dd of=run/from/data/large bs=1 seek=$((mib * 500000)) conv=notrunc status=none; }
 
-echo "Seconds: all of it from nothing / nothing has changed / one small thing has changed"
-mkdir from
-python3 - <<'P'
-import os
-for d in range(100):
-    os.mkdir(f"from/d{d}")
-    for f in range(100):
-        with open(f"from/d{d}/{f}", "wb") as out:
-            out.write(os.urandom(1000 + 37 * f))
-P
-measure "10,000 files" one_more
-rm -rf from
-mkdir from
-head -c "${gib}G" /dev/urandom >from/large
-measure "$gib GiB" one_byte
-rm -rf from to
-[ "${FILES:-100000}" -gt 0 ] || exit 0
-
-echo
-echo "Two that stay, with ${FILES:-100000} files"
-mkdir from to
-python3 "$root/benches/sync_files.py" make from "${FILES:-100000}"
-began=$(now)
-sync_peer_up
-sync-peer run to --no-discovery --listen 127.0.0.1:0 --peer "127.0.0.1:$(port_of ready)" -q --ready-file to.ready &
-to=$!
-pids="$pids $to"
-within 3000 sync-peer wait from --timeout 1h
-echo "all of it, looked at and sent: $(echo "$(now) $began" | awk '{ printf "%.1f", $1 - $2 }') s"
-python3 "$root/benches/sync_files.py" watch "$to" "$gib"
-kill "$to"
-wait "$to" || true
-rm to.ready
-echo "to be ready again: $(timed sh -c 'sync-peer run to --no-discovery --listen 127.0.0.1:0 -q --ready-file to.ready & echo $! >to.pid; while [ ! -s to.ready ]; do sleep 0.01; done') s"
-echo "to know that nothing has changed: $(timed sh -c 'until sync-peer status to --json | jq -e .settled >/dev/null; do sleep 0.01; done') s"
-kill "$(cat to.pid)"
+python3 - "$dirs" <<'END'
+import os, sys
+for directory in range(int(sys.argv[1])):
+    os.makedirs(f"data/{directory}")
+    for file in range(100):
+        with open(f"data/{directory}/{file}", "wb") as out:
+            out.write(os.urandom(1000 + 37 * file))
+END
+measure "$((dirs * 100)) files" change_file
+mv data small
+mkdir data
+head -c "${mib}M" /dev/urandom >data/large
+measure "one file of $mib MiB" change_bytes
+report

@@ -1,4 +1,4 @@
-"""Helper of benches/sync.sh. Changes files in the directory `from`, and measures how soon the changes appear in the directory `to`."""
+"""Helper of benches/sync-live.sh. Changes files in the directory `from`, and measures how soon the changes appear in the directory `to`."""
 
 import os
 import random

@@ -1,0 +1,82 @@
+# Shared code of the benchmarks behind docs/performance.md: a temporary directory, background servers, and a report of medians.
+# Before it sources this file, a script must set `root` to the project's root directory and `name` to its own name.
+#
+# Environment: NETBELT_BIN, the directory of the tools (default: target/dist, which is built); ROUNDS (3); BENCH_PORT, the first of 500 free
+# ports; BENCH_DIR, the directory for the data (default: target). It should be on a disk, because fdatasync costs nothing in memory.
+# shellcheck shell=sh
+export build_profile=dist
+# shellcheck source=scripts/lib.sh
+. "${root:?}/scripts/lib.sh"
+
+rounds=${ROUNDS:-3}
+port=${BENCH_PORT:-$((20000 + $$ % 10000))}
+mkdir -p "${BENCH_DIR:-$root/target}"
+dir=$(mktemp -d "$(cd "${BENCH_DIR:-$root/target}" && pwd)/${name:?}.XXXXXX")
+pids=''
+
+# spawn COMMAND...: runs COMMAND in the background until `stop_all`, with its output in $dir/log.
+spawn() {
+    "$@" >>"$dir/log" 2>&1 &
+    pids="$pids $!"
+}
+stop_all() {
+    for pid in $pids; do kill "$pid" 2>/dev/null || true; done
+    for pid in $pids; do wait "$pid" 2>/dev/null || true; done
+    pids=''
+    port=$((port + 10)) # connections of the stopped servers may still occupy their ports
+}
+remove_all() {
+    stop_all
+    rm -rf "$dir"
+}
+end_with remove_all
+
+# await COMMAND...: retries COMMAND for 30 s, and then fails with the end of the servers' log.
+await() { within 300 "$@" || fail "timed out: $*: $(tail -n 3 "$dir/log")"; }
+
+# installed COMMAND: succeeds if COMMAND exists, and otherwise prints that it is skipped.
+installed() {
+    command -v "$1" >/dev/null && return
+    echo "skipped: $1 is not installed"
+    return 1
+}
+
+# record ROW PROGRAM VALUE: stores the result of one round.
+record() {
+    [ -n "$3" ] || fail "no result from $2 for: $1"
+    printf '%s\t%s\t%s\n' "$1" "$2" "$3" >>"$dir/results"
+}
+
+# record_writes ROW PROGRAM ARGUMENT...: runs benches/write_load, and records its rate and its p99.
+record_writes() {
+    row=$1 program=$2
+    shift 2
+    sync
+    "$WRITE_LOAD" "$@" >"$dir/load" || fail "$program failed: $row"
+    record "$row: writes/s" "$program" "$(cut -f 1 "$dir/load")"
+    record "$row: p99, ms" "$program" "$(awk '{ print $3 / 1000 }' "$dir/load")"
+}
+
+# Prints the median and the range of each program's results, grouped by row.
+report() {
+    echo "$rounds rounds, $(nproc) processors, $(uname -sr): median (lowest..highest)"
+    awk -F '\t' '
+        function shown(value) { return sprintf(value >= 100 ? "%.0f" : "%.3g", value) }
+        !($1 in programs) { rows[++row_count] = $1 }
+        !(($1, $2) in count) { program[$1, ++programs[$1]] = $2 }
+        {
+            for (i = ++count[$1, $2]; i > 1 && sorted[$1, $2, i - 1] > $3 + 0; i--) sorted[$1, $2, i] = sorted[$1, $2, i - 1]
+            sorted[$1, $2, i] = $3 + 0
+        }
+        END {
+            for (r = 1; r <= row_count; r++) {
+                print rows[r]
+                for (p = 1; p <= programs[rows[r]]; p++) {
+                    key = rows[r] SUBSEP program[rows[r], p]
+                    n = count[key]
+                    median = (sorted[key, int((n + 1) / 2)] + sorted[key, int(n / 2) + 1]) / 2
+                    printf "  %-28s %10s  (%s..%s)\n", program[rows[r], p], shown(median), shown(sorted[key, 1]), shown(sorted[key, n])
+                }
+            }
+        }' "$dir/results"
+}

@@ -1,0 +1,142 @@
+//! Load generator of the benchmarks: writes values of one size to 10,000 keys. Each client has one write in flight. The same loop runs
+//! against every kind of server, and each protocol does the least work that its server accepts, because both share the processors.
+//!
+//! `write_load SERVER ADDR CLIENTS SECONDS VALUE_BYTES` prints four tab-separated numbers: writes per second, then the median, 99th
+//! percentile and maximum write latency in microseconds. The exit code is 1 if a write fails.
+//!
+//! Each client has its own connection, except with `etcd-shared`, where all clients share one.
+
+mod grpc;
+mod text;
+
+use std::cell::RefCell;
+use std::collections::{HashMap, VecDeque};
+use std::error::Error;
+use std::io::{self, Write as _};
+use std::ops::Range;
+use std::rc::Rc;
+use std::time::{Duration, Instant};
+
+use hdrhistogram::Histogram;
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::TcpStream;
+use tokio::task::{JoinSet, LocalSet};
+
+use crate::grpc::Etcd;
+use crate::text::Text;
+
+type Result<T> = std::result::Result<T, Box<dyn Error>>;
+
+const USAGE: &str = "usage: write_load replica|raft|etcd|etcd-shared|redis|redis-wait ADDR CLIENTS SECONDS VALUE_BYTES";
+const KEYS: u64 = 10_000;
+/// Initial period whose writes are not counted, because connections are still being opened. Capped at half of the benchmark's duration.
+const WARM_UP: Duration = Duration::from_secs(1);
+/// Time that the last writes may take after the end of the benchmark.
+const TIMEOUT: Duration = Duration::from_secs(10);
+
+/// The client's side of one connection, without I/O.
+trait Protocol {
+    /// Appends a write to `out`, and returns its id. Returns `None` if flow control forbids the write for now.
+    fn request(&mut self, key: &str, value: &str, out: &mut Vec<u8>) -> Result<Option<u32>>;
+
+    /// Parses the first message of `input`, and appends any reply to `out`. Returns `None` if the message is incomplete.
+    fn parse(&mut self, input: &[u8], out: &mut Vec<u8>) -> Result<Option<Message>>;
+}
+
+struct Message {
+    len: usize,
+    /// Id of the write that this message acknowledges.
+    acknowledges: Option<u32>,
+}
+
+/// The state that all connections share.
+struct Load {
+    addr: String,
+    value: String,
+    measured: Range<Instant>,
+    next_key: u64,
+    nanos: Histogram<u64>,
+}
+
+fn protocol(server: &str, addr: &str) -> Result<Box<dyn Protocol>> {
+    Ok(match server {
+        "replica" => Box::new(Text::Replica),
+        "raft" => Box::new(Text::Raft),
+        "redis" => Box::new(Text::Redis),
+        "redis-wait" => Box::new(Text::RedisWait),
+        "etcd" | "etcd-shared" => Box::new(Etcd::new(addr)),
+        _ => return Err(USAGE.into()),
+    })
+}
+
+/// Runs `clients` clients on one connection, until the measurement ends and their last writes are acknowledged.
+async fn connection(mut protocol: Box<dyn Protocol>, clients: usize, load: Rc<RefCell<Load>>) -> Result<()> {
+    let addr = load.borrow().addr.clone();
+    let mut stream = TcpStream::connect(addr).await?;
+    stream.set_nodelay(true)?;
+    // Both collections hold the times at which the clients began their writes.
+    let mut unsent = VecDeque::from(vec![Instant::now(); clients]);
+    let mut in_flight = HashMap::new();
+    let (mut input, mut out) = (Vec::with_capacity(4096 + 128 * clients), Vec::new());
+    while !(unsent.is_empty() && in_flight.is_empty()) {
+        while let Some(&began) = unsent.front() {
+            let mut load = load.borrow_mut();
+            let Some(id) = protocol.request(&format!("bench-{}", load.next_key), &load.value, &mut out)? else { break };
+            load.next_key = (load.next_key + 1) % KEYS;
+            in_flight.insert(id, began);
+            unsent.pop_front();
+        }
+        stream.write_all(&out).await?;
+        out.clear();
+        if stream.read_buf(&mut input).await? == 0 {
+            return Err("the server closed the connection".into());
+        }
+        let (now, mut load, mut parsed) = (Instant::now(), load.borrow_mut(), 0);
+        while let Some(message) = protocol.parse(&input[parsed..], &mut out)? {
+            parsed += message.len;
+            let Some(id) = message.acknowledges else { continue };
+            let began = in_flight.remove(&id).ok_or("the server acknowledged an unknown write")?;
+            if load.measured.contains(&now) {
+                load.nanos.saturating_record((now - began).as_nanos() as u64);
+            }
+            if now < load.measured.end {
+                unsent.push_back(now);
+            }
+        }
+        input.drain(..parsed);
+    }
+    Ok(())
+}
+
+async fn run(server: &str, addr: &str, clients: usize, seconds: f64, size: usize) -> Result<()> {
+    let duration = Duration::try_from_secs_f64(seconds)?;
+    let start = Instant::now() + WARM_UP.min(duration / 2);
+    let load = Rc::new(RefCell::new(Load {
+        addr: addr.to_owned(),
+        value: "x".repeat(size),
+        measured: start..start + duration,
+        next_key: 0,
+        nanos: Histogram::new_with_bounds(1000, 60_000_000_000, 3)?,
+    }));
+    let (connections, clients_each) = if server == "etcd-shared" { (1, clients) } else { (clients, 1) };
+    let mut running = JoinSet::new();
+    for _ in 0..connections {
+        running.spawn_local(connection(protocol(server, addr)?, clients_each, Rc::clone(&load)));
+    }
+    let deadline = (start + duration + TIMEOUT).into();
+    while let Some(result) = tokio::time::timeout_at(deadline, running.join_next()).await? {
+        result??;
+    }
+    let nanos = &load.borrow().nanos;
+    let micros = |quantile| nanos.value_at_quantile(quantile) as f64 / 1000.0;
+    let per_second = nanos.len() as f64 / seconds;
+    Ok(writeln!(io::stdout(), "{per_second:.0}\t{:.1}\t{:.1}\t{:.1}", micros(0.5), micros(0.99), micros(1.0))?)
+}
+
+fn main() -> Result<()> {
+    // `cargo bench` adds --bench.
+    let args: Vec<String> = std::env::args().skip(1).filter(|arg| arg != "--bench").collect();
+    let [server, addr, clients, seconds, size] = &args[..] else { return Err(USAGE.into()) };
+    let runtime = tokio::runtime::Builder::new_current_thread().enable_all().build()?;
+    LocalSet::new().block_on(&runtime, run(server, addr, clients.parse()?, seconds.parse()?, size.parse()?))
+}
