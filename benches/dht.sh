@@ -3,7 +3,7 @@
 # python3-libtorrent), and a server that only sends fixed responses. dht-node/json also prints an event for each query.
 # For dht-node, also measures signed puts, the ping latency during a flood of puts with invalid tokens, and the memory use, both when idle
 # and after puts from a million addresses.
-# Environment: see lib.sh; SECONDS_EACH (3); VALUES, the number of these puts (1000000; 0 stops after the comparison); DHT_LOAD, the built
+# Environment: see lib.sh; SECONDS_EACH (1); VALUES, the number of these puts (1000000; 0 stops after the comparison); DHT_LOAD, the built
 # tests/interop/load.rs
 set -eu
 
@@ -68,7 +68,7 @@ node() {
     esac
 }
 
-each=${SECONDS_EACH:-3}
+each=${SECONDS_EACH:-1}
 programs='dht-node dht-node/json echo mainline'
 if /usr/bin/python3 -c 'import libtorrent; print("libtorrent", libtorrent.__version__)' 2>/dev/null; then
     programs="$programs libtorrent"

@@ -1,7 +1,7 @@
 #!/bin/sh
 # Compares tcp-echo with socat and with epoll-echo.c, a minimal server that shows what the machine allows. `tcp-echo bench` is the client
 # of all three. Then measures the memory of tcp-echo with many idle connections.
-# Environment: see lib.sh; SECONDS_EACH (2); IDLE, the number of idle connections (10000; 0 skips them)
+# Environment: see lib.sh; SECONDS_EACH (1); IDLE, the number of idle connections (10000; 0 skips them)
 set -eu
 
 name=echo.sh
@@ -24,12 +24,12 @@ serve() {
 own_port=$port
 serve tcp-echo "$NETBELT_BIN/tcp-echo" serve --listen "127.0.0.1:$port" --max-conns 20000
 own_pid=$!
-if installed socat; then
+if has_program socat; then
     socat -V | grep '^socat version' | cut -d ' ' -f 1-3
     # The default of 8 KiB for each read would slow down large messages. More than a pipe holds could block socat.
     serve socat socat -b 65536 "TCP-LISTEN:$port,fork,reuseaddr,bind=127.0.0.1,nodelay,backlog=4096" PIPE
 fi
-if installed cc; then
+if has_program cc; then
     cc -O2 -pthread -o "$dir/epoll-echo" "$root/benches/epoll-echo.c"
     serve epoll "$dir/epoll-echo" "$port"
 fi
@@ -40,7 +40,7 @@ measure() {
     shift 2
     for server in $servers; do
         record "$row" "${server%:*}" "$(
-            "$NETBELT_BIN/tcp-echo" bench "127.0.0.1:${server#*:}" --duration "${SECONDS_EACH:-2}s" --warm-up 500ms --json "$@" |
+            "$NETBELT_BIN/tcp-echo" bench "127.0.0.1:${server#*:}" --duration "${SECONDS_EACH:-1}s" --warm-up 500ms --json "$@" |
                 jq "select(.event == \"summary\" and .errors == 0).$field"
         )"
     done

@@ -3,7 +3,7 @@
 #
 # One load generator writes to the leader: to raft-node over HTTP/1.1, and to etcd over gRPC. gRPC can carry all clients on one connection,
 # which saves system calls. Therefore etcd runs twice: with that shared connection, and with a connection for each client like raft-node.
-# Environment: see lib.sh; CLIENTS (1 64 1000); SECONDS_EACH (3); VALUE, in bytes (256)
+# Environment: see lib.sh; CLIENTS (1 64 1000); SECONDS_EACH (2); VALUE, in bytes (256)
 set -eu
 
 name=etcd.sh
@@ -13,7 +13,7 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 need jq
 find_tools raft-node raft-ctl
 find_load
-seconds=${SECONDS_EACH:-3}
+seconds=${SECONDS_EACH:-2}
 value=${VALUE:-256}
 
 client_addr() { echo "127.0.0.1:$((port + $1))"; }
@@ -47,7 +47,7 @@ etcd_leader() {
 }
 
 servers=raft
-if installed etcd && installed etcdctl; then
+if has_program etcd && has_program etcdctl; then
     servers='raft etcd'
     etcd --version | head -n 1
 fi

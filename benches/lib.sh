@@ -19,8 +19,9 @@ spawn() {
     "$@" >>"$dir/log" 2>&1 &
     pids="$pids $!"
 }
-stop_all() {
-    for pid in $pids; do kill "$pid" 2>/dev/null || true; done
+stop_all() { stop_with TERM; }
+stop_with() {
+    for pid in $pids; do kill -s "$1" "$pid" 2>/dev/null || true; done
     for pid in $pids; do wait "$pid" 2>/dev/null || true; done
     pids=''
     port=$((port + 10)) # connections of the stopped servers may still occupy their ports
@@ -34,8 +35,8 @@ end_with remove_all
 # await COMMAND...: retries COMMAND for 30 s, and then fails with the end of the servers' log.
 await() { within 300 "$@" || fail "timed out: $*: $(tail -n 3 "$dir/log")"; }
 
-# installed COMMAND: succeeds if COMMAND exists, and otherwise prints that it is skipped.
-installed() {
+# has_program COMMAND: succeeds if COMMAND exists, and otherwise prints that it is skipped.
+has_program() {
     command -v "$1" >/dev/null && return
     echo "skipped: $1 is not installed"
     return 1

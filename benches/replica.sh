@@ -3,7 +3,7 @@
 # acknowledges (Redis: `appendfsync always`).
 #
 # For Redis, `async` means SET, and `semi-sync` means SET followed by WAIT 1. WAIT does not wait for the follower's disk; replica-node does.
-# Environment: see lib.sh; CLIENTS (1 64); SECONDS_EACH (3); VALUE, in bytes (256)
+# Environment: see lib.sh; CLIENTS (1 64); SECONDS_EACH (2); VALUE, in bytes (256)
 set -eu
 
 name=replica.sh
@@ -39,7 +39,7 @@ start_redis() {
 }
 
 servers=replica
-if installed redis-server && installed redis-cli; then
+if has_program redis-server && has_program redis-cli; then
     servers='replica redis'
     redis-server --version | cut -d ' ' -f 1-3
 fi
@@ -50,9 +50,9 @@ for _ in $(seq "$rounds"); do
             "start_$server"
             for clients in ${CLIENTS:-1 64}; do
                 record_writes "$mode, clients: $clients" "$program" \
-                    "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-3}" "${VALUE:-256}"
+                    "$protocol" "127.0.0.1:$port" "$clients" "${SECONDS_EACH:-2}" "${VALUE:-256}"
             done
-            stop_all
+            stop_with KILL # after SIGTERM, a leader without a follower takes 5 s to stop
             rm -rf "$dir/data"
         done
     done

@@ -4,7 +4,7 @@
 #
 # The times include the scan of the source. sync-peer and syncthing are connected before the files appear, and call fsync. rsync and
 # unison log in each time, and do not call fsync; add rsync-fsync to PROGRAMS to see its cost. The private sshd needs root.
-# Environment: see lib.sh; PROGRAMS (sync-peer rsync unison syncthing); DIRS, of 100 small files each (100); MIB, the large file (1024)
+# Environment: see lib.sh; PROGRAMS (sync-peer rsync unison syncthing); DIRS, of 100 small files each (100); MIB, the large file (512)
 set -eu
 
 name=sync.sh
@@ -15,7 +15,7 @@ need curl python3
 find_tools sync-peer
 PATH=$NETBELT_BIN:$PATH
 dirs=${DIRS:-100}
-mib=${MIB:-1024}
+mib=${MIB:-512}
 cd "$dir"
 
 # Each program has two functions. `start_` serves the empty directory run/from, and `copy_` returns when run/to has the same files.
@@ -104,19 +104,19 @@ copy_syncthing() {
 }
 
 has_sshd() {
-    installed ssh && installed /usr/sbin/sshd || return 1
+    has_program ssh && has_program /usr/sbin/sshd || return 1
     [ "$(id -u)" = 0 ] || ! echo "skipped: $program, because sshd needs root"
 }
 has_syncthing() {
-    installed syncthing || return 1
+    has_program syncthing || return 1
     syncthing --version | grep -o '^syncthing v2[^ ]*' || ! echo 'skipped: syncthing, because it is not version 2'
 }
 programs=''
 for program in ${PROGRAMS:-sync-peer rsync unison syncthing}; do
     case $program in
     sync-peer) ;;
-    rsync | rsync-fsync) { installed rsync && has_sshd && rsync --version | sed -n 1p; } || continue ;;
-    unison) { installed unison && has_sshd && unison -version; } || continue ;;
+    rsync | rsync-fsync) { has_program rsync && has_sshd && rsync --version | sed -n 1p; } || continue ;;
+    unison) { has_program unison && has_sshd && unison -version; } || continue ;;
     syncthing) has_syncthing || continue ;;
     *) fail "unknown program in PROGRAMS: $program" ;;
     esac

@@ -15,7 +15,7 @@ size=64
 
 receivers=udp-listen
 for peer in socat nc; do
-    if installed "$peer"; then receivers="$receivers $peer"; fi
+    if has_program "$peer"; then receivers="$receivers $peer"; fi
 done
 limit=$(cat /proc/sys/net/core/rmem_max)
 buffers=''
