@@ -72,7 +72,9 @@ installed() {
 # find_tools TOOL...: checks that the tools are in NETBELT_BIN. If NETBELT_BIN is unset, sets it to the installed tools of this version, or
 # else builds the tools. A benchmark always builds them, because it needs its own profile.
 find_tools() {
-    if [ -z "${NETBELT_BIN:-}" ] && { [ "$build_profile" != dev ] || ! NETBELT_BIN=$(installed "$@"); }; then
+    if [ -z "${NETBELT_BIN:-}" ] && [ "$build_profile" = dev ] && NETBELT_BIN=$(installed "$@"); then
+        echo "$name: using the tools in $NETBELT_BIN; NETBELT_BIN selects others" >&2
+    elif [ -z "${NETBELT_BIN:-}" ]; then
         NETBELT_BIN=$built
         if command -v cargo >/dev/null; then
             cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bins ||
@@ -85,7 +87,7 @@ find_tools() {
     esac
     for tool in "$@"; do
         [ -x "$NETBELT_BIN/$tool" ] ||
-            fail "no $tool in $NETBELT_BIN: install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN"
+            fail "no $tool in $NETBELT_BIN: install a Rust toolchain (https://rustup.rs), or set NETBELT_BIN to a directory with $tool"
     done
     export NETBELT_BIN
 }
@@ -103,6 +105,7 @@ link_tools() {
 run_cluster() {
     kind=$1
     shift
+    [ "$*" != 'up ' ] || set -- up # an empty size is the default
     netbelt=$(find_netbelt "${1:-}")
     "$netbelt" cluster --kind "$kind" "$@" && exit
     status=$?

@@ -6,7 +6,22 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 # shellcheck source=scripts/lib.sh
 . "$root/scripts/lib.sh"
 
+# Prints what the table of `replica-node status` lacks: the lag of each follower, and the guarantee of the settings.
+print_lag() {
+    for addr in $(run_cluster replica nodes | tr , ' '); do curl -s --max-time 1 "http://$addr/status" || true; done | jq -rs '
+        (.[] | .nodeId as $leader | .lag[]? | "\(.id) is \(.entries) entries, \(.bytes) bytes, \(.ms // "-") ms behind \($leader)"
+            + (if .inSync then "" else " (not in sync)" end)), (.[0].guarantee // empty | "guarantee: \(.)")'
+}
+
 case ${1:-} in
+status)
+    if [ $# = 1 ] && command -v curl >/dev/null && command -v jq >/dev/null; then
+        (run_cluster replica nodes >/dev/null)
+        (run_cluster replica status) || true # the table shows the nodes that are down
+        print_lag
+        exit
+    fi
+    ;;
 up)
     # shellcheck disable=SC2086  # they are words
     [ -z "${REPLICA_RULE:-}${REPLICA_MODE:-}${REPLICA_HEARTBEAT:-}${REPLICA_TIMEOUT:-}${REPLICA_FLAGS:-}" ] ||

@@ -10,16 +10,28 @@ root=$(cd "$(dirname "$0")/.." && pwd)
 . "$root/scripts/lib.sh"
 work=$(mktemp -d)
 # shellcheck disable=SC2317
-clean() { rm -rf "$work"; }
+clean() {
+    [ -z "$pid" ] || kill "$pid" 2>/dev/null || true
+    rm -rf "$work"
+}
+pid=''
 end_with clean
 if [ "${1:-}" = --allow ]; then
     sed '/^#/d; /^$/d' "$2" >"$work/allowed"
     shift 2
 fi
 
+# The command runs in the background, so that a signal to this script can end it. There it would ignore SIGINT and have no stdin.
+! env --default-signal=INT,QUIT true 2>/dev/null || set -- env --default-signal=INT,QUIT "$@"
+exec 3<&0
+mkfifo "$work/pipe"
+tee "$work/output" <"$work/pipe" &
 # The variable tells test.sh and check.sh that they need not list their skips themselves.
-{ NETBELT_SKIPS_LISTED=1 "$@" 2>&1 && echo 0 >"$work/status" || echo $? >"$work/status"; } | tee "$work/output"
-result=$(cat "$work/status")
+NETBELT_SKIPS_LISTED=1 "$@" <&3 3<&- >"$work/pipe" 2>&1 &
+pid=$! result=0
+wait "$pid" || result=$?
+pid=''
+wait
 
 grep -ao 'SKIPPED .*: needs .*' "$work/output" | sed 's/^SKIPPED //' | sort -u >"$work/skips"
 if [ ! -s "$work/skips" ]; then

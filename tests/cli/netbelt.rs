@@ -34,6 +34,7 @@ fn each_tool_is_listed_and_runs_by_argument_and_by_link() {
     }
     assert_eq!(call(&["--version"]).expect(0).stdout, format!("netbelt {VERSION}\n"));
     call(&[]).expect(2).expect_stderr(&["Commands:"]);
+    call(&["--id", "n1"]).expect(2).expect_stderr(&["netbelt raft-node --id n1"]);
     call(&["raft-nod"]).expect(2).expect_stderr(&["'raft-node'"]);
     call(&["--json", "raft-ctl", "leader"]).expect(2).expect_stderr(&["options must follow the name 'raft-ctl'"]);
 }
@@ -145,6 +146,12 @@ fn replica_cluster_keeps_its_options_and_names_both_leaders_of_a_partition() {
         Some(place.cluster("leader").stdout).filter(|both| both == "n1 n2\n").ok_or("not yet")
     });
     place.cluster("kill leader").expect(1).expect_stderr(&["n1 and n2 lead"]);
+
+    let without_kind = |words| run(place.command(Command::new(NETBELT), words));
+    assert_eq!(without_kind("cluster --dir .replica-cluster leader").expect(0).stdout, "n1 n2\n");
+    without_kind("cluster --kind raft --dir .replica-cluster up").expect(1).expect_stderr(&["of replica-node"]);
+    without_kind("cluster down").expect(0);
+    place.cluster("leader").expect(3).expect_stderr(&["--kind replica up"]);
 }
 
 #[test]

@@ -81,6 +81,11 @@ impl FromArgMatches for Invocation {
 impl Tool for Invocation {
     const NAME: &'static str = "netbelt";
 
+    fn tip(_: &str) -> Option<&'static str> {
+        let has_no_tool = crate::cli::arguments().all(|word| word != CLUSTER);
+        has_no_tool.then_some("name a tool before its options, as in 'netbelt raft-node --id n1'")
+    }
+
     fn common(&self) -> &Common {
         &self.common
     }

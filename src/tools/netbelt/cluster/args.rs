@@ -13,16 +13,17 @@ use crate::cli::args;
     export RAFT_NODES=$(netbelt cluster nodes)\n  \
     netbelt cluster kill leader\n  \
     netbelt cluster cut n1 n2 && netbelt cluster heal\n  \
+    netbelt cluster down\n  \
     netbelt cluster --kind replica up -- --rule vote\n  \
-    netbelt cluster down\n\n\
+    netbelt cluster --kind replica down\n\n\
     The nodes are called n1 to nN. Each has a data directory and a log file in --dir. RAFT_FLAGS has more options for each start of a \
     raft-node. With NETBELT_KEY_FILE, the cluster uses that key.\n\n\
     Exit codes: 0 done, 1 the cluster or node is not in the required state, 2 wrong command line,\n\
     3 no leader or no answer, 5 rejected, 6 a node cannot start")]
 pub(in crate::tools::netbelt) struct Options {
-    /// The kind of nodes
-    #[arg(long, global = true, value_enum, default_value_t = NodeKind::Raft)]
-    pub(super) kind: NodeKind,
+    /// The kind of nodes [default: raft, or that of the only cluster here]
+    #[arg(long, global = true, value_enum)]
+    pub(super) kind: Option<NodeKind>,
     /// Directory of the cluster [default: RAFT_DIR or .raft-cluster; REPLICA_DIR or .replica-cluster]
     #[arg(long, global = true, value_name = "DIR")]
     pub(super) dir: Option<PathBuf>,
@@ -52,6 +53,20 @@ impl NodeKind {
             Self::Raft => "raft-node",
             Self::Replica => "replica-node",
         }
+    }
+
+    /// Returns the command that starts a cluster of this kind.
+    pub(super) const fn up(self) -> &'static str {
+        match self {
+            Self::Raft => "`netbelt cluster up`",
+            Self::Replica => "`netbelt cluster --kind replica up`",
+        }
+    }
+
+    /// Returns the directory of the cluster if there is no `--dir`.
+    pub(super) fn default_dir(self) -> PathBuf {
+        let variable = std::env::var_os(self.variable("DIR")).filter(|dir| !dir.is_empty());
+        variable.unwrap_or_else(|| format!(".{}-cluster", self.name()).into()).into()
     }
 
     /// Returns the name of an environment variable, such as `RAFT_DIR` for `DIR`.
@@ -123,7 +138,7 @@ pub(super) struct Up {
     /// Port of n1; the others follow [default: RAFT_PORT or 7001; REPLICA_PORT or 4001]
     #[arg(long, value_parser = args::port)]
     pub(super) port: Option<u16>,
-    /// Options for all nodes; the cluster keeps them until `up` gets others
+    /// Options for all nodes; the cluster keeps them until the next `up --`
     #[arg(last = true, value_name = "NODE_OPTIONS")]
     pub(super) options: Vec<String>,
 }

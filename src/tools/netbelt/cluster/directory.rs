@@ -1,7 +1,7 @@
 //! The files of a local cluster.
 //!
 //! ```text
-//! cluster                       the number of nodes and the port of n1, as in "3 7001"
+//! cluster                       the number of nodes, the port of n1 and optionally the kind, as in "3 7001 raft"
 //! options                       options for all nodes, as a JSON array or as plain words
 //! n1/ n1.log n1.pid n1.ready    the data directory, log, process ID and ready file of each node
 //! ```
@@ -9,6 +9,8 @@
 use std::fmt::{self, Display};
 use std::path::{Path, PathBuf};
 use std::{fs, io};
+
+use clap::ValueEnum;
 
 use super::args::{self, NodeKind};
 use crate::cli::{Failure, Kind};
@@ -41,20 +43,28 @@ impl Cluster {
         fits.then(|| Self { kind, dir: dir.to_owned(), size, first_port })
     }
 
-    /// Returns the cluster in `dir`, or `None` if there is none.
-    pub(super) fn load(kind: NodeKind, dir: &Path) -> Result<Option<Self>, Failure> {
+    /// Returns the cluster in `dir`, or `None` if there is none. Fails if `kind` is given and the cluster has another.
+    pub(super) fn load(kind: Option<NodeKind>, dir: &Path) -> Result<Option<Self>, Failure> {
         let path = dir.join("cluster");
         let Some(text) = read(&path)? else { return Ok(None) };
         let parse = || {
-            let (size, port) = text.trim().split_once(' ')?;
-            Self::new(kind, dir, args::size(size).ok()?, port.parse().ok()?)
+            let mut words = text.split_whitespace();
+            let (size, port) = (words.next()?, words.next()?);
+            let stored = words.next().map(|name| NodeKind::from_str(name, false)).transpose().ok()?;
+            Self::new(stored.or(kind).unwrap_or(NodeKind::Raft), dir, args::size(size).ok()?, port.parse().ok()?)
         };
-        parse().map(Some).ok_or_else(|| damaged(&path))
+        let cluster = parse().ok_or_else(|| damaged(&path))?;
+        if kind.is_some_and(|kind| kind != cluster.kind) {
+            let holds = format!("{} holds a cluster of {}", dir.display(), cluster.kind.tool());
+            return Err(Failure::new(Kind::No, format!("{holds}. Choose another --dir")));
+        }
+        Ok(Some(cluster))
     }
 
     pub(super) fn save(&self) -> Result<(), Failure> {
         let path = self.dir.join("cluster");
-        fs::write(&path, format!("{} {}\n", self.size, self.first_port)).map_err(cannot("write", &path))
+        fs::write(&path, format!("{} {} {}\n", self.size, self.first_port, self.kind.name()))
+            .map_err(cannot("write", &path))
     }
 
     pub(super) fn options(&self) -> Result<Vec<String>, Failure> {

@@ -8,8 +8,8 @@ mod requests;
 mod up;
 
 use std::os::unix::process::CommandExt;
-use std::path::{Path, PathBuf};
-use std::{env, fs, io};
+use std::path::Path;
+use std::{fs, io};
 
 use rustix::process::{Pid, Signal};
 use serde_json::json;
@@ -25,15 +25,17 @@ use process::Started;
 const LEADER: &str = "leader";
 
 pub(super) async fn run(Options { kind, dir, bin, action }: Options, output: &Output) -> Result<(), Failure> {
-    let variable = env::var_os(kind.variable("DIR")).filter(|dir| !dir.is_empty());
-    let dir = dir.or(variable.map(PathBuf::from)).unwrap_or_else(|| format!(".{}-cluster", kind.name()).into());
+    let exists = |kind: &NodeKind| !matches!(action, Action::Up(_)) && kind.default_dir().exists();
+    let likely =
+        kind.or_else(|| [NodeKind::Raft, NodeKind::Replica].into_iter().find(exists)).unwrap_or(NodeKind::Raft);
+    let (kind, dir) = dir.map_or_else(|| (Some(likely), likely.default_dir()), |dir| (kind, dir));
     let bin = bin.as_ref().filter(|bin| !bin.is_empty()).map(Path::new);
     KeyFiles::from_environment().install()?;
     if let Action::Up(up) = &action {
         return up::run(kind, &dir, bin, up, output).await;
     }
     let cluster = Cluster::load(kind, &dir)?
-        .ok_or_else(|| no(format!("no cluster in {}. Start one with `netbelt cluster up`", dir.display())))?;
+        .ok_or_else(|| no(format!("no cluster in {}. Start one with {}", dir.display(), likely.up())))?;
     interruptible(act(&cluster, bin, action, output)).await
 }
 

@@ -24,7 +24,7 @@ pub(super) async fn leaders(cluster: &Cluster) -> Result<Vec<Node>, Failure> {
         requests.spawn(async move { (node, ask(&cluster, node, Method::GET, path, None, STATUS_TIMEOUT).await) });
     }
     if requests.is_empty() {
-        return Err(Failure::new(Kind::NoLeader, "no node is running. Start them with `netbelt cluster up`"));
+        return Err(Failure::new(Kind::NoLeader, format!("no node is running. Start them with {}", cluster.kind.up())));
     }
     let mut answers = Vec::new();
     for (node, answer) in requests.join_all().await {

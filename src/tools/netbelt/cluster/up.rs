@@ -16,7 +16,7 @@ use crate::cli::signals::interruptible;
 use crate::cli::{self, Failure, Kind, Output, args, stdio};
 
 pub(super) async fn run(
-    kind: NodeKind,
+    kind: Option<NodeKind>,
     dir: &Path,
     bin: Option<&Path>,
     up: &Up,
@@ -40,7 +40,7 @@ pub(super) async fn run(
 }
 
 async fn start_or_undo(
-    kind: NodeKind,
+    kind: Option<NodeKind>,
     dir: &Path,
     bin: Option<&Path>,
     up: &Up,
@@ -51,7 +51,7 @@ async fn start_or_undo(
     }
     let (cluster, new_files) = choose(kind, dir, up)?;
     let old_options = cluster.options()?;
-    let changes_options = !up.options.is_empty() && up.options != old_options;
+    let changes_options = cli::arguments().any(|word| word == "--") && up.options != old_options;
     if changes_options && cluster.nodes().any(|node| process::find(&cluster, node).is_some()) {
         return Err(Failure::new(Kind::No, "the options of running nodes cannot change. Run `down` first"));
     }
@@ -83,13 +83,15 @@ async fn start_or_undo(
 }
 
 /// Returns the cluster in `dir`, or a new cluster with the files that its start will create.
-fn choose(kind: NodeKind, dir: &Path, up: &Up) -> Result<(Cluster, Vec<PathBuf>), Failure> {
+fn choose(kind: Option<NodeKind>, dir: &Path, up: &Up) -> Result<(Cluster, Vec<PathBuf>), Failure> {
+    let existing = Cluster::load(kind, dir)?;
+    let kind = existing.as_ref().map(|cluster| cluster.kind).or(kind).unwrap_or(NodeKind::Raft);
     let variable = kind.variable("PORT");
     let port = match (up.port, env::var(&variable).ok().filter(|port| !port.is_empty())) {
         (None, Some(port)) => Some(args::port(&port).map_err(|why| Failure::usage(format!("{variable}: {why}")))?),
         (port, _) => port,
     };
-    if let Some(cluster) = Cluster::load(kind, dir)? {
+    if let Some(cluster) = existing {
         let Cluster { size, first_port, .. } = cluster;
         if up.size.is_some_and(|wanted| wanted != size) || port.is_some_and(|wanted| wanted != first_port) {
             let has = format!("{} holds a cluster of {size} from port {first_port} on", dir.display());

@@ -158,7 +158,7 @@ impl Connector {
     fn no_agent(&self, exit: Exit) -> Failure {
         match (exit.code, &self.binary) {
             (_, Some(_)) => {
-                self.failure(exit, "cannot start worker-pool on", " (scripts/static.sh builds it without libraries)")
+                self.failure(exit, "cannot start worker-pool on", " (if its glibc is older, build worker-pool there)")
             }
             (Some(NOT_FOUND), None) => Failure::new(
                 Kind::Peer,
