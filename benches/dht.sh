@@ -42,20 +42,6 @@ neighbours=$!
 pids=$neighbours
 eventually grep -q ports "$dir/neighbours"
 others=$(tr -dc '0-9,' <"$dir/neighbours" | sed 's/[0-9][0-9]*/127.0.0.1:&/g')
-# The libtorrent node of the interop tests logs every packet, which would slow it down. This one has no logs, rate limits or discovery.
-libtorrent='
-import signal, sys, time, libtorrent
-session = libtorrent.session({
-    "listen_interfaces": "127.0.0.1:0", "dht_bootstrap_nodes": "", "enable_lsd": False, "enable_upnp": False, "enable_natpmp": False,
-    "dht_restrict_routing_ips": False, "dht_restrict_search_ips": False, "dht_block_ratelimit": 10**6, "dht_upload_rate_limit": 7 * 10**8,
-})
-while not session.is_dht_running():
-    time.sleep(0.1)
-for node in sys.argv[1:]:
-    session.add_dht_node(("127.0.0.1", int(node.split(":")[1])))
-print(f"127.0.0.1:{session.listen_port()}", flush=True)
-signal.pause()
-'
 # shellcheck disable=SC2046,SC2086  # one word a node
 node() {
     case $1 in
@@ -64,7 +50,7 @@ node() {
     dht-node/state) serve "$NETBELT_BIN/dht-node" --quiet --listen 127.0.0.1:0 --bootstrap "$others" --state "$dir/state" ;;
     echo) serve "$load" echo 282 ;;
     mainline) serve "$load" mainline $(echo $others | tr , ' ') ;;
-    libtorrent) serve /usr/bin/python3 -c "$libtorrent" $(echo $others | tr , ' ') ;;
+    libtorrent) serve /usr/bin/python3 "$root/benches/libtorrent_node.py" $(echo $others | tr , ' ') ;;
     esac
 }
 

@@ -41,6 +41,12 @@ if command -v shellcheck >/dev/null; then
 else
     echo "SKIPPED the check of the scripts: needs shellcheck" >&2
 fi
+if command -v ruff >/dev/null && command -v mypy >/dev/null; then
+    ruff check --no-cache benches tests
+    mypy --strict --ignore-missing-imports --cache-dir "$outputs/mypy" benches/libtorrent_node.py
+else
+    echo "SKIPPED the check of the Python code: needs ruff and mypy" >&2
+fi
 step "licences and duplicate crates"
 if command -v cargo-deny >/dev/null; then
     cargo deny --locked check licenses bans sources

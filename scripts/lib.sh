@@ -127,7 +127,7 @@ how_to_call() {
     if command -v "$2" >/dev/null; then echo "$2"; else echo "${1#"$PWD/"}/$2"; fi
 }
 
-# Builds the load generator benches/write_load.rs and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
+# Builds the load generator benches/write_load and stores its path in WRITE_LOAD, unless WRITE_LOAD is already set.
 find_load() {
     [ -z "${WRITE_LOAD:-}" ] || return 0
     cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --profile "$build_profile" --locked --quiet --bench write_load
