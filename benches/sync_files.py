@@ -38,7 +38,10 @@ def save_until_seen(name, text):
 
 def say_latencies(what, seconds):
     seconds = sorted(1000 * one for one in seconds)
-    part = lambda share: seconds[min(len(seconds) - 1, int(share * len(seconds)))]
+
+    def part(share: float) -> float:
+        return seconds[min(len(seconds) - 1, int(share * len(seconds)))]
+
     print(f"{what}: p50 {part(0.5):.0f} ms, p99 {part(0.99):.0f} ms ({len(seconds)} files)", flush=True)
 
 
@@ -89,7 +92,10 @@ def watch(pid, gib):
         for _ in range(size >> 20):
             out.write(os.urandom(1 << 20))
     os.rename("large", "from/large")
-    arrived = lambda: os.path.exists("to/large")
+
+    def arrived() -> bool:
+        return os.path.exists("to/large")
+
     seconds = []
     for name in names[200:]:
         if arrived():
