@@ -17,6 +17,8 @@ use super::files;
 
 /// Environment variable that holds a unique id of the job. With nested pools, it holds one id per pool, separated by commas.
 pub const MARKS: &str = "WORKER_POOL_JOB";
+/// Holds the marks of a job from a queue, in which [`MARKS`] is the id that all attempts of the job share.
+const DISPLACED_MARKS: &str = "WORKER_POOL_MARKS";
 
 /// Maximum age of the cached process list. With the cache, terminating many jobs at once needs only one scan of `/proc`.
 const MAX_CACHE_AGE: Duration = Duration::from_millis(20);
@@ -32,7 +34,7 @@ pub struct Process {
     session: i32,
     /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
     start_time: u64,
-    /// The value of the environment variable [`MARKS`], which lists the jobs that this process belongs to.
+    /// The marks of the jobs that this process belongs to, separated by commas.
     marks: Vec<u8>,
 }
 
@@ -44,6 +46,16 @@ pub fn marks_with(mark: &str) -> OsString {
     }
     marks.push(mark);
     marks
+}
+
+/// Returns the variables for a new command that has `mark`, and whose [`MARKS`] must be exactly `id`.
+pub(crate) fn variables_with_id(mark: &str, id: &str) -> [(&'static str, OsString); 2] {
+    let mut marks = marks_with(mark);
+    if let Some(outer) = std::env::var_os(DISPLACED_MARKS) {
+        marks.push(",");
+        marks.push(outer);
+    }
+    [(MARKS, id.into()), (DISPLACED_MARKS, marks)]
 }
 
 /// Returns all processes in `/proc`, or `None` if `/proc` is missing. A cached list is reused only if it is not older than `since`.
@@ -96,9 +108,13 @@ impl Process {
         let mut process = Self::parse(pid, &of("stat").ok()?)?;
         // Another user's process has an unreadable environment. This does no harm, because the pool cannot signal such a process anyway.
         let environment = of("environ").unwrap_or_default();
-        let mut variables = environment.split(|byte| *byte == 0);
-        let marks = variables.find_map(|one| one.strip_prefix(MARKS.as_bytes())?.strip_prefix(b"="));
-        process.marks = marks.unwrap_or_default().to_vec();
+        let value = |name: &str| {
+            environment.split(|byte| *byte == 0).find_map(|one| one.strip_prefix(name.as_bytes())?.strip_prefix(b"="))
+        };
+        // A process leaves all its jobs by clearing `MARKS`.
+        if let Some(marks) = value(MARKS).filter(|marks| !marks.is_empty()) {
+            process.marks = [marks, value(DISPLACED_MARKS).unwrap_or_default()].join(&b',');
+        }
         Some(process)
     }
 

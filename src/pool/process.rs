@@ -23,8 +23,10 @@ use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::{Buf, Bytes};
 use rustix::io::Errno;
 use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
+use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
 use tokio::time::{Instant, sleep_until};
@@ -140,6 +142,12 @@ impl Error {
         let shortage = [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
         error.raw_os_error().is_some_and(|number| shortage.contains(&number))
     }
+
+    /// Returns true if the program did not start for a reason other than its arguments, so another machine may be able to run it.
+    pub(crate) fn is_fault_of_machine(&self) -> bool {
+        use io::ErrorKind::{ArgumentListTooLong, InvalidInput};
+        matches!(self, Self::Start { error, .. } if !matches!(error.kind(), ArgumentListTooLong | InvalidInput))
+    }
 }
 
 /// Maximum file descriptors per command: two pipes, one pidfd and two temporary files for long output.
@@ -171,6 +179,28 @@ pub fn start_with_variable(
     limits: &Limits,
     groups: &Arc<Groups>,
 ) -> Result<Running, Error> {
+    let variables = Vec::from_iter(variable.map(|(name, value)| (name.into(), value.into())));
+    start_with(words, mark, &Extras { variables, ..Extras::default() }, streams, limits, groups)
+}
+
+/// The data that a command receives besides its arguments.
+#[derive(Debug, Default)]
+pub(crate) struct Extras {
+    pub(crate) variables: Vec<(OsString, OsString)>,
+    /// The value of [`family::MARKS`] for a job from a queue.
+    pub(crate) id: Option<String>,
+    /// The command reads these bytes from a pipe, which needs one file descriptor in addition to [`FILES`].
+    pub(crate) stdin: Option<Bytes>,
+}
+
+pub(crate) fn start_with(
+    words: &[OsString],
+    mark: String,
+    extras: &Extras,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
     let (program, arguments) = words.split_first().expect("a command has a program");
     let failed = |error| Error::Start { program: program.clone(), error };
     // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
@@ -178,12 +208,19 @@ pub fn start_with_variable(
     let open = || {
         let (stdout, out) = Stream::open(limits.spill, streams, false)?;
         let (stderr, err) = Stream::open(limits.spill, streams, true)?;
-        let stdin = File::open(if has_terminal { TERMINAL } else { "/dev/null" })?;
-        io::Result::Ok(((stdout, stderr), stdin, out, err))
+        let (feed, stdin) = match &extras.stdin {
+            Some(bytes) => Feed::open(bytes.clone()).map(|(feed, stdin)| (Some(feed), stdin))?,
+            None => (None, File::open(if has_terminal { TERMINAL } else { "/dev/null" })?.into()),
+        };
+        io::Result::Ok(((feed, stdout, stderr), stdin, out, err))
     };
-    let ((stdout, stderr), stdin, out, err) = files::opening(open).map_err(failed)?;
+    let ((feed, stdout, stderr), stdin, out, err) = files::opening(open).map_err(failed)?;
     let mut command = Command::new(program);
-    command.args(arguments).env(family::MARKS, family::marks_with(&mark)).envs(variable);
+    match &extras.id {
+        Some(id) => command.envs(family::variables_with_id(&mark, id)),
+        None => command.env(family::MARKS, family::marks_with(&mark)),
+    };
+    command.args(arguments).envs(extras.variables.iter().map(|(name, value)| (name, value)));
     if !has_terminal {
         command.process_group(0);
     }
@@ -199,6 +236,7 @@ pub fn start_with_variable(
         pauses: groups.pauses(),
         paused: groups.paused(),
         exit: None,
+        feed,
         stdout,
         stderr,
         stage: Stage::Running,
@@ -236,6 +274,8 @@ pub struct Running {
     paused: Duration,
     /// `None` after the command has exited.
     exit: Option<ExitWatch>,
+    /// `None` if the command gets no further input.
+    feed: Option<Feed>,
     stdout: Stream,
     stderr: Stream,
     stage: Stage,
@@ -244,6 +284,13 @@ pub struct Running {
     signalled_at: Instant,
     /// Descendants outside the process group that were already signalled.
     signalled: HashSet<Pid>,
+}
+
+/// The pipe to the stdin of a command, and the bytes that are not yet written.
+#[derive(Debug)]
+struct Feed {
+    pipe: pipe::Sender,
+    rest: Bytes,
 }
 
 /// The stdout or stderr of a command.
@@ -292,6 +339,7 @@ impl Running {
                     self.stderr.pipe = None;
                     self.check_capture(result, limits);
                 }
+                () = Feed::write(self.feed.as_mut()), if self.feed.is_some() => self.feed = None,
                 () = wait_for_exit(self.exit.as_mut()), if self.exit.is_some() => {
                     self.exit = None;
                     if !is_signalled {
@@ -446,6 +494,21 @@ impl Running {
         if let Err(error) = send(self.group, signal) {
             tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());
         }
+    }
+}
+
+impl Feed {
+    fn open(rest: Bytes) -> io::Result<(Self, Stdio)> {
+        let (read, write) = io::pipe()?;
+        let write = files::keep(write.into());
+        rustix::io::ioctl_fionbio(&write, true)?;
+        Ok((Self { pipe: pipe::Sender::from_owned_fd_unchecked(write)?, rest }, read.into()))
+    }
+
+    /// Writes until all bytes are written or the command has closed its stdin. Cancel-safe.
+    async fn write(feed: Option<&mut Self>) {
+        let Some(Self { pipe, rest }) = feed else { return };
+        while rest.has_remaining() && pipe.write_buf(rest).await.is_ok() {}
     }
 }
 

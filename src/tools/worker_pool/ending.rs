@@ -9,6 +9,11 @@ use crate::pool::capture::{self, Capture};
 use crate::pool::process::{self, End, Outcome};
 use crate::pool::template;
 
+/// Number of consecutive jobs with the exit code 126 or 127 after which a machine counts as unable to run the command.
+pub(super) const MAX_SUSPECTS: u32 = 3;
+pub(super) const LACKS_PROGRAM: &str =
+    "3 jobs in a row exited with 126 or 127, so a program is missing or not executable";
+
 #[derive(Debug)]
 pub(crate) struct AttemptResult {
     pub(super) status: Status,
@@ -50,12 +55,28 @@ pub(super) enum JobError {
     /// The error message from a remote host.
     #[error("{0}")]
     Remote(String),
+    /// The message of a remote host that could not start the program.
+    #[error("{0}")]
+    RemoteStart(String),
 }
 
 impl AttemptResult {
     /// Creates a result without an exit code or output.
     pub(super) const fn new(status: Status, error: Option<JobError>) -> Self {
         Self { status, exit: None, signal: None, output: None, left_behind: false, error }
+    }
+
+    /// Returns true if nothing has run, and the cause is the machine and not the job.
+    pub(super) fn is_unstarted(&self) -> bool {
+        match &self.error {
+            Some(JobError::Process(error)) => error.is_fault_of_machine(),
+            other => matches!(other, Some(JobError::RemoteStart(_))),
+        }
+    }
+
+    /// Returns true if the command exited as a shell does that cannot run a program. Other parts of its script may have run.
+    pub(super) const fn lacks_program(&self) -> bool {
+        matches!((self.status, self.exit, &self.error), (Status::Failed, Some(126 | 127), None))
     }
 }
 

@@ -8,22 +8,24 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::time::{Duration, SystemTime};
 
+use bytes::Bytes;
 use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
+use crate::cli::escape::harmless;
 use crate::cli::events::Events;
 use crate::cli::stdio;
 use crate::pool::capture::{Lines, Live};
 use crate::pool::functions::Functions;
 use crate::pool::groups::Groups;
 use crate::pool::inputs::Input;
-use crate::pool::process::{self, Cancel, Limits, Running, Streams};
+use crate::pool::process::{self, Cancel, Extras, Limits, Running, Streams};
 use crate::pool::template::Template;
 
-use super::ending::{AttemptResult, JobError, Status};
+use super::ending::{AttemptResult, JobError, LACKS_PROGRAM, Status};
 use super::halt::Halt;
-use super::remote::hosts::{Hosts, Slot};
+use super::remote::hosts::{Hosts, Slot, Verdict};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
 
@@ -42,6 +44,8 @@ pub(super) struct Job {
     pub(super) input: Input,
     /// The run to which the job belongs, if it comes from a queue.
     pub(super) run: Option<String>,
+    /// The input of each attempt. Only a local job can have one.
+    pub(super) stdin: Option<Bytes>,
 }
 
 /// Settings and state that all jobs of the pool share.
@@ -159,6 +163,11 @@ fn now() -> SystemTime {
     SystemTime::now()
 }
 
+/// Returns the variables that GNU parallel gives to a job.
+pub(super) fn variables(number: u64, worker: usize) -> Vec<(OsString, OsString)> {
+    vec![("PARALLEL_SEQ".into(), number.to_string().into()), ("PARALLEL_JOBSLOT".into(), worker.to_string().into())]
+}
+
 impl Work {
     /// Runs a job, including its retries. Returns `None` if the job was never started.
     pub(super) async fn run(&self, worker: usize, job: Job) -> Option<Finished> {
@@ -175,8 +184,9 @@ impl Work {
             took: Duration::ZERO,
             ending: AttemptResult::new(Status::Failed, None),
         };
+        let extras = Extras { variables: variables(job.number, worker), id: finished.id(), stdin: job.stdin.clone() };
         match self.command(&mut finished, job) {
-            Ok(command) => start_time = self.run_with_retries(&command, &mut finished).await,
+            Ok(command) => start_time = self.run_with_retries(&command, &extras, &mut finished).await,
             Err(error) => finished.ending.error = Some(error),
         }
         finished.took = start_time.elapsed();
@@ -208,7 +218,7 @@ impl Work {
     ///
     /// A job occupies its worker even while it waits for a retry. If all jobs fail, the pool therefore slows down instead of queueing ever
     /// more retries.
-    async fn run_with_retries(&self, command: &[OsString], finished: &mut Finished) -> Instant {
+    async fn run_with_retries(&self, command: &[OsString], extras: &Extras, finished: &mut Finished) -> Instant {
         let (mut backoff, mut start_time) = (self.backoff, Instant::now());
         let streams = match &self.output_mode {
             OutputMode::Collected => Streams::Collected,
@@ -216,7 +226,7 @@ impl Work {
             OutputMode::Terminal => Streams::Terminal,
         };
         loop {
-            let Some((at, ending)) = self.attempt(command, &streams, finished).await else { return start_time };
+            let Some((at, ending)) = self.attempt(command, extras, &streams, finished).await else { return start_time };
             if finished.attempts == 0 {
                 (finished.started, start_time) = at;
             }
@@ -238,44 +248,74 @@ impl Work {
         }
     }
 
-    /// Runs `command` once, and records in `finished` which host ran it. Returns `None` if the command was not started.
+    /// Runs `command` once, and records in `finished` which host ran it. Returns `None` if the pool stops first.
+    ///
+    /// If a host cannot start the command, the next host tries it. The attempt fails only if no host can.
     async fn attempt(
         &self,
         command: &[OsString],
+        extras: &Extras,
         streams: &Streams,
         finished: &mut Finished,
     ) -> Option<(Start, AttemptResult)> {
-        let slot = loop {
+        let mut unable = Vec::new();
+        loop {
             let slot = match &self.hosts {
-                Some(hosts) => Some(self.slot(hosts, finished.host.as_deref()).await?),
+                Some(hosts) => Some(self.slot(hosts, finished.host.as_deref(), &unable).await?),
                 None => None,
             };
             if let Some(pace) = &self.throttle {
                 self.stop.run_until_cancelled(pace.wait()).await?;
             }
+            let link = slot.as_ref().and_then(|slot| slot.link.as_ref());
             // The connection to the host may have closed while the job waited for `--delay`.
-            if slot.as_ref().and_then(|slot| slot.link.as_ref()).is_none_or(Link::is_open) {
-                break slot;
+            if link.is_some_and(|link| !link.is_open()) {
+                continue;
             }
-        };
-        let link = slot.as_ref().and_then(|slot| slot.link.as_ref());
+            let (at, ending) = self.attempt_on(link, command, extras, streams, finished).await?;
+            let Some(slot) = slot else { return Some((at, ending)) };
+            self.judge_host(&slot, &ending);
+            if !(ending.is_unstarted() && slot.has_alternative(&mut unable)) {
+                finished.host = Some(Arc::clone(&slot.host));
+                return Some((at, ending));
+            }
+        }
+    }
+
+    async fn attempt_on(
+        &self,
+        link: Option<&Link>,
+        command: &[OsString],
+        extras: &Extras,
+        streams: &Streams,
+        finished: &Finished,
+    ) -> Option<(Start, AttemptResult)> {
         let in_bash = self.functions.resolve(command, self.template.is_script(), link.is_some());
         let command = in_bash.as_deref().unwrap_or(command);
-        let attempt = match link {
-            Some(link) => {
-                self.spawn_state.one_started.cancel();
-                let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
-                ((now(), Instant::now()), link.run(finished.number, command, printed).await)
-            }
-            None => self.attempt_locally(command, finished.id().as_deref(), streams).await?,
+        let Some(link) = link else { return self.attempt_locally(command, extras, streams).await };
+        self.spawn_state.one_started.cancel();
+        let printed = (streams.capture(self.limits.spill, false), streams.capture(self.limits.spill, true));
+        Some(((now(), Instant::now()), link.run(finished.number, finished.worker, command, printed).await))
+    }
+
+    /// Stops using a host that cannot run the program of the jobs, because its quick failures would use up the list.
+    fn judge_host(&self, slot: &Slot<'_>, ending: &AttemptResult) {
+        let verdict = match ending {
+            _ if ending.status == Status::Lost => return,
+            _ if !ending.is_unstarted() && !ending.lacks_program() => Verdict::Works,
+            _ if self.template.lets_job_choose_program() => return,
+            _ if ending.is_unstarted() => Verdict::Broken,
+            _ => Verdict::Suspect,
         };
-        finished.host = slot.as_ref().map(|slot| Arc::clone(&slot.host));
-        Some(attempt)
+        if slot.judge(verdict) {
+            let why = ending.error.as_ref().map_or_else(|| LACKS_PROGRAM.to_owned(), ToString::to_string);
+            self.print_notice(&format!("{}: {}; the other hosts get the jobs", slot.host, harmless(&why)));
+        }
     }
 
     /// Waits for a free slot on a host. Stops the pool if all hosts are down.
-    async fn slot<'a>(&self, hosts: &'a Hosts, last: Option<&str>) -> Option<Slot<'a>> {
-        let slot = self.stop.run_until_cancelled(hosts.slot(last)).await?;
+    async fn slot<'a>(&self, hosts: &'a Hosts, last: Option<&str>, unable: &[usize]) -> Option<Slot<'a>> {
+        let slot = self.stop.run_until_cancelled(hosts.slot(last, unable)).await?;
         if slot.is_none() {
             self.has_no_hosts.store(true, Ordering::Relaxed);
             self.stop.cancel();
@@ -286,10 +326,10 @@ impl Work {
     async fn attempt_locally(
         &self,
         command: &[OsString],
-        id: Option<&str>,
+        extras: &Extras,
         streams: &Streams,
     ) -> Option<(Start, AttemptResult)> {
-        let (at, started) = self.start(command, id, streams).await?;
+        let (at, started) = self.start(command, extras, streams).await?;
         let running = match started {
             Ok(running) => running,
             Err(error) => return Some((at, error.into())),
@@ -301,16 +341,16 @@ impl Work {
 
     /// Spawns `command`, and retries while the system is out of processes or files. Returns `None` if the pool stops first. Stops the pool
     /// if the shortage persists although no other job is running.
-    async fn start(&self, command: &[OsString], id: Option<&str>, streams: &Streams) -> Option<Attempt> {
+    async fn start(&self, command: &[OsString], extras: &Extras, streams: &Streams) -> Option<Attempt> {
         let shortage = |tried: &Attempt| tried.1.as_ref().is_err_and(process::Error::is_shortage);
-        let tried = self.try_start(command, id, streams);
+        let tried = self.try_start(command, extras, streams);
         if !shortage(&tried) {
             return Some(tried);
         }
         let _turn = self.stop.run_until_cancelled(self.spawn_state.retry_lock.lock()).await?;
         let (mut pause, mut alone_since) = (*START_PAUSE.start(), None);
         loop {
-            let tried = self.try_start(command, id, streams);
+            let tried = self.try_start(command, extras, streams);
             let Err(error) = &tried.1 else { return Some(tried) };
             if !error.is_shortage() {
                 return Some(tried);
@@ -342,11 +382,10 @@ impl Work {
         }
     }
 
-    fn try_start(&self, command: &[OsString], id: Option<&str>, streams: &Streams) -> Attempt {
+    fn try_start(&self, command: &[OsString], extras: &Extras, streams: &Streams) -> Attempt {
         let at = (now(), Instant::now());
         let mark = format!("{}-{}", self.mark, self.spawn_state.commands.fetch_add(1, Ordering::Relaxed));
-        let variable = id.map(|id| ("WORKER_POOL_JOB", id));
-        let started = process::start_with_variable(command, mark, variable, streams, &self.limits, &self.groups);
+        let started = process::start_with(command, mark, extras, streams, &self.limits, &self.groups);
         if started.is_ok() {
             self.spawn_state.one_started.cancel();
         }

@@ -21,8 +21,8 @@ use crate::pool::process::Limits;
 use crate::pool::template::{Error, Places, Template, number_columns};
 
 use super::halt::Halt;
+use super::remote::args::RemoteArgs;
 use super::remote::hosts::HostOptions;
-use super::remote::login::Login;
 use super::workers::{Concurrency, Workers};
 
 /// Upper limit for `--queue` and `--window`, in jobs. It is a round number that is small enough for any computer's memory.
@@ -120,14 +120,8 @@ pub(super) struct Options {
     /// Start the jobs in this directory; with -S, it must have the same path on all hosts
     #[arg(long, visible_alias = "wd", value_name = "DIR")]
     workdir: Option<PathBuf>,
-    /// Run the jobs on these machines through ssh; the host : is this machine, and -j applies to each host without JOBS. A job
-    /// whose host was lost may have run
-    #[arg(long, short = 'S', visible_alias = "sshlogin", value_name = "HOST[/JOBS],..", value_delimiter = ',')]
-    #[arg(value_parser = Login::parse, allow_hyphen_values = true, conflicts_with = "tty")]
-    hosts: Vec<Login>,
-    /// Copy this program to ~/.cache/netbelt on each host, and use it instead of an installed worker-pool
-    #[arg(long, requires = "hosts")]
-    bring: bool,
+    #[command(flatten)]
+    pub(super) on_hosts: RemoteArgs,
     /// Run the jobs of another worker-pool, which starts this command through ssh
     #[arg(long, hide = true, exclusive = true)]
     pub(super) remote: bool,
@@ -305,7 +299,7 @@ impl Options {
     /// Returns the options for remote execution, or `None` without `-S`.
     pub(super) fn host_options(&self) -> Result<Option<HostOptions>, Failure> {
         let jobs = match self.workers {
-            _ if self.hosts.is_empty() => return Ok(None),
+            _ if !self.on_hosts.is_used() => return Ok(None),
             Some(Workers::File(_)) => return Err(Failure::usage("-j FILE does not work with -S: use a number")),
             Some(Workers::Number(number)) => number,
             None => Concurrency::DEFAULT,
@@ -315,19 +309,13 @@ impl Options {
             .as_deref()
             .map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, &error)))
             .transpose()?;
-        Ok(Some(HostOptions {
-            logins: self.hosts.clone(),
-            jobs,
-            bring: self.bring,
-            is_live: self.line_buffer,
-            workdir,
-            limits: self.limits(Spill::Unnamed),
-        }))
+        self.on_hosts.host_options(jobs, self.line_buffer, workdir, self.limits(Spill::Unnamed)).map(Some)
     }
 
     /// Opens the `--workdir` directory, unless all jobs run on remote hosts.
     pub(super) fn open_workdir(&self) -> Result<Option<OwnedFd>, Failure> {
-        let dir = self.workdir.as_deref().filter(|_| self.hosts.is_empty() || self.hosts.iter().any(Login::is_local));
+        let is_local = self.on_hosts.has_local_jobs()?;
+        let dir = self.workdir.as_deref().filter(|_| is_local);
         let open = |dir: &Path| rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
         dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
     }

@@ -42,7 +42,7 @@ impl Reader {
                 }
                 Some(Ok(input)) => {
                     self.check_line_end(&input, number);
-                    if self.runtime.block_on(self.jobs.submit(Job { number, input, run: None })).is_err() {
+                    if self.runtime.block_on(self.jobs.submit(Job { number, input, run: None, stdin: None })).is_err() {
                         return; // the pool has stopped
                     }
                     self.intake.submitted.fetch_add(1, Ordering::Relaxed);

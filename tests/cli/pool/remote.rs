@@ -217,6 +217,69 @@ fn jobs_are_distributed_over_all_hosts() {
 }
 
 #[test]
+fn host_without_the_program_leaves_the_jobs_to_others() {
+    let Some(farm) = Farm::start("") else { return };
+    write_script(&farm.path("b/step"), "#!/bin/sh\nsleep 0.05\n");
+    let direct = run_with(farm.pool(&["-S", "a/2,b/2", "--json", "step"]), seq(12)).expect(0);
+    let (jobs, _) = jobs_and_summary(&direct.expect_stderr(&["a: cannot run step: command not found"]));
+    assert!(jobs.len() == 12 && jobs.iter().all(|job| job["host"] == "b" && job["attempts"] == 1), "{jobs:?}");
+
+    // A script may have had an effect before it missed the program, so these jobs fail.
+    let script = run_with(farm.pool(&["-S", "a/1,b/1", "--json", "--shell", "step {}"]), seq(20)).expect(1);
+    assert!(jobs_and_summary(&script).1["failed"].as_u64() <= Some(3), "{script:?}");
+
+    let chosen = farm.run(&["-S", "a/1,b/1", "--json", "{}", ":::", "step", "nowhere", "step", "true"]).expect(1);
+    let exits: Vec<_> = jobs_and_summary(&chosen).0.iter().map(|job| job["exit"].clone()).collect();
+    assert_eq!(exits, [0, 127, 0, 0]);
+    let nowhere = run_with(farm.pool(&["-S", "a/2,b/2", "--json", "nowhere"]), seq(9)).expect(1);
+    assert_eq!(jobs_and_summary(&nowhere).1["failed"], 9);
+}
+
+#[test]
+fn host_file_and_variables_reach_the_job_despite_remote_command() {
+    let Some(farm) = Farm::start("RemoteCommand tmux attach\nRequestTTY force\nStdinNull yes") else { return };
+    fs::write(farm.path("hosts"), "# the farm\r\n\r\n1/b # small\r\n").unwrap();
+    let script = r#"echo "$WHERE $PARALLEL_SEQ $PARALLEL_JOBSLOT $SENT $KEPT" # {}"#;
+    let mut env = Command::new("env");
+    env.args(["SENT=$(a) 'b\n", "KEPT=secret"]);
+    let command = farm.pool(&["--slf", "hosts", "--env", "SENT", "--shell", script, ":::", "x", "y"]);
+    assert_eq!(run(inside(env, &command)).expect(0).stdout, "b 1 1 $(a) 'b\n \nb 2 1 $(a) 'b\n \n");
+
+    farm.run(&["-S", "a", "--env", "UNSET", "true"]).expect(2).expect_stderr(&["--env UNSET", "not set"]);
+    for (text, message) in [("# none\n", "names no host"), ("a\nssh -p 22 b\n", "hosts, line 2")] {
+        fs::write(farm.path("hosts"), text).unwrap();
+        farm.run(&["--sshloginfile", "hosts", "true"]).expect(2).expect_stderr(&[message]);
+    }
+}
+
+/// The stand-in for ssh behaves like a jump host: it drops the first login to each host, and notes how many logins are open.
+#[test]
+fn logins_at_a_jump_host_are_limited_and_repeated() {
+    let dir = tempfile::tempdir().unwrap();
+    let ssh = r#"#!/bin/sh
+[ "$1" = -G ] && exec echo proxyjump jump
+shift $(($# - 2))
+echo "$1" >>dialled
+[ "$1" = locked ] && { printf 'Permission denied\nConnection closed by UNKNOWN\n' >&2; exit 255; }
+mkdir "seen.$1" 2>&- && { echo 'kex_exchange_identification: Connection closed by remote host' >&2; exit 255; }
+touch "open/$1"; sleep 0.2; ls open | wc -l >>counts; rm "open/$1"
+exec "$AGENT" --remote
+"#;
+    write_script(&dir.path().join("ssh"), ssh);
+    fs::create_dir(dir.path().join("open")).unwrap();
+    let hosts: String = (1..=14).map(|number| format!("web{number}/1,")).collect();
+    let mut command = pool(&["-S", &format!("{hosts}locked"), "--json", "true", ":::", "x"]);
+    command.current_dir(&dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+    command.env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()));
+    let mut detached = Command::new("setsid"); // with a terminal, a refused login is repeated with a prompt
+    detached.arg("--wait");
+    assert_eq!(jobs_and_summary(&run(inside(detached, &command)).expect(0)).1["lost_hosts"], json!(["locked"]));
+    let read = |name| fs::read_to_string(dir.path().join(name)).unwrap();
+    assert!(read("counts").lines().all(|open| open.parse::<u32>().unwrap() <= 6), "{}", read("counts"));
+    assert_eq!(read("dialled").matches("locked").count(), 1);
+}
+
+#[test]
 fn pool_can_copy_its_binary_to_remote_host() {
     let Some(farm) = Farm::start("") else { return };
     let echo = |options: &[&str]| farm.run(&[options, &["--joblog", "log", "--resume", "echo", ":::", "x"]].concat());

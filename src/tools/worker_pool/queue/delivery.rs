@@ -144,7 +144,7 @@ impl Worker {
             Some(separator) => Input::Values(split_columns(separator, &job.line)),
             None => Input::Values(vec![job.line.to_vec()]),
         };
-        self.work.run(slot, Job { number: job.number, input, run: Some(job.run.clone()) }).await
+        self.work.run(slot, Job { number: job.number, input, run: Some(job.run.clone()), stdin: None }).await
     }
 
     /// Stores the result and returns its status. Returns `None` if the job must return to the queue, because this worker could not finish

@@ -22,12 +22,11 @@ use crate::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use crate::pool::capture::{Capture, Lines, Live};
 use crate::pool::files;
 use crate::pool::groups::Groups;
-use crate::pool::process::{self, Cancel, Limits, Running, Streams};
+use crate::pool::process::{self, Cancel, Extras, Limits, Running, Streams};
 use crate::threads;
 use crate::tools::entropy;
 use crate::tools::worker_pool::ending::{AttemptResult, Status};
-use crate::tools::worker_pool::job::START_PAUSE;
-use crate::tools::worker_pool::job::START_TIMEOUT;
+use crate::tools::worker_pool::job::{self, START_PAUSE, START_TIMEOUT};
 use crate::tools::worker_pool::signals::UrgentSignals;
 use crate::tools::worker_pool::workers::processors;
 
@@ -40,8 +39,14 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
     let mut requests = start_reader().map_err(no_thread)?;
     let runner = Runner { limits, cancel: Cancel::default(), groups: Arc::default(), events, closed, is_live: false };
     runner.send(&Event::Ready { version: VERSION.to_owned(), processors: processors().get() }).await;
-    let mut agent =
-        Agent { runner, jobs: JoinSet::new(), max_missed_heartbeats: None, has_heartbeats: false, paused_at: None };
+    let mut agent = Agent {
+        runner,
+        jobs: JoinSet::new(),
+        variables: Vec::new(),
+        max_missed_heartbeats: None,
+        has_heartbeats: false,
+        paused_at: None,
+    };
     let (mut heartbeat, mut missed) = (interval(HEARTBEAT), 0);
     heartbeat.set_missed_tick_behavior(MissedTickBehavior::Delay);
     let ended = loop {
@@ -78,6 +83,8 @@ pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
 struct Agent {
     runner: Runner,
     jobs: JoinSet<()>,
+    /// The variables of `--env`.
+    variables: Vec<(OsString, OsString)>,
     /// Number of heartbeats from the pool that may be missed ([`Setup::patience`]). If more are missed, the agent terminates its jobs.
     max_missed_heartbeats: Option<u64>,
     /// True once the pool's first heartbeat has arrived. The pool sends no heartbeats until it has connected to all hosts.
@@ -91,9 +98,11 @@ impl Agent {
             Request::Run { argv_base64, .. } if argv_base64.is_empty() => {
                 return Err(Failure::usage("a job has no command"));
             }
-            Request::Run { job, argv_base64 } => {
+            Request::Run { job, worker, argv_base64 } => {
                 let command = argv_base64.into_iter().map(|word| OsString::from_vec(word.0)).collect();
-                self.jobs.spawn(self.runner.clone().run(job, command, format!("{:016x}", entropy()?)));
+                let variables = [self.variables.clone(), job::variables(job, worker)].concat();
+                let extras = Extras { variables, ..Extras::default() };
+                self.jobs.spawn(self.runner.clone().run(job, command, extras, format!("{:016x}", entropy()?)));
             }
             Request::Order { order } => self.apply_order(order),
             Request::Setup { setup } => self.set_up(&setup)?,
@@ -106,6 +115,8 @@ impl Agent {
             std::env::set_current_dir(dir)
                 .map_err(|error| Failure::local(format!("--workdir {}: {error}", dir.display())))?;
         }
+        let text = |bytes: &Base64| OsString::from_vec(bytes.0.clone());
+        self.variables = setup.variables_base64.iter().map(|(name, value)| (text(name), text(value))).collect();
         files::raise((setup.jobs as u64).saturating_add(1).saturating_mul(process::FILES));
         (self.runner.limits.timeout, self.runner.limits.grace) = (setup.timeout, setup.grace);
         (self.runner.is_live, self.max_missed_heartbeats) = (setup.is_live, Some(setup.patience));
@@ -142,14 +153,14 @@ struct Runner {
 }
 
 impl Runner {
-    async fn run(self, job: u64, command: Vec<OsString>, mark: String) {
+    async fn run(self, job: u64, command: Vec<OsString>, extras: Extras, mark: String) {
         let (to, mut lines) = mpsc::channel(1);
         let streams =
             if self.is_live { Streams::Live(Live { job: Arc::new([]), to: to.clone() }) } else { Streams::Collected };
         let is_over = CancellationToken::new();
         let run = async {
             let _over = is_over.drop_guard_ref();
-            match self.start(&command, &mark, &streams).await {
+            match self.start(&command, &extras, &mark, &streams).await {
                 Ok(running) => running.until_over(&self.limits, &self.cancel).await.into(),
                 Err(error) => AttemptResult::from(error),
             }
@@ -164,15 +175,16 @@ impl Runner {
                 self.send(&Event::Output { job, is_stderr, base64: Base64(text) }).await;
             }
         };
-        let (AttemptResult { mut status, exit, signal, output, left_behind, error: job_error }, ()) =
-            tokio::join!(run, forward);
+        let (ending, ()): (AttemptResult, ()) = tokio::join!(run, forward);
+        let is_unstarted = ending.is_unstarted();
+        let AttemptResult { mut status, exit, signal, output, left_behind, error: job_error } = ending;
         let mut error = job_error.map(|job_error| job_error.to_string());
         for (is_stderr, capture) in output.iter().flat_map(|(stdout, stderr)| [(false, stdout), (true, stderr)]) {
             if let Err(unreadable) = self.send_capture(job, is_stderr, capture).await {
                 (status, error) = (Status::Failed, Some(format!("cannot read its output: {unreadable}")));
             }
         }
-        self.send(&Event::Job { job, status, exit, signal, left_behind, error }).await;
+        self.send(&Event::Job { job, status, exit, signal, left_behind, error, is_unstarted }).await;
     }
 
     /// Sends the buffered output of a finished job in chunks.
@@ -190,10 +202,16 @@ impl Runner {
     }
 
     /// Spawns a command. Retries while the system is out of resources, but fails once no job has been running for `START_TIMEOUT`.
-    async fn start(&self, command: &[OsString], mark: &str, streams: &Streams) -> Result<Running, process::Error> {
+    async fn start(
+        &self,
+        command: &[OsString],
+        extras: &Extras,
+        mark: &str,
+        streams: &Streams,
+    ) -> Result<Running, process::Error> {
         let (mut backoff, mut idle_time) = (*START_PAUSE.start(), Duration::ZERO);
         loop {
-            match process::start(command, mark.to_owned(), streams, &self.limits, &self.groups) {
+            match process::start_with(command, mark.to_owned(), extras, streams, &self.limits, &self.groups) {
                 Err(error) if error.is_shortage() && idle_time < START_TIMEOUT && !self.cancel.end.is_cancelled() => {}
                 started => return started,
             }

@@ -1,14 +1,18 @@
 //! Connects to a host with ssh, and starts the agent (`worker-pool --remote`) there.
 
+use std::cell::RefCell;
+use std::collections::HashMap;
 use std::num::NonZeroUsize;
 use std::process::Command;
+use std::rc::Rc;
 use std::sync::Arc;
 use std::time::Duration;
 use std::{fs, io};
 
 use sha2::{Digest, Sha256};
 use tokio::io::AsyncWriteExt;
-use tokio::time::timeout;
+use tokio::sync::{OwnedSemaphorePermit, Semaphore};
+use tokio::time::{sleep, timeout};
 
 use super::messages::{self, Event, Request, Setup, VERSION};
 use super::ssh::{Exit, ReadError, Ssh};
@@ -26,11 +30,25 @@ const NOT_FOUND: i32 = 127;
 /// The exit code of ssh for its own errors.
 const SSH_FAILED: i32 = 255;
 
+/// Maximum number of concurrent logins at one sshd. By default, sshd starts to drop connections at 10 (`MaxStartups`).
+const MAX_LOGINS: usize = 6;
+/// Pauses in milliseconds before a login that sshd has dropped is repeated. Each is extended by up to its own length, at random.
+const REDIAL_PAUSES: [u64; 5] = [100, 250, 500, 1000, 2000];
+/// Settings of the user that would keep the agent from running: the name in the output of `ssh -G`, and the harmless value. Each is
+/// overridden only if it is set, because older versions of ssh reject the name.
+const OVERRIDES: [(&str, &str); 4] =
+    [("remotecommand", "none"), ("sessiontype", "default"), ("stdinnull", "no"), ("forkafterauthentication", "no")];
+
+/// Limits the concurrent logins at each sshd that this machine dials, which is a jump host or the host itself.
+#[derive(Clone, Default)]
+pub(super) struct Gates(Rc<RefCell<HashMap<String, Arc<Semaphore>>>>);
+
 /// Connects to one host.
 #[derive(Debug)]
 pub(super) struct Connector {
     host: String,
     options: Vec<String>,
+    gate: Arc<Semaphore>,
     binary: Option<Arc<Binary>>,
     /// True if ssh may prompt for a password or for confirmation of the host key.
     pub(super) may_prompt: bool,
@@ -72,7 +90,7 @@ impl Binary {
 
 impl Connector {
     /// Reads the user's ssh configuration for `host` (`ssh -G`), and adds defaults for any missing timeouts.
-    pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>) -> Result<Self, Failure> {
+    pub(super) async fn new(host: &str, binary: Option<Arc<Binary>>, gates: &Gates) -> Result<Self, Failure> {
         let mut ssh = Ssh::start(&["-G", host]).map_err(|error| no_ssh(&error))?;
         let mut configuration = Vec::new();
         while let (Ok(line), ..MAX_NOISE) = (ssh.output.line(LOGIN_TIMEOUT).await, configuration.len()) {
@@ -81,29 +99,49 @@ impl Connector {
         if ssh.close().await.code == Some(NOT_FOUND) {
             return Err(Failure::local("-S requires the command ssh: install the OpenSSH client"));
         }
-        let number = |name| {
-            let value = configuration.iter().find_map(|line| line.strip_prefix(name)?.trim().parse::<u64>().ok());
-            value.filter(|value| *value > 0)
-        };
+        let setting =
+            |name| configuration.iter().find_map(|line| Some(line.strip_prefix(name)?.strip_prefix(' ')?.trim()));
+        let number = |name| setting(name)?.parse::<u64>().ok().filter(|value| *value > 0);
         let mut options = vec!["-T".to_owned()];
-        let interval = number("serveraliveinterval ");
+        for (name, harmless) in OVERRIDES {
+            options.extend(setting(name).filter(|value| *value != harmless).map(|_| format!("-o{name}={harmless}")));
+        }
+        let proxy = setting("proxyjump").and_then(|jumps| jumps.split(',').next()).or_else(|| setting("proxycommand"));
+        let direct = || format!("{}:{}", setting("hostname").unwrap_or(host), setting("port").unwrap_or_default());
+        let first_hop = proxy.map_or_else(direct, str::to_owned);
+        let gate =
+            Arc::clone(gates.0.borrow_mut().entry(first_hop).or_insert_with(|| Semaphore::new(MAX_LOGINS).into()));
+        let interval = number("serveraliveinterval");
         options.extend(interval.is_none().then(|| format!("-oServerAliveInterval={ALIVE_INTERVAL}")));
-        options.extend(number("connecttimeout ").is_none().then(|| "-oConnectTimeout=10".to_owned()));
+        options.extend(number("connecttimeout").is_none().then(|| "-oConnectTimeout=10".to_owned()));
         // If the connection is lost, the remote jobs must get SIGTERM before the pool retries them on another host. So choose the limit
         // such that the remote `worker-pool` times out first, one keepalive interval earlier than the local ssh.
-        let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax ").unwrap_or(3));
-        Ok(Self { host: host.to_owned(), options, binary, may_prompt: false, max_missed_heartbeats: max_missed.max(3) })
+        let max_missed = interval.unwrap_or(ALIVE_INTERVAL).saturating_mul(number("serveralivecountmax").unwrap_or(3));
+        Ok(Self {
+            host: host.to_owned(),
+            options,
+            gate,
+            binary,
+            may_prompt: false,
+            max_missed_heartbeats: max_missed.max(3),
+        })
+    }
+
+    /// Waits until the first sshd on the way has room for a login. Keep the permit during [`Self::connect`].
+    pub(super) async fn turn(&self) -> OwnedSemaphorePermit {
+        Arc::clone(&self.gate).acquire_owned().await.expect("the gate is never closed")
     }
 
     /// Starts `worker-pool --remote` on the host. `setup` is called with the host's processor count and returns the settings to send.
     ///
     /// Fails with `Kind::Unreachable` if ssh cannot log in.
     pub(super) async fn connect(&self, setup: impl FnOnce(NonZeroUsize) -> Setup) -> Result<(Ssh, Setup), Failure> {
-        let (mut ssh, processors) = match (self.start_agent().await?, &self.binary) {
+        let (mut ssh, processors) = match (redial(|| self.start_agent()).await?, &self.binary) {
             // The host's copy of the executable is missing or damaged.
             (Err(Exit { code: Some(..SSH_FAILED), .. }), Some(binary)) => {
-                self.install(binary).await?;
-                self.start_agent().await?
+                let installed = redial(|| self.install(binary)).await?;
+                installed.map_err(|exit| self.failure(exit, "cannot copy worker-pool to", ""))?;
+                redial(|| self.start_agent()).await?
             }
             (started, _) => started,
         }
@@ -128,24 +166,24 @@ impl Connector {
             }
             Ok(Event::Ready { version, .. }) => Err(self.other_version(&format!("version {version}"))),
             Err(ReadError::Closed) => Ok(Err(ssh.close().await)),
-            Err(why @ ReadError::Timeout(_)) => Ok(Err(Exit { code: None, message: Some(why.to_string()) })),
+            Err(why @ ReadError::Timeout(_)) => {
+                Ok(Err(Exit { code: None, message: Some(why.to_string()), is_dropped: false }))
+            }
             Ok(_) | Err(ReadError::Invalid) => {
-                Ok(Err(Exit { code: Some(0), message: Some(ReadError::Invalid.to_string()) }))
+                Ok(Err(Exit { code: Some(0), message: Some(ReadError::Invalid.to_string()), is_dropped: false }))
             }
         }
     }
 
-    async fn install(&self, binary: &Binary) -> Result<(), Failure> {
+    async fn install(&self, binary: &Binary) -> Result<Result<(), Exit>, Failure> {
         let mut ssh = self.ssh(&binary.install_command())?;
         for part in binary.bytes.chunks(64 << 10) {
             if !matches!(timeout(Duration::from_secs(LOGIN_TIMEOUT), ssh.input.write_all(part)).await, Ok(Ok(()))) {
                 break; // the exit code of ssh is checked below
             }
         }
-        match ssh.finish(LOGIN_TIMEOUT).await {
-            Exit { code: Some(0), .. } => Ok(()),
-            exit => Err(self.failure(exit, "cannot copy worker-pool to", "")),
-        }
+        let exit = ssh.finish(LOGIN_TIMEOUT).await;
+        Ok(if exit.code == Some(0) { Ok(()) } else { Err(exit) })
     }
 
     fn ssh(&self, command: &str) -> Result<Ssh, Failure> {
@@ -177,7 +215,7 @@ impl Connector {
         )
     }
 
-    fn failure(&self, Exit { code, message }: Exit, what: &str, hint: &str) -> Failure {
+    fn failure(&self, Exit { code, message, .. }: Exit, what: &str, hint: &str) -> Failure {
         let why = message.unwrap_or_else(|| ReadError::Closed.to_string());
         match code {
             Some(SSH_FAILED) | None => {
@@ -186,6 +224,21 @@ impl Connector {
             Some(_) => Failure::new(Kind::Peer, format!("{what} {}: {why}{hint}", self.host)),
         }
     }
+}
+
+/// Repeats `login` while sshd drops the connection, as it does if other clients use up its `MaxStartups`.
+async fn redial<T, F>(login: impl Fn() -> F) -> Result<Result<T, Exit>, Failure>
+where
+    F: Future<Output = Result<Result<T, Exit>, Failure>>,
+{
+    for pause in REDIAL_PAUSES {
+        match login().await? {
+            Err(Exit { code: Some(SSH_FAILED), is_dropped: true, .. }) => {}
+            outcome => return Ok(outcome),
+        }
+        sleep(Duration::from_millis(pause + getrandom::u64().unwrap_or_default() % pause)).await;
+    }
+    login().await
 }
 
 /// Returns the next event from the remote host. Skips any output of the shell's start-up files, even on the same line as the event.

@@ -15,7 +15,7 @@ use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::connect::{Binary, Connector};
+use super::connect::{Binary, Connector, Gates};
 use super::link::{self, Link};
 use super::login::Login;
 use super::messages::{Base64, Setup};
@@ -24,6 +24,7 @@ use crate::cli::escape::harmless;
 use crate::cli::{Failure, Kind};
 use crate::pool::groups::Groups;
 use crate::pool::process::{Cancel, Limits, TERMINAL};
+use crate::tools::worker_pool::ending::MAX_SUSPECTS;
 use crate::tools::worker_pool::workers::{Concurrency, processors};
 
 /// Delays in seconds before each reconnection attempt. The last delay repeats.
@@ -45,14 +46,15 @@ static PROMPT_LOCK: Mutex<()> = Mutex::const_new(());
 /// The command-line options for running jobs on hosts.
 #[derive(Clone, Debug)]
 pub(crate) struct HostOptions {
-    pub(crate) logins: Vec<Login>,
+    pub(super) logins: Vec<Login>,
     /// Number of concurrent jobs for hosts that are given without `/JOBS`.
-    pub(crate) jobs: Concurrency,
-    pub(crate) bring: bool,
+    pub(super) jobs: Concurrency,
+    pub(super) bring: bool,
     /// True if output is printed line by line while a job runs (`--line-buffer`).
-    pub(crate) is_live: bool,
-    pub(crate) workdir: Option<PathBuf>,
-    pub(crate) limits: Limits,
+    pub(super) is_live: bool,
+    pub(super) workdir: Option<PathBuf>,
+    pub(super) variables: Vec<(Base64, Base64)>,
+    pub(super) limits: Limits,
 }
 
 /// The state and free slots of all hosts, shared by the workers.
@@ -70,6 +72,20 @@ struct Host {
     running: usize,
     state: State,
     was_lost: bool,
+    /// Number of consecutive jobs whose program was missing. From `MAX_SUSPECTS` on, the host gets jobs only if no other host is left.
+    suspects: u32,
+    /// True once the pool has reported that the host cannot run the jobs.
+    is_reported: bool,
+}
+
+/// The evidence that one attempt gives about its host.
+#[derive(Clone, Copy, Debug)]
+pub(crate) enum Verdict {
+    Works,
+    /// A shell on the host could not run a program. The cause can also be the job.
+    Suspect,
+    /// The host could not start the program that all jobs need.
+    Broken,
 }
 
 #[derive(Debug)]
@@ -112,13 +128,14 @@ pub(crate) async fn connect(
 ) -> Result<(Hosts, Connections), Failure> {
     let binary = options.bring.then(|| Binary::own().map(Arc::new)).transpose();
     let binary = binary.map_err(|error| Failure::local(format!("--bring cannot read this program: {error}")))?;
-    let (mut all, mut attempts) = (Vec::new(), JoinSet::new());
+    let (mut all, mut attempts, gates) = (Vec::new(), JoinSet::new(), Gates::default());
     for (index, login) in options.logins.iter().enumerate() {
         let (state, slots) =
             if login.is_local() { (State::Local, options.slots(login, processors())) } else { (State::Down, 0) };
-        all.push(Host { name: login.name.as_str().into(), slots, running: 0, state, was_lost: !login.is_local() });
+        let (name, was_lost) = (login.name.as_str().into(), !login.is_local());
+        all.push(Host { name, slots, running: 0, state, was_lost, suspects: 0, is_reported: false });
         if !login.is_local() {
-            let attempt = options.clone().connect(login.clone(), binary.clone());
+            let attempt = options.clone().connect(login.clone(), binary.clone(), gates.clone());
             attempts.spawn_local(async move { (index, attempt.await) });
         }
     }
@@ -157,17 +174,19 @@ impl HostOptions {
         login.jobs.unwrap_or_else(|| self.jobs.resolve(processors)).get()
     }
 
-    async fn connect(self, login: Login, binary: Option<Arc<Binary>>) -> Result<Connection, Failure> {
-        let mut connector = Connector::new(&login.name, binary).await?;
+    async fn connect(self, login: Login, binary: Option<Arc<Binary>>, gates: Gates) -> Result<Connection, Failure> {
+        let mut connector = Connector::new(&login.name, binary, &gates).await?;
         let max_missed = connector.max_missed_heartbeats;
         let setup = |processors| Setup {
             jobs: self.slots(&login, processors),
             timeout: self.limits.timeout,
             grace: self.limits.grace,
             workdir_base64: self.workdir.as_ref().map(|dir| Base64(dir.as_os_str().as_bytes().to_vec())),
+            variables_base64: self.variables.clone(),
             is_live: self.is_live,
             patience: max_missed,
         };
+        let _turn = connector.turn().await;
         let began = Instant::now();
         let (ssh, setup) = match connector.connect(setup).await {
             // ssh may have failed because it needs a password. Retry with prompts enabled, for one host at a time.
@@ -200,16 +219,17 @@ impl Hosts {
 
     /// Waits for a free slot on the host with the least load. Returns `None` if all hosts are down.
     ///
-    /// `last` is the host of the job's previous attempt. It is avoided if another host is connected.
-    pub(crate) async fn slot(&self, last: Option<&str>) -> Option<Slot<'_>> {
+    /// `last` is the host of the job's previous attempt. It is avoided if another host is connected. So are the hosts in `unable`, which
+    /// could not start the job.
+    pub(crate) async fn slot(&self, last: Option<&str>, unable: &[usize]) -> Option<Slot<'_>> {
         // Jobs queue for a slot on their first attempt, but a retried job skips the queue. A retried job avoids its previous host. At the
         // front of the queue, it would therefore block all other jobs whenever only that host has free slots.
-        let _turn = if last.is_none() { Some(self.queue_lock.lock().await) } else { None };
+        let _turn = if last.is_none() && unable.is_empty() { Some(self.queue_lock.lock().await) } else { None };
         let mut changes = self.all.subscribe();
         loop {
             let mut slot = None;
             self.all.send_if_modified(|all| {
-                slot = choose(all, last).map(|index| {
+                slot = choose(all, last, unable).map(|index| {
                     let host = &mut all[index];
                     host.running += 1;
                     let link = if let State::Connected(link) = &host.state { Some(link.clone()) } else { None };
@@ -229,19 +249,65 @@ impl Hosts {
     }
 }
 
-fn choose(all: &[Host], last: Option<&str>) -> Option<usize> {
-    let is_up = |host: &Host| match &host.state {
-        State::Local => true,
-        State::Connected(link) => link.is_open(),
-        State::Connecting | State::Down => false,
-    };
-    let avoided = last.filter(|last| all.iter().any(|host| is_up(host) && *host.name != **last));
-    let free = all
-        .iter()
-        .enumerate()
-        .filter(|(_, host)| is_up(host) && host.running < host.slots && Some(&*host.name) != avoided);
+impl Host {
+    fn is_usable(&self) -> bool {
+        !matches!(self.state, State::Down) && self.suspects < MAX_SUSPECTS
+    }
+
+    fn is_up(&self) -> bool {
+        match &self.state {
+            State::Local => true,
+            State::Connected(link) => link.is_open(),
+            State::Connecting | State::Down => false,
+        }
+    }
+}
+
+/// Returns the usable hosts that are not in `unable`, with their indices.
+fn able<'a>(all: &'a [Host], unable: &[usize]) -> impl Iterator<Item = (usize, &'a Host)> {
+    all.iter().enumerate().filter(|(index, host)| host.is_usable() && !unable.contains(index))
+}
+
+fn choose(all: &[Host], last: Option<&str>, unable: &[usize]) -> Option<usize> {
+    let mut hosts: Vec<_> = able(all, unable).collect();
+    if hosts.is_empty() {
+        hosts.extend(all.iter().enumerate());
+    }
+    hosts.retain(|(_, host)| host.is_up());
+    let avoided = last.filter(|last| hosts.iter().any(|(_, host)| *host.name != **last));
+    let free = hosts.into_iter().filter(|(_, host)| host.running < host.slots && Some(&*host.name) != avoided);
     free.min_by(|(_, one), (_, other)| (one.running * other.slots).cmp(&(other.running * one.slots)))
         .map(|(index, _)| index)
+}
+
+impl Slot<'_> {
+    /// Adds this host to `unable`. Returns true if another host may be able to start the job.
+    pub(crate) fn has_alternative(&self, unable: &mut Vec<usize>) -> bool {
+        unable.push(self.index);
+        able(&self.hosts.all.borrow(), unable).next().is_some()
+    }
+
+    /// Records the verdict. Returns true if the host stops getting jobs for the first time.
+    pub(crate) fn judge(&self, verdict: Verdict) -> bool {
+        let mut is_news = false;
+        self.hosts.all.send_if_modified(|all| {
+            let host = &mut all[self.index];
+            host.suspects = match verdict {
+                Verdict::Works => 0,
+                Verdict::Suspect => host.suspects.saturating_add(1),
+                Verdict::Broken => MAX_SUSPECTS,
+            };
+            if host.suspects >= MAX_SUSPECTS {
+                if all.iter().any(Host::is_usable) {
+                    is_news = !std::mem::replace(&mut all[self.index].is_reported, true);
+                } else {
+                    all.iter_mut().for_each(|host| host.suspects = 0); // the jobs fail everywhere, so no host is worse than another
+                }
+            }
+            false // dropping the slot wakes the waiting jobs
+        });
+        is_news
+    }
 }
 
 impl Drop for Slot<'_> {
@@ -322,6 +388,7 @@ impl<S: Fn(&str)> HostSupervisor<S> {
         loop {
             sleep(Duration::from_secs(RECONNECT_DELAYS[attempts.min(RECONNECT_DELAYS.len() - 1)])).await;
             attempts += 1;
+            let _turn = connector.turn().await;
             match connector.connect(|_| setup.clone()).await {
                 Ok((ssh, _)) => return ssh,
                 Err(failure) if attempts == ATTEMPTS_UNTIL_DOWN => {

@@ -48,9 +48,15 @@ impl Link {
     }
 
     /// Runs a command on the host, and collects its stdout and stderr in `output`.
-    pub(crate) async fn run(&self, job: u64, command: &[OsString], mut output: (Capture, Capture)) -> AttemptResult {
+    pub(crate) async fn run(
+        &self,
+        job: u64,
+        worker: usize,
+        command: &[OsString],
+        mut output: (Capture, Capture),
+    ) -> AttemptResult {
         let argv_base64 = command.iter().map(|word| Base64(word.as_bytes().to_vec())).collect();
-        let request = messages::line(&Request::Run { job, argv_base64 });
+        let request = messages::line(&Request::Run { job, worker, argv_base64 });
         if request.len() > MAX_LINE {
             return AttemptResult::new(Status::Failed, Some(JobError::Remote("the command is too long".to_owned())));
         }
@@ -64,14 +70,14 @@ impl Link {
                         return AttemptResult::new(Status::Failed, Some(error.into()));
                     }
                 }
-                Event::Job { status, exit, signal, left_behind, error, .. } => {
+                Event::Job { status, exit, signal, left_behind, error, is_unstarted, .. } => {
                     return AttemptResult {
                         status,
                         exit,
                         signal,
                         output: Some(output),
                         left_behind,
-                        error: error.map(JobError::Remote),
+                        error: error.map(if is_unstarted { JobError::RemoteStart } else { JobError::Remote }),
                     };
                 }
                 Event::Ready { .. } | Event::Accepted | Event::Heartbeat => {}

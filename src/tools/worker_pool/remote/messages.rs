@@ -12,7 +12,7 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 use crate::tools::worker_pool::ending::Status;
 
 /// Protocol version, which must match on both sides. Increase the number after the `+` whenever the messages change.
-pub(super) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+1");
+pub(super) const VERSION: &str = concat!(env!("CARGO_PKG_VERSION"), "+2");
 pub(super) const HEARTBEAT: Duration = Duration::from_secs(1);
 /// Maximum message length in bytes. Enough for the longest command line that Linux allows (6 MiB), encoded as Base64.
 pub(super) const MAX_LINE: usize = 16 << 20;
@@ -21,7 +21,7 @@ pub(super) const MAX_LINE: usize = 16 << 20;
 #[derive(Debug, Deserialize, Serialize)]
 #[serde(untagged)]
 pub(super) enum Request {
-    Run { job: u64, argv_base64: Vec<Base64> },
+    Run { job: u64, worker: usize, argv_base64: Vec<Base64> },
     Order { order: Order },
     Setup { setup: Setup },
 }
@@ -45,6 +45,8 @@ pub(super) struct Setup {
     pub(super) timeout: Option<Duration>,
     pub(super) grace: Duration,
     pub(super) workdir_base64: Option<Base64>,
+    /// The names and values of the variables of `--env`.
+    pub(super) variables_base64: Vec<(Base64, Base64)>,
     /// If true, output is sent line by line while a job runs. If false, it is sent after the job finishes.
     pub(super) is_live: bool,
     /// Number of missed heartbeats after which the remote host terminates its jobs.
@@ -75,6 +77,8 @@ pub(super) enum Event {
         signal: Option<i32>,
         left_behind: bool,
         error: Option<String>,
+        /// True if the host could not start the program.
+        is_unstarted: bool,
     },
 }
 

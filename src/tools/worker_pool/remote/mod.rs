@@ -3,15 +3,16 @@
 //!
 //! - `messages` defines the JSON protocol. A command is sent as a list of arguments, so no remote shell parses it;
 //! - `agent` runs on the host, and terminates its jobs if the connection closes or times out;
-//! - `login` parses a host from the command line;
+//! - `args` defines the options, and `login` parses one host;
 //! - `ssh` wraps one ssh process, and `connect` uses it to start an agent;
 //! - `link` sends jobs and receives results on one connection;
 //! - `hosts` assigns jobs to hosts, and reconnects to lost hosts.
 
 pub(super) mod agent;
+pub(super) mod args;
 mod connect;
 pub(super) mod hosts;
 pub(super) mod link;
-pub(super) mod login;
+mod login;
 mod messages;
 mod ssh;

@@ -51,6 +51,8 @@ pub(super) struct Exit {
     pub(super) code: Option<i32>,
     /// The last two lines of stderr, joined into one line.
     pub(super) message: Option<String>,
+    /// True if a server closed the connection without giving a reason.
+    pub(super) is_dropped: bool,
 }
 
 /// The ssh child process, which is killed when this value is dropped.
@@ -141,8 +143,20 @@ impl Process {
             .map(|line| line.trim().trim_end_matches('.'))
             .filter(|line| !line.is_empty() && !line.starts_with("Warning: Permanently added"))
             .collect();
+        // ssh has one exit code for all its errors, so only the text can tell. A refused login must not be repeated, because servers
+        // ban such clients.
+        let mentions = |phrases: &[&str]| phrases.iter().any(|phrase| stderr.contains(phrase));
+        let is_dropped = mentions(&["_exchange_identification", "Connection closed by", "Connection reset by"])
+            && !mentions(&[
+                "Permission denied",
+                "verification failed",
+                "forwarding failed",
+                "ssh: ",
+                "Received disconnect",
+            ]);
         Exit {
             code,
+            is_dropped,
             message: Some(lines[lines.len().saturating_sub(2)..].join("; ")).filter(|message| !message.is_empty()),
         }
     }
