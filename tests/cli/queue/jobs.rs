@@ -35,7 +35,7 @@ fn job_that_fails_three_times_is_dead_until_repeated() {
     assert_eq!(nats.results(1).0[1]["attempts"], 3);
     assert_eq!(nats.lines("attempts").iter().filter(|line| *line == "bad").count(), 3);
     assert_eq!(nats.run("dead", &[]).expect(0).stdout, format!("{run}:2\tbad\texit code 1 (3 attempts)\n"));
-    assert_eq!(nats.run("dead", &["--run", "other"]).expect(0).stdout, "");
+    nats.run("dead", &["--run", "other"]).expect(1).expect_stderr(&["has no run other"]);
 
     assert!(nats.run("dead", &["--again"]).expect(0).stdout.ends_with("queued 1 job again\n"));
     assert_eq!(nats.results(1).1["failed"], 1);
@@ -43,7 +43,7 @@ fn job_that_fails_three_times_is_dead_until_repeated() {
     assert!(nats.run("dead", &["--again"]).expect(0).stdout.ends_with("queued 1 job again\n"));
     let (jobs, summary) = nats.results(0);
     assert_eq!((jobs.len(), &summary["double_runs"]), (2, &json!([])));
-    assert_eq!(nats.run("dead", &[]).expect(0).stdout, "");
+    assert_eq!(nats.run("dead", &["--run", &run]).expect(0).stdout, "");
 }
 
 #[test]
@@ -114,6 +114,45 @@ fn runs_are_separate_and_the_latest_is_the_default() {
     }
     assert_eq!(nats.run("results", &["--run", "monday", "--follow"]).expect(0).stdout, "a\n");
     nats.run("results", &["--run", "tuesday"]).expect(1).expect_stderr(&["has no run tuesday"]);
+}
+
+#[test]
+fn cancelled_run_is_listed_and_spares_the_others() {
+    let Some(nats) = Nats::start() else { return };
+    let submit = |run, list| run_with(nats.command("submit", &["--run", run]), list);
+    submit("warm", "w\n").expect(0);
+    let mut worker = nats.worker(&["echo"]);
+    nats.results(0);
+    worker.signal("TERM");
+    worker.wait_for_exit();
+    for (run, list) in [("before", "a\n"), ("wrong", "b\nc\n"), ("after", "d\n")] {
+        submit(run, list).expect(0);
+    }
+    assert_eq!(nats.run("cancel", &["--run", "wrong"]).expect(0).stdout, "run wrong: cancelled 2 jobs\n");
+    assert_eq!(nats.run("cancel", &["--run", "warm"]).expect(0).stdout, "run warm: cancelled 0 jobs\n");
+    nats.run("cancel", &["--run", "typo"]).expect(1).expect_stderr(&["has no run typo"]);
+    let table = nats.run("runs", &[]).expect(0).stdout;
+    let rows = table.lines().skip(1).map(|line| line.split_whitespace().collect::<Vec<_>>());
+    let rows: Vec<_> = rows.map(|row| [&row[..2], &row[3..]].concat().join(" ")).collect();
+    assert_eq!(rows, ["warm finished 1 0 0", "before queued 1 1 0", "wrong cancelled 2 0 0", "after queued 1 1 0"]);
+    nats.run("results", &["--run", "wrong", "--follow"]).expect(1).expect_stderr(&["was cancelled"]);
+    submit("wrong", "b\nc\n").expect(2).expect_stderr(&["was cancelled"]);
+
+    let mut worker = nats.worker(&["-j", "1", "echo"]);
+    nats.results(0);
+    nats.run("results", &["--run", "before", "--follow"]).expect(0);
+    worker.signal("TERM");
+    worker.wait_for_exit();
+    assert_eq!(worker.out.text(), "a\nd\n");
+}
+
+#[test]
+fn row_of_empty_columns_does_not_run() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit(" , \n,b\n");
+    let _worker = nats.worker(&["--colsep", ",", "echo", "build/{1}{2}"]);
+    let failed = nats.run("results", &["--follow"]).expect(1).expect_stderr(&["all its columns are empty"]);
+    assert_eq!(failed.stdout, "build/b\n");
 }
 
 #[test]

@@ -5,11 +5,19 @@ use std::process::Command;
 use crate::common::{run, run_with, worker_pool, write_script};
 
 #[cfg(feature = "nats")]
+mod access;
+#[cfg(feature = "nats")]
+mod cluster;
+#[cfg(feature = "nats")]
 mod faults;
 #[cfg(feature = "nats")]
 mod jobs;
 #[cfg(feature = "nats")]
 mod server;
+#[cfg(feature = "nats")]
+mod storage;
+#[cfg(feature = "nats")]
+mod workers;
 
 fn pool(arguments: &[&str]) -> Command {
     let mut command = worker_pool();
@@ -21,7 +29,7 @@ fn pool(arguments: &[&str]) -> Command {
 #[cfg(not(feature = "nats"))]
 fn build_without_the_feature_names_the_feature() {
     crate::common::skip("FEATURES=nats, for all tests of the queue");
-    for subcommand in ["submit", "work", "results", "dead"] {
+    for subcommand in ["submit", "work", "results", "runs", "dead"] {
         run(pool(&[subcommand, "nats://127.0.0.1:1/resize"])).expect(2).expect_stderr(&["--features nats"]);
     }
 }

@@ -1,4 +1,4 @@
-//! A real `nats-server` on loopback, with the queue `q`.
+//! A real `nats-server` on loopback, with the queue `q`. The variable `NATS_SERVER` can name another executable.
 
 use std::fs;
 use std::io::{BufRead, BufReader, Write};
@@ -83,16 +83,30 @@ impl Nats {
 
     /// Asks the server how many jobs the queue contains.
     pub(super) fn stored_jobs(&self) -> usize {
-        let request = "SUB reply 1\r\nPUB $JS.API.STREAM.INFO.worker-pool_q_jobs reply 0\r\n\r\n";
-        let info = self.send(request).find(|line| line.starts_with('{')).unwrap();
-        serde_json::from_str::<Value>(&info).unwrap()["state"]["messages"].as_u64().unwrap() as usize
+        self.api("STREAM.INFO.worker-pool_q_jobs", "")["state"]["messages"].as_u64().unwrap() as usize
+    }
+
+    pub(super) fn api(&self, subject: &str, body: &str) -> Value {
+        self.request(&format!("$JS.API.{subject}"), "", body)
+    }
+
+    /// Publishes a message, and returns the JSON response. `headers` is empty, or a block that starts with `NATS/1.0`.
+    pub(super) fn request(&self, subject: &str, headers: &str, body: &str) -> Value {
+        let (length, total) = (headers.len(), headers.len() + body.len());
+        let start = if length == 0 { format!("PUB {subject} reply") } else { format!("HPUB {subject} reply {length}") };
+        let mut lines = self.send(&format!("SUB reply 1\r\n{start} {total}\r\n{headers}{body}\r\n"));
+        serde_json::from_str(&lines.find(|line| line.starts_with('{')).unwrap()).unwrap()
+    }
+
+    pub(super) fn address(&self) -> &str {
+        &self.url["nats://".len()..self.url.len() - "/q".len()]
     }
 
     /// Sends commands in the protocol of NATS, and returns the lines of the response.
     pub(super) fn send(&self, commands: &str) -> impl Iterator<Item = String> + use<> {
-        let mut connection = TcpStream::connect(&self.url["nats://".len()..self.url.len() - "/q".len()]).unwrap();
+        let mut connection = TcpStream::connect(self.address()).unwrap();
         connection.set_read_timeout(Some(WAIT_TIMEOUT)).unwrap();
-        write!(connection, "CONNECT {{}}\r\n{commands}").unwrap();
+        write!(connection, "CONNECT {{\"headers\":true}}\r\n{commands}").unwrap();
         BufReader::new(connection).lines().map(Result::unwrap)
     }
 
@@ -116,7 +130,7 @@ impl Nats {
 
 /// Debian installs the server in `/usr/sbin`, which is not in every user's PATH.
 fn server() -> Command {
-    let mut command = Command::new("nats-server");
+    let mut command = Command::new(std::env::var_os("NATS_SERVER").unwrap_or_else(|| "nats-server".into()));
     command.env("PATH", format!("{}:/usr/sbin", std::env::var("PATH").unwrap_or_default()));
     command
 }

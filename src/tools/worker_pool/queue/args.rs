@@ -1,15 +1,16 @@
 //! The command lines of the subcommands for a queue.
 
 use std::ffi::{OsStr, OsString};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
 use clap::Arg;
 
 use super::url::{self, QueueUrl, UrlParser};
 use crate::tools::worker_pool::options::Options;
 
-const NAMES: [&str; 4] = ["submit", "work", "results", "dead"];
-const URL_HELP: &str = "The queue: nats://[USER:PASSWORD@]HOST[:PORT]/NAME, or tls://..";
+const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"];
+const REPLICAS_HELP: &str =
+    "Keep the queue on N servers of a cluster; this also changes an existing queue [default: 1 for a new queue]";
 /// The options of worker-pool that apply to `submit`.
 const SUBMIT_OPTIONS: [&str; 3] = ["arg_file", "null", "keep_blank"];
 /// The options of worker-pool that apply to `work`.
@@ -27,7 +28,7 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         ls *.png | worker-pool submit nats://127.0.0.1/resize\n  \
         worker-pool submit nats://127.0.0.1/resize --run monday ::: a.png b.png\n\n\
-        Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login refused, 6 the server \
+        Exit codes: 0 all jobs are stored, 2 wrong command line or list, 3 no server or no JetStream, 5 login or permission refused, 6 the server \
         is full or the list cannot be read")]
     Submit(Submit),
     /// Run CMD for the jobs of a NATS queue, until a signal arrives
@@ -38,21 +39,47 @@ pub(crate) enum Command {
     #[command(after_help = "Example:\n  \
         worker-pool work nats://127.0.0.1/resize -j 8 --timeout 5m --retries 2 -- ./resize {}\n\n\
         After Ctrl-C, the running jobs finish. A second Ctrl-C ends them, and returns them to the queue.\n\n\
-        Exit codes: 0 stopped by a signal, 2 wrong command line, 3 no server or no JetStream at the start, 5 login refused, 6 the \
-        server or this machine is full")]
+        Exit codes: 0 stopped by a signal, 2 wrong command line, 3 no server or no JetStream at the start, 5 login or permission refused, 6 the \
+        server or this machine is full, or CMD cannot start here")]
     Work(Work),
     /// Print the results of a run in a NATS queue, once for each job
     #[command(after_help = "Examples:\n  \
         worker-pool results nats://127.0.0.1/resize --follow\n  \
         worker-pool results nats://127.0.0.1/resize --run monday --json | jq 'select(.status == \"failed\")'\n\n\
-        Exit codes: 0 no job has failed so far, 1 a job failed or the run is unknown, 3 no server or no JetStream, 5 login refused")]
+        Exit codes: 0 no job has failed so far, 1 a job failed, or the run is unknown or cancelled, 3 no server or no JetStream, 5 login or permission refused")]
     Results(Results),
+    /// List the runs of a NATS queue, with the latest last
+    ///
+    /// A run is queued (jobs wait or are running), finished, cancelled, or incomplete (submit has not stored all jobs).
+    #[command(after_help = "Example:\n  \
+        worker-pool runs nats://127.0.0.1/resize\n\n\
+        Exit codes: 0 done, 1 no such queue, 3 no server or no JetStream, 5 login or permission refused")]
+    Runs(Address),
+    /// Remove the jobs of a run from a NATS queue
+    ///
+    /// Running jobs finish, and are included in the printed number. Results and dead jobs stay.
+    #[command(after_help = "Example:\n  \
+        worker-pool cancel nats://127.0.0.1/resize --run monday\n\n\
+        Exit codes: 0 done, 1 no such queue or run, 3 no server or no JetStream, 5 login or permission refused")]
+    Cancel(Cancel),
     /// List the jobs of a NATS queue that have failed permanently, or queue them again
     #[command(after_help = "Examples:\n  \
         worker-pool dead nats://127.0.0.1/resize\n  \
         worker-pool dead nats://127.0.0.1/resize --again\n\n\
-        Exit codes: 0 done, 1 no such queue, 3 no server or no JetStream, 5 login refused, 6 the server is full")]
+        Exit codes: 0 done, 1 no such queue or run, 3 no server or no JetStream, 5 login or permission refused, 6 the server is full")]
     Dead(Dead),
+}
+
+#[derive(Debug, clap::Args)]
+pub(crate) struct Address {
+    #[arg(value_name = "QUEUE_URL", value_parser = UrlParser)]
+    #[arg(
+        help = "The queue: nats://[USER:PASSWORD@]HOST[:PORT]/NAME, or tls://..; separate the hosts of a cluster with commas"
+    )]
+    pub(super) url: QueueUrl,
+    /// Log in with this credentials file of NATS
+    #[arg(long, value_name = "FILE", env = "NATS_CREDS")]
+    pub(super) creds: Option<PathBuf>,
 }
 
 #[derive(Debug, clap::Args)]
@@ -60,11 +87,13 @@ pub(crate) enum Command {
 #[command(mut_arg("arg_file", |file| file.help("Read the jobs from this file instead of stdin")))]
 #[command(mut_arg("command", |jobs| jobs.value_name("::: JOB").help("The jobs, instead of stdin")))]
 pub(crate) struct Submit {
-    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
-    pub(super) url: QueueUrl,
+    #[command(flatten)]
+    pub(super) address: Address,
     /// Id of the run; a job that this run already has is not added again [default: a new id]
     #[arg(long, value_name = "ID", value_parser = url::name)]
     pub(super) run: Option<String>,
+    #[arg(long, value_name = "N", help = REPLICAS_HELP, value_parser = clap::value_parser!(u8).range(1..=5))]
+    pub(super) replicas: Option<u8>,
     #[command(flatten)]
     pub(super) options: Options,
 }
@@ -75,16 +104,18 @@ pub(crate) struct Submit {
 #[command(mut_arg("workdir", |dir| dir.help("Start the jobs in this directory")))]
 #[command(mut_arg("shell", |shell| shell.help("Run CMD with sh, where {} is safely quoted")))]
 pub(crate) struct Work {
-    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
-    pub(super) url: QueueUrl,
+    #[command(flatten)]
+    pub(super) address: Address,
+    #[arg(long, value_name = "N", help = REPLICAS_HELP, value_parser = clap::value_parser!(u8).range(1..=5))]
+    pub(super) replicas: Option<u8>,
     #[command(flatten)]
     pub(super) options: Options,
 }
 
 #[derive(Debug, clap::Args)]
 pub(crate) struct Results {
-    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
-    pub(super) url: QueueUrl,
+    #[command(flatten)]
+    pub(super) address: Address,
     /// Id of the run [default: the latest run]
     #[arg(long, value_name = "ID", value_parser = url::name)]
     pub(super) run: Option<String>,
@@ -94,9 +125,18 @@ pub(crate) struct Results {
 }
 
 #[derive(Debug, clap::Args)]
+pub(crate) struct Cancel {
+    #[command(flatten)]
+    pub(super) address: Address,
+    /// Id of the run
+    #[arg(long, value_name = "ID", value_parser = url::name)]
+    pub(super) run: String,
+}
+
+#[derive(Debug, clap::Args)]
 pub(crate) struct Dead {
-    #[arg(value_name = "QUEUE_URL", help = URL_HELP, value_parser = UrlParser)]
-    pub(super) url: QueueUrl,
+    #[command(flatten)]
+    pub(super) address: Address,
     /// Only the jobs of this run [default: all runs]
     #[arg(long, value_name = "ID", value_parser = url::name)]
     pub(super) run: Option<String>,
@@ -108,7 +148,7 @@ pub(crate) struct Dead {
 /// Hides and rejects an option of worker-pool that is not in `allowed`, because it would have no effect.
 fn restrict(option: Arg, allowed: &[&str]) -> Arg {
     let id = option.get_id().as_str();
-    if allowed.contains(&id) || ["url", "run", "command"].contains(&id) {
+    if allowed.contains(&id) || ["url", "creds", "replicas", "run", "command"].contains(&id) {
         option
     } else {
         option.hide(true).conflicts_with("url")
@@ -136,10 +176,15 @@ pub(crate) fn keep_program_names(arguments: &mut Vec<OsString>, pool: impl Fn() 
 
 /// Returns true if `name` is a file, a file in the PATH, or a function that bash has exported.
 pub(super) fn is_program(name: &OsStr) -> bool {
+    has_program(name, Path::is_file)
+}
+
+/// Like `is_program`, but `accepts` decides on each file.
+pub(super) fn has_program(name: &OsStr, accepts: impl Fn(&Path) -> bool) -> bool {
     if name.as_encoded_bytes().contains(&b'/') {
-        return Path::new(name).is_file();
+        return accepts(Path::new(name));
     }
     let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    std::env::split_paths(&path).any(|dir| dir.join(name).is_file())
+    std::env::split_paths(&path).any(|dir| accepts(&dir.join(name)))
         || std::env::var_os(format!("BASH_FUNC_{}%%", name.display())).is_some()
 }

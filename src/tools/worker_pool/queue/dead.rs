@@ -1,26 +1,25 @@
 //! `worker-pool dead`: lists the jobs that have failed permanently, and with `--again` puts them back into the queue.
 
-use std::collections::{BTreeMap, BTreeSet};
-
 use async_nats::jetstream::Message;
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use serde_json::json;
 
 use super::args::Dead;
-use super::records::{AGAIN, QueuedJob, RESULT, Record, failure_of};
-use super::scan::{Scan, for_each_record};
-use super::server::{Error, Queue, Stream};
+use super::error::Error;
+use super::outcomes::Outcomes;
+use super::records::{AGAIN, QueuedJob, Run, failure_of};
+use super::scan::Scan;
+use super::server::{Queue, Stream};
 use crate::cli::escape::escaped;
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output};
 use crate::tools::counted;
 
 pub(super) async fn run(args: &Dead, output: &Output) -> Result<(), Failure> {
-    let queue = Queue::connect(&args.url).await?;
     let (mut signals, mut count) = (Signals::new()?, 0);
     let signal = tokio::select! {
-        result = list(&queue, args, &mut count, output) => result.map(|()| None)?,
+        result = list(args, &mut count, output) => result.map(|()| None)?,
         signal = signals.stop() => Some(signal),
     };
     if output.is_json() || args.again {
@@ -31,19 +30,24 @@ pub(super) async fn run(args: &Dead, output: &Output) -> Result<(), Failure> {
     signal.map_or(Ok(()), |signal| Err(Failure::new(Kind::Interrupted { signal }, "")))
 }
 
-async fn list(queue: &Queue, args: &Dead, count: &mut u64, output: &Output) -> Result<(), Failure> {
+async fn list(args: &Dead, count: &mut u64, output: &Output) -> Result<(), Failure> {
+    let queue = &Queue::connect(&args.address).await?;
+    if let Some(run) = &args.run {
+        Run::require(queue, run).await?;
+    }
     let failure = |error| queue.failure(&error);
     // Stop at the current end of the stream, because a job that is queued again may fail again at once.
-    let end = queue.last_sequence(Stream::Dead).await.map_err(failure)?;
+    let end = queue.info(Stream::Dead).await.map_err(failure)?["state"]["last_seq"].as_u64().unwrap_or(0);
     let mut scan = Scan::new(queue, Stream::Dead, &format!("dead.{}", args.run.as_deref().unwrap_or("*")));
-    let mut successes = Successes::default();
+    let mut outcomes = Outcomes::default();
     while let Some(messages) = scan.next().await.map_err(failure)? {
         for (sequence, message) in messages {
             if sequence > end {
                 return Ok(());
             }
             let job = QueuedJob::of(&message, sequence);
-            if successes.contains(queue, &job).await.map_err(failure)? {
+            // A job can be both dead and successful if it ran twice.
+            if outcomes.is_success(queue, &job).await.map_err(failure)? == Some(true) {
                 if args.again {
                     queue.delete(Stream::Dead, sequence).await.map_err(failure)?;
                 }
@@ -59,28 +63,10 @@ async fn list(queue: &Queue, args: &Dead, count: &mut u64, output: &Output) -> R
     Ok(())
 }
 
-/// For each run that has been read, the number and the round of its successful jobs. A job can be both dead and successful if it ran twice.
-#[derive(Default)]
-struct Successes(BTreeMap<String, BTreeSet<(u64, u64)>>);
-
-impl Successes {
-    async fn contains(&mut self, queue: &Queue, job: &QueuedJob) -> Result<bool, Error> {
-        if !self.0.contains_key(&job.run) {
-            let mut is_ok = BTreeMap::new();
-            let note_first = |record: Record| {
-                is_ok.entry((record.number, record.round)).or_insert(record.body["status"] == "ok");
-            };
-            for_each_record(queue, &job.run, RESULT, note_first).await?;
-            self.0.insert(job.run.clone(), is_ok.into_iter().filter_map(|(job, is_ok)| is_ok.then_some(job)).collect());
-        }
-        Ok(self.0[&job.run].contains(&(job.number, job.round)))
-    }
-}
-
 /// Each step can be repeated, and the job leaves the dead jobs last. An interruption therefore loses nothing.
 async fn queue_again(queue: &Queue, job: &QueuedJob, sequence: u64) -> Result<(), Error> {
     let job = QueuedJob { round: job.round.saturating_add(1), ..job.clone() };
-    job.submit(queue).await?;
+    job.submit(queue, true).await?;
     job.record(queue, AGAIN, "", &json!({})).await?;
     queue.delete(Stream::Dead, sequence).await
 }

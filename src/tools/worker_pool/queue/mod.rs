@@ -1,18 +1,35 @@
-//! Jobs on a NATS JetStream queue: the subcommands `submit`, `work`, `results` and `dead`. docs/design/queue.md has the reasons.
+//! Jobs on a NATS JetStream queue. docs/design/queue.md has the reasons.
 //!
 //! - `args` defines the subcommands, and `url` the address of a queue. The other modules need the cargo feature `nats`.
-//! - `server` has the streams of a queue, `scan` reads a stream, and `records` defines the messages in the streams.
-//! - `submit`, `work`, `results` and `dead` implement the subcommands. `delivery` takes one job from its delivery to its acknowledgement.
+//! - `connection` sends requests, and `error` interprets their errors.
+//! - `server` has the streams of a queue, and `records` defines their messages. `scan` and `outcomes` read them.
+//! - `room` checks the server's limits, and `repair` its state after a power cut.
+//! - `submit`, `work`, `results`, `runs` and `dead` implement the subcommands.
+//! - `delivery` takes one job from its delivery to its acknowledgement, and `result` builds its result.
 
 mod args;
+#[cfg(feature = "nats")]
+mod connection;
 #[cfg(feature = "nats")]
 mod dead;
 #[cfg(feature = "nats")]
 mod delivery;
 #[cfg(feature = "nats")]
+mod error;
+#[cfg(feature = "nats")]
+mod outcomes;
+#[cfg(feature = "nats")]
 mod records;
 #[cfg(feature = "nats")]
+mod repair;
+#[cfg(feature = "nats")]
+mod result;
+#[cfg(feature = "nats")]
 mod results;
+#[cfg(feature = "nats")]
+mod room;
+#[cfg(feature = "nats")]
+mod runs;
 #[cfg(feature = "nats")]
 mod scan;
 #[cfg(feature = "nats")]
@@ -33,6 +50,8 @@ pub(super) async fn run(command: &Command, common: &Common, output: &Output) -> 
         Command::Submit(args) => submit::run(args, output).await,
         Command::Work(args) => work::run(args, common, output).await,
         Command::Results(args) => results::run(args, common.quiet, output).await,
+        Command::Runs(address) => runs::list(address, output).await,
+        Command::Cancel(args) => runs::cancel(args, output).await,
         Command::Dead(args) => dead::run(args, output).await,
     }
 }

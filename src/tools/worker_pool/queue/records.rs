@@ -4,24 +4,31 @@ use async_nats::jetstream::Message;
 use async_nats::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
+use serde_json::{Value, json};
 
-use super::server::{Error, Queue};
+use super::error::Error;
+use super::server::{Queue, Receipt, Stored, Stream};
 use super::url::MAX_NAME_BYTES;
+use crate::cli::{Failure, Kind};
 
 /// Maximum length of a job. Its result repeats the line twice, with up to six bytes of JSON per byte, and must fit into 1 MiB.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 10;
 
 const NUMBER: &str = "Worker-Pool-Job";
 const ROUND: &str = "Worker-Pool-Round";
+const FINGERPRINT: &str = "Worker-Pool-Line";
 const FAILURE: &str = "Worker-Pool-Failure";
 
 /// The last token of the subject of a record about a job.
 pub(super) const START: &str = "start";
 pub(super) const RESULT: &str = "result";
 pub(super) const AGAIN: &str = "again";
+/// A worker has returned the job in a shutdown.
+pub(super) const RETURN: &str = "return";
+/// The last token of the subject of the record of `cancel`, which is about a whole run.
+pub(super) const CANCEL: &str = "cancel";
 
-#[derive(Clone, Debug)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct QueuedJob {
     pub(super) run: String,
     /// Position in the list of the run, starting at 1.
@@ -34,16 +41,26 @@ pub(super) struct QueuedJob {
 impl QueuedJob {
     /// Reads a job or a dead job. A message that another program has published without headers gets its `sequence` as its number.
     pub(super) fn of(message: &Message, sequence: u64) -> Self {
-        let number = |name| header(message, name)?.parse().ok();
+        Self::new(&message.subject, |name| header(message, name)?.parse().ok(), &message.payload, sequence)
+    }
+
+    pub(super) fn stored(Stored { sequence, subject, headers, payload }: &Stored) -> Self {
+        let number = |name: &str| {
+            headers.lines().find_map(|line| line.strip_prefix(name)?.strip_prefix(':'))?.trim().parse().ok()
+        };
+        Self::new(subject, number, payload, *sequence)
+    }
+
+    fn new(subject: &str, number: impl Fn(&'static str) -> Option<u64>, payload: &Bytes, sequence: u64) -> Self {
         Self {
-            run: last_token(message)
+            run: last_token(subject)
                 .chars()
                 .take(MAX_NAME_BYTES)
                 .map(|one| if one.is_ascii_graphic() && !"*>".contains(one) { one } else { '_' })
                 .collect(),
             number: number(NUMBER).unwrap_or(sequence),
             round: number(ROUND).unwrap_or(0),
-            line: message.payload.slice(..message.payload.len().min(MAX_LINE_BYTES + 1)), // a longer line only needs to stay too long
+            line: payload.slice(..payload.len().min(MAX_LINE_BYTES + 1)), // a longer line only needs to stay too long
         }
     }
 
@@ -51,26 +68,42 @@ impl QueuedJob {
         format!("{}:{}", self.run, self.number)
     }
 
-    /// Puts the job into the queue. Returns false if the queue already has it.
-    pub(super) async fn submit(&self, queue: &Queue) -> Result<bool, Error> {
-        queue.store(&format!("jobs.{}", self.run), &self.message_id(), self.headers(), self.line.clone()).await
+    /// Returns a hash of the line. It tells jobs apart that have the same run and number, as after a loss of data.
+    pub(super) fn fingerprint(&self) -> u64 {
+        let hash = blake3::hash(&self.line);
+        u64::from_le_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes"))
+    }
+
+    /// Puts the job into the queue, unless the queue already has it.
+    pub(super) async fn submit(&self, queue: &Queue, has_fingerprint: bool) -> Result<Receipt, Error> {
+        let id = if has_fingerprint { self.message_id() } else { self.id() };
+        queue.store(&format!("jobs.{}", self.run), &id, self.headers(), self.line.clone()).await
     }
 
     /// Adds the job to the dead jobs. `failure` describes its last attempt.
-    pub(super) async fn store_as_dead(&self, queue: &Queue, failure: &str) -> Result<bool, Error> {
+    pub(super) async fn store_as_dead(&self, queue: &Queue, failure: &str) -> Result<Receipt, Error> {
         let mut headers = self.headers();
         headers.insert(FAILURE, HeaderValue::from_lossy(&failure.chars().take(300).collect::<String>()));
         queue.store(&format!("dead.{}", self.run), &self.message_id(), headers, self.line.clone()).await
     }
 
-    /// Stores a record of `kind` about the job. Returns false if the server already has a record of this kind and `variant`.
-    pub(super) async fn record(&self, queue: &Queue, kind: &str, variant: &str, body: &Value) -> Result<bool, Error> {
-        let (subject, id) = (format!("results.{}.{kind}", self.run), format!("{}:{kind}{variant}", self.message_id()));
-        queue.store(&subject, &id, self.headers(), body.to_string().into()).await
+    /// Stores a record of `kind` about the job, unless the server already has a record of this kind and `variant`.
+    pub(super) async fn record(
+        &self,
+        queue: &Queue,
+        kind: &str,
+        variant: &str,
+        body: &Value,
+    ) -> Result<Receipt, Error> {
+        let (subject, id) = (format!("results.{}.{kind}", self.run), format!("{}.{kind}{variant}", self.message_id()));
+        let mut headers = self.headers();
+        headers.insert(FINGERPRINT, HeaderValue::from(self.fingerprint()));
+        queue.store(&subject, &id, headers, body.to_string().into()).await
     }
 
+    /// The separator is a dot, because no run contains one.
     fn message_id(&self) -> String {
-        if self.round == 0 { self.id() } else { format!("{}:{}", self.id(), self.round) }
+        format!("{}.{}.{}.{:x}", self.run, self.number, self.round, self.fingerprint())
     }
 
     fn headers(&self) -> HeaderMap {
@@ -86,6 +119,7 @@ pub(super) struct Record {
     pub(super) kind: String,
     pub(super) number: u64,
     pub(super) round: u64,
+    pub(super) fingerprint: Option<u64>,
     pub(super) body: Value,
 }
 
@@ -94,7 +128,8 @@ impl Record {
     pub(super) fn of(message: &Message) -> Option<Self> {
         let number = |name| header(message, name)?.parse().ok();
         let body = serde_json::from_slice(&message.payload).ok()?;
-        Some(Self { kind: last_token(message).to_owned(), number: number(NUMBER)?, round: number(ROUND)?, body })
+        let (kind, fingerprint) = (last_token(&message.subject).to_owned(), number(FINGERPRINT));
+        Some(Self { kind, number: number(NUMBER)?, round: number(ROUND)?, fingerprint, body })
     }
 }
 
@@ -109,6 +144,9 @@ pub(super) struct Run {
     pub(super) submitted_at: u64,
     /// True if the server has stored all jobs.
     pub(super) is_complete: bool,
+    /// False if an older `submit` has begun the run. The ids of its jobs have no fingerprint.
+    #[serde(default)]
+    pub(super) has_fingerprints: bool,
 }
 
 impl Run {
@@ -117,14 +155,51 @@ impl Run {
         queue.last_record(&format!("runs.{list}.{run}")).await
     }
 
-    pub(super) async fn store(&self, queue: &Queue) -> Result<(), Error> {
-        let Self { run, list, is_complete, .. } = self;
-        let payload = serde_json::to_vec(self).expect("a run is JSON").into();
-        queue
-            .store(&format!("runs.{list}.{run}"), &format!("{run}:run:{is_complete}"), HeaderMap::new(), payload)
-            .await
-            .map(drop)
+    /// Stores the first record of the run. Returns the record that counts, which is that of another `submit` if it was faster.
+    pub(super) async fn claim(self, queue: &Queue) -> Result<Self, Error> {
+        self.store_as(queue, &format!("{}:run:false", self.run)).await?;
+        match Self::latest(queue, "*", &self.run).await? {
+            Some(owner) => Ok(owner),
+            None => self.store(queue).await.map(|()| self), // the server remembered the id of a deleted record
+        }
     }
+
+    pub(super) async fn store(&self, queue: &Queue) -> Result<(), Error> {
+        self.store_as(queue, &unique_id()).await
+    }
+
+    async fn store_as(&self, queue: &Queue, id: &str) -> Result<(), Error> {
+        let payload = serde_json::to_vec(self).expect("a run is JSON").into();
+        queue.store(&format!("runs.{}.{}", self.list, self.run), id, HeaderMap::new(), payload).await.map(drop)
+    }
+
+    pub(super) async fn store_cancellation(queue: &Queue, run: &str) -> Result<(), Error> {
+        let subject = format!("results.{run}.{CANCEL}");
+        queue.store(&subject, &unique_id(), HeaderMap::new(), json!({}).to_string().into()).await.map(drop)
+    }
+
+    pub(super) async fn is_cancelled(queue: &Queue, run: &str) -> Result<bool, Error> {
+        Ok(queue.last_record::<Value>(&format!("results.{run}.{CANCEL}")).await?.is_some())
+    }
+
+    /// Fails if no stream has a message of `run`.
+    pub(super) async fn require(queue: &Queue, run: &str) -> Result<(), Failure> {
+        for (stream, subject) in [
+            (Stream::Dead, format!("dead.{run}")),
+            (Stream::Jobs, format!("jobs.{run}")),
+            (Stream::Results, format!("runs.*.{run}")),
+            (Stream::Results, format!("results.{run}.*")),
+        ] {
+            if !queue.counts(stream, &subject).await.map_err(|error| queue.failure(&error))?.is_empty() {
+                return Ok(());
+            }
+        }
+        Err(Failure::new(Kind::No, format!("{} has no run {run}. See worker-pool runs", queue.url)))
+    }
+}
+
+fn unique_id() -> String {
+    format!("{:x}", getrandom::u64().unwrap_or_default())
 }
 
 /// Returns the description of the last attempt of a dead job.
@@ -136,6 +211,6 @@ fn header<'a>(message: &'a Message, name: &'static str) -> Option<&'a str> {
     message.headers.as_ref()?.get(name).map(HeaderValue::as_str)
 }
 
-fn last_token(message: &Message) -> &str {
-    message.subject.rsplit('.').next().unwrap_or_default()
+fn last_token(subject: &str) -> &str {
+    subject.rsplit('.').next().unwrap_or_default()
 }

@@ -10,9 +10,11 @@ use serde::Deserialize;
 use serde_json::{Value, json};
 
 use super::args::Results;
+use super::connection::RETRY_PAUSE;
+use super::error::Error;
 use super::records::{AGAIN, RESULT, Record, Run, START};
 use super::scan::Scan;
-use super::server::{Error, Queue, RETRY_PAUSE, Stream};
+use super::server::{Queue, Stream};
 use crate::cli::escape::{escaped, harmless};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output, closed, stdio};
@@ -31,6 +33,7 @@ struct Report<'a> {
     unfinished: u64,
     /// True if no further result can arrive, because the run is submitted and the queue has none of its jobs.
     is_over: bool,
+    is_cancelled: bool,
     jobs: BTreeMap<u64, JobState>,
     tally: Tally,
 }
@@ -62,60 +65,80 @@ struct JobState {
 }
 
 pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<(), Failure> {
-    let queue = Queue::connect(&args.url).await?;
-    let known =
-        Run::latest(&queue, "*", args.run.as_deref().unwrap_or("*")).await.map_err(|error| queue.failure(&error))?;
-    let no_run =
-        |run: &str| Failure::new(Kind::No, format!("{} has no {run}. Results are kept for seven days", queue.url));
-    let run =
-        known.as_ref().map(|known| known.run.clone()).or_else(|| args.run.clone()).ok_or_else(|| no_run("runs"))?;
-    let total = known.as_ref().map(|known| known.jobs);
+    let mut signals = Signals::new()?;
     let mut report = Report {
         output,
         quiet,
-        run,
-        total,
+        run: args.run.clone().unwrap_or_default(),
+        total: None,
         unfinished: 0,
         is_over: false,
+        is_cancelled: false,
         jobs: BTreeMap::new(),
         tally: Tally::new(false),
     };
-    if known.is_some_and(|known| !known.is_complete) {
-        report.notice("submit has not stored all jobs of this run. If it was interrupted, repeat it");
-    }
-    let mut signals = Signals::new()?;
     let signal = tokio::select! {
-        result = report.read(&queue, args.follow) => result.map(|()| None)?,
+        result = report.read(args) => result.map(|()| None)?,
         signal = signals.stop() => Some(signal),
         () = closed::stdout() => return Ok(()),
     };
-    if total.is_none() && report.jobs.is_empty() && report.unfinished == 0 && signal.is_none() {
-        return Err(no_run(&format!("run {}", report.run)));
-    }
     report.conclude(signal)
 }
 
 impl Report<'_> {
-    async fn read(&mut self, queue: &Queue, follow: bool) -> Result<(), Failure> {
-        // Read the rounds first, so that a failure is not counted if the job has been queued again since.
-        let mut rounds = Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run));
-        let mut scan = Scan::new(queue, Stream::Results, &format!("results.{}.*", self.run));
-        self.catch_up(queue, &mut rounds).await.map_err(|error| error.failure(queue))?;
-        self.catch_up(queue, &mut scan).await.map_err(|error| error.failure(queue))?;
+    async fn read(&mut self, args: &Results) -> Result<(), Failure> {
+        let mut queue = Queue::connect(&args.address).await?;
+        let known = Run::latest(&queue, "*", args.run.as_deref().unwrap_or("*")).await;
+        let url = queue.url.clone();
+        let no_run = |run: &str| Failure::new(Kind::No, format!("{url} has no {run}. Results are kept for seven days"));
+        match known.map_err(|error| queue.failure(&error))? {
+            Some(known) => {
+                if !known.is_complete {
+                    self.notice("submit has not stored all jobs of this run. If it was interrupted, repeat it");
+                }
+                (self.run, self.total) = (known.run, Some(known.jobs));
+            }
+            None if args.run.is_none() => return Err(no_run("runs")),
+            None => {}
+        }
+        queue.connection.is_patient = !args.follow;
         let mut is_disconnected = false;
-        while follow && self.pending() > 0 && !self.is_over {
-            match self.read_more(queue, &mut scan).await {
-                Ok(()) => is_disconnected = false,
-                Err(ReadError::Server(error)) if error.is_temporary() => {
+        loop {
+            match self.read_records(&queue, args.follow, &mut is_disconnected).await {
+                Ok(()) => break,
+                Err(ReadError::Server(error)) if args.follow && error.is_temporary() => {
                     if !std::mem::replace(&mut is_disconnected, true) {
-                        self.notice(&format!("{} does not answer ({error}); trying again", queue.url.server));
+                        self.notice(&format!("{} does not answer ({error}); trying again", url.server));
                     }
                     tokio::time::sleep(RETRY_PAUSE).await;
                 }
-                Err(error) => return Err(error.failure(queue)),
+                Err(error) => return Err(error.failure(&queue)),
             }
         }
+        if self.total.is_none() && self.jobs.is_empty() && self.unfinished == 0 && !self.is_cancelled {
+            return Err(no_run(&format!("run {}", self.run)));
+        }
         Ok(())
+    }
+
+    /// Reads the records from the start, also after each new connection: a server that has lost data reuses its sequence numbers.
+    async fn read_records(&mut self, queue: &Queue, follow: bool, is_disconnected: &mut bool) -> Result<(), ReadError> {
+        loop {
+            let generation = queue.connection.generation();
+            self.jobs.values_mut().for_each(|job| job.workers.clear());
+            // Read the rounds first, so that a failure is not counted if the job has been queued again since.
+            self.catch_up(queue, &mut Scan::new(queue, Stream::Results, &format!("results.{}.{AGAIN}", self.run)))
+                .await?;
+            let mut scan = Scan::new(queue, Stream::Results, &format!("results.{}.*", self.run));
+            self.catch_up(queue, &mut scan).await?;
+            *is_disconnected = false;
+            while queue.connection.generation() == generation {
+                if !follow || self.pending() == 0 || self.is_over {
+                    return Ok(());
+                }
+                self.read_more(queue, &mut scan).await?;
+            }
+        }
     }
 
     /// Waits a short time for new records. If none arrives, checks whether the queue still has jobs of the run.
@@ -128,11 +151,13 @@ impl Report<'_> {
     async fn catch_up(&mut self, queue: &Queue, scan: &mut Scan<'_>) -> Result<(), ReadError> {
         let is_submitted = Run::latest(queue, "*", &self.run).await?.is_none_or(|run| run.is_complete);
         let unfinished = queue.unfinished_jobs(&self.run).await?;
+        let is_cancelled = unfinished == 0 && Run::is_cancelled(queue, &self.run).await?;
         scan.refresh();
         while let Some(messages) = scan.next().await? {
             self.add_all(&messages)?;
         }
-        (self.unfinished, self.is_over) = (unfinished, is_submitted && unfinished == 0);
+        (self.unfinished, self.is_cancelled) = (unfinished, is_cancelled);
+        self.is_over = is_cancelled || is_submitted && unfinished == 0;
         Ok(())
     }
 
@@ -140,7 +165,7 @@ impl Report<'_> {
         messages.iter().filter_map(|(_, message)| Record::of(message)).try_for_each(|record| self.add(&record))
     }
 
-    fn add(&mut self, Record { kind, number, round, body }: &Record) -> Result<(), Failure> {
+    fn add(&mut self, Record { kind, number, round, body, .. }: &Record) -> Result<(), Failure> {
         let job = self.jobs.entry(*number).or_default();
         if *round > job.round && !job.is_counted {
             *job = JobState { round: *round, ..JobState::default() };
@@ -196,6 +221,7 @@ impl Report<'_> {
             summary["pending"] = json!(self.pending());
             summary["double_runs"] =
                 double_runs.map(|(number, job)| json!({ "job": number, "workers": job.workers })).collect();
+            summary["run_cancelled"] = json!(self.is_cancelled);
             summary["interrupted"] = json!(signal.is_some());
             self.output.line(&summary.to_string())?;
         } else {
@@ -213,6 +239,10 @@ impl Report<'_> {
         let text = if self.output.is_json() { String::new() } else { self.tally.to_string() };
         match signal {
             Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, text)),
+            None if self.is_cancelled && (self.pending() > 0 || self.total.is_none()) => Err(Failure::new(
+                Kind::No,
+                format!("the run was cancelled after {}", counted(self.tally.jobs, "result")),
+            )),
             None if self.pending() > 0 && self.is_over => {
                 let missing = counted(self.pending(), "job");
                 Err(Failure::new(

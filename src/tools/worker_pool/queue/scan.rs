@@ -6,13 +6,16 @@ use async_nats::jetstream::Message;
 use async_nats::jetstream::consumer::{AckPolicy, DeliverPolicy, PullConsumer, pull};
 use futures_util::StreamExt;
 
+use super::error::Error;
 use super::records::Record;
-use super::server::{Error, Queue, Stream};
+use super::server::{Queue, Stream};
 
 /// Maximum number of messages per request. A message has up to 1 MiB, and the server disconnects a client that is 64 MiB behind.
 const BATCH: usize = 48;
 /// Time for which a request waits for a new message.
 const WAIT: Duration = Duration::from_secs(2);
+/// Number of new consumers in a row that may send nothing. In a cluster, a consumer can be placed on a server that has just failed.
+const MAX_SILENT_CONSUMERS: usize = 3;
 /// Time after which the server deletes the temporary consumer of a scan that has ended.
 const CONSUMER_LIFETIME: Duration = Duration::from_secs(5);
 
@@ -42,17 +45,18 @@ impl<'a> Scan<'a> {
     /// Returns the next messages with their sequence numbers, or `None` at the current end of the stream. The scan can continue after an
     /// error.
     pub(super) async fn next(&mut self) -> Result<Option<Vec<(u64, Message)>>, Error> {
-        let (is_new, position) = (self.position.is_none(), self.take_position().await?);
-        if position.pending == 0 {
-            self.position = Some(position);
-            return Ok(None);
-        }
-        match self.read(position).await? {
-            messages if messages.is_empty() && is_new => {
-                Err(Error::unavailable("it sent none of the messages that it has"))
+        for _ in 0..MAX_SILENT_CONSUMERS {
+            let (is_new, position) = (self.position.is_none(), self.take_position().await?);
+            if position.pending == 0 {
+                self.position = Some(position);
+                return Ok(None);
             }
-            messages => Ok(Some(messages)),
+            let messages = self.read(position).await?;
+            if !messages.is_empty() || !is_new {
+                return Ok(Some(messages));
+            }
         }
+        Err(Error::unavailable("it sent none of the messages that it has"))
     }
 
     /// Like `next`, but waits a short time at the end of the stream. The result is empty if no message arrives.
@@ -78,12 +82,17 @@ impl<'a> Scan<'a> {
             memory_storage: true,
             ..pull::Config::default()
         };
-        let consumer = self.queue.consumer(self.stream, config).await?;
+        let consumer = self.queue.consumer(self.stream, &config).await?;
         Ok(Position { count: 0, pending: consumer.cached_info().num_pending, consumer })
     }
 
     /// Keeps `position` only if all requested messages arrive. Otherwise the next call creates a consumer at `next_sequence`.
-    async fn read(&mut self, mut position: Position) -> Result<Vec<(u64, Message)>, Error> {
+    async fn read(&mut self, position: Position) -> Result<Vec<(u64, Message)>, Error> {
+        let (queue, subject) = (self.queue, format!("MSG.NEXT.{}", self.queue.stream_name(self.stream)));
+        queue.connection.unless_denied(&subject, self.read_batch(position)).await
+    }
+
+    async fn read_batch(&mut self, mut position: Position) -> Result<Vec<(u64, Message)>, Error> {
         let wanted = usize::try_from(position.pending).unwrap_or(BATCH).clamp(1, BATCH);
         let mut batch = position
             .consumer

@@ -1,4 +1,4 @@
-//! The connection to the NATS server, and the streams of one queue.
+//! The streams of one queue.
 //!
 //! | stream | subjects after `worker-pool.NAME.` | keeps |
 //! |---|---|---|
@@ -6,38 +6,37 @@
 //! | `worker-pool_NAME_results` | `runs.LIST.RUN`, `results.RUN.KIND` | each record for seven days |
 //! | `worker-pool_NAME_dead` | `dead.RUN` | a job until `dead --again` |
 
+use std::collections::BTreeMap;
 use std::error::Error as _;
-use std::fmt::Display;
-use std::io::ErrorKind;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
+use async_nats::HeaderMap;
 use async_nats::jetstream::consumer::{PullConsumer, pull};
 use async_nats::jetstream::context::{PublishErrorKind, RequestErrorKind};
 use async_nats::jetstream::response::Response;
 use async_nats::jetstream::stream::{self, ConsumerErrorKind, DiscardPolicy, RetentionPolicy};
 use async_nats::jetstream::{self, Context, ErrorCode};
-use async_nats::{ConnectErrorKind, ConnectOptions, HeaderMap};
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use bytes::Bytes;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 
+use super::args::Address;
+use super::connection::Connection;
+use super::error::Error;
 use super::url::QueueUrl;
-use crate::cli::{Failure, Kind};
+use crate::cli::Failure;
 
 /// Time after which the server gives a job to another worker, unless the first worker reports progress.
 pub(super) const ACK_TIME: Duration = Duration::from_secs(30);
 /// Time for which the server recognises a repeated job by its id. The server keeps each id in memory for this time.
 pub(super) const DUPLICATE_WINDOW: Duration = Duration::from_hours(24);
-/// Pause before a request to an unavailable server is repeated.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);
+pub(super) const CONSUMER: &str = "workers";
 const RESULTS_AGE: Duration = Duration::from_hours(7 * 24);
-/// Time limit for connecting, and for each request.
-const TIMEOUT: Duration = Duration::from_secs(5);
 /// Maximum number of idle job slots in all workers together. Each has one open request at the server.
 const MAX_WAITING: i64 = 65_536;
-const CONSUMER: &str = "workers";
 
 #[derive(Clone, Copy, Debug)]
 pub(super) enum Stream {
@@ -46,99 +45,47 @@ pub(super) enum Stream {
     Dead,
 }
 
-#[derive(Debug, thiserror::Error)]
-pub(super) enum Error {
-    /// The server is down or has not answered. The request may have taken effect, and can be repeated.
-    #[error("{0}")]
-    Unavailable(String),
-    #[error("it does not offer JetStream")]
-    NoJetStream,
-    #[error("{0}")]
-    Rejected(jetstream::Error),
-    #[error("a message is larger than its max_payload")]
-    TooLarge,
+/// The server's confirmation of a message.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Receipt {
+    pub(super) sequence: u64,
+    /// True if the server already had a message with this id, and dropped the new one.
+    pub(super) is_duplicate: bool,
 }
 
-impl Error {
-    pub(super) fn unavailable(cause: impl Display) -> Self {
-        Self::Unavailable(cause.to_string())
-    }
-
-    pub(super) fn has_code(&self, code: ErrorCode) -> bool {
-        matches!(self, Self::Rejected(error) if error.error_code() == code)
-    }
-
-    pub(super) fn is_full(&self) -> bool {
-        use ErrorCode as Code;
-        let codes = [
-            Code::STREAM_CREATE,
-            Code::STREAM_STORE_FAILED,
-            Code::INSUFFICIENT_RESOURCES,
-            Code::STORAGE_RESOURCES_EXCEEDED,
-            Code::ACCOUNT_RESOURCES_EXCEEDED,
-        ];
-        codes.into_iter().any(|code| self.has_code(code))
-    }
-
-    /// Returns true if the same request can succeed later. A server that is starting does not offer JetStream yet.
-    pub(super) fn is_temporary(&self) -> bool {
-        !matches!(self, Self::Rejected(_) | Self::TooLarge) || self.has_code(ErrorCode::CLUSTER_NOT_AVAILABLE)
-    }
+/// A message that was read without a consumer.
+pub(super) struct Stored {
+    pub(super) sequence: u64,
+    pub(super) subject: String,
+    /// The lines `NAME: VALUE`.
+    pub(super) headers: String,
+    pub(super) payload: Bytes,
 }
 
-#[derive(Clone, Debug)]
 pub(super) struct Queue {
     pub(super) url: QueueUrl,
-    context: Context,
+    pub(super) connection: Connection,
+    /// Number of replicas of a stream that this process creates.
+    replicas: u8,
 }
 
 impl Queue {
-    /// Connects to the server. After that, the connection is restored whenever it fails.
-    pub(super) async fn connect(url: &QueueUrl) -> Result<Self, Failure> {
-        let options = match url.login.clone() {
-            Some((user, Some(password))) => ConnectOptions::with_user_and_password(user, password),
-            Some((token, None)) => ConnectOptions::with_token(token),
-            None => ConnectOptions::new(),
-        };
-        // Frequent pings reveal a dead connection sooner than the server gives the jobs to another worker.
-        let options = options.name("worker-pool").connection_timeout(TIMEOUT).ping_interval(TIMEOUT);
-        let client =
-            options.reconnect_delay_callback(|attempt| RETRY_PAUSE * u32::from(attempt > 1)).connect(&url.server).await;
-        let client = client.map_err(|error| {
-            let cause = error.source().and_then(|cause| cause.downcast_ref::<std::io::Error>());
-            let is_tls = error.kind() == ConnectErrorKind::Tls || cause.is_some_and(|cause| cause.kind() == ErrorKind::InvalidData);
-            let (kind, why) = match error.kind() {
-                ConnectErrorKind::Authentication | ConnectErrorKind::AuthorizationViolation => {
-                    (Kind::Peer, "the login is refused. Check USER:PASSWORD@ or TOKEN@ in the URL".to_owned())
-                }
-                _ if is_tls => (Kind::Peer, format!("{error}. The server needs a certificate for this host from a CA of the system or of SSL_CERT_FILE")),
-                _ => (Kind::Unreachable, format!("{error}. Check the URL, or start the server with nats-server -js")),
-            };
-            Failure::new(kind, format!("cannot connect to {}: {why}", url.server))
-        })?;
-        let mut context = jetstream::new(client);
-        context.set_timeout(TIMEOUT);
-        Ok(Self { url: url.clone(), context })
+    pub(super) async fn connect(address: &Address) -> Result<Self, Failure> {
+        Ok(Self { url: address.url.clone(), connection: Connection::open(address).await?, replicas: 1 })
     }
 
-    /// Adds the server and a remedy to `error`.
-    pub(super) fn failure(&self, error: &Error) -> Failure {
-        let Self { url, .. } = self;
-        let server = &url.server;
-        match error {
-            Error::NoJetStream => Failure::new(
-                Kind::Unreachable,
-                format!("{server} does not offer JetStream. Start it with nats-server -js"),
-            ),
-            _ if error.is_temporary() => Failure::new(Kind::Unreachable, format!("{server} does not answer: {error}")),
-            _ if error.is_full() => {
-                Failure::local(format!("{server} is full: {error}. Free space there, or raise its limit"))
-            }
-            _ if error.has_code(ErrorCode::STREAM_NOT_FOUND) => {
-                Failure::new(Kind::No, format!("there is no queue {url}. Check the name, or submit jobs first"))
-            }
-            _ => Failure::new(Kind::Peer, format!("{server} rejected a request: {error}")),
+    /// Connects, and creates the streams that do not exist. With `replicas`, also changes the existing streams to that number.
+    pub(super) async fn create(address: &Address, replicas: Option<u8>) -> Result<Self, Failure> {
+        let queue = Self { replicas: replicas.unwrap_or(1), ..Self::connect(address).await? };
+        if queue.replicas > 1 && !queue.connection.is_cluster() {
+            return Err(Failure::usage(format!("{} is not in a cluster. Remove --replicas", queue.url.server)));
         }
+        queue.create_streams(replicas.is_some()).await.map_err(|error| queue.failure(&error))?;
+        Ok(queue)
+    }
+
+    pub(super) fn failure(&self, error: &Error) -> Failure {
+        error.failure(&self.url)
     }
 
     pub(super) fn subject(&self, rest: &str) -> String {
@@ -146,15 +93,16 @@ impl Queue {
     }
 
     pub(super) fn max_message_bytes(&self) -> usize {
-        self.context.client().server_info().max_payload
+        self.connection.client().server_info().max_payload
     }
 
-    /// Creates the streams that do not exist. An existing stream keeps its settings, which an operator may have changed.
-    pub(super) async fn create_streams(&self) -> Result<(), Error> {
+    /// An existing stream keeps its other settings, which an operator may have changed.
+    async fn create_streams(&self, sets_replicas: bool) -> Result<(), Error> {
         let stream = |stream, subjects: &[&str]| stream::Config {
             name: self.stream_name(stream),
             subjects: subjects.iter().map(|rest| self.subject(rest)).collect(),
             discard: DiscardPolicy::New,
+            num_replicas: self.replicas.into(),
             ..stream::Config::default()
         };
         let jobs = stream(Stream::Jobs, &["jobs.*"]);
@@ -163,9 +111,17 @@ impl Queue {
             stream::Config { max_age: RESULTS_AGE, ..stream(Stream::Results, &["runs.*.*", "results.*.*"]) },
             stream(Stream::Dead, &["dead.*"]),
         ] {
-            match self.request(format!("STREAM.INFO.{}", config.name), &json!({})).await {
+            let name = &config.name;
+            match self.request(&format!("STREAM.INFO.{name}"), &json!({})).await {
                 Err(error) if error.has_code(ErrorCode::STREAM_NOT_FOUND) => {
-                    self.request(format!("STREAM.CREATE.{}", config.name), &json!(config)).await?;
+                    match self.request(&format!("STREAM.CREATE.{name}"), &json!(config)).await {
+                        Err(error) if error.has_code(ErrorCode::STREAM_NAME_EXIST) => {} // another process was faster
+                        created => drop(created?),
+                    }
+                }
+                Ok(mut info) if sets_replicas && info["config"]["num_replicas"] != self.replicas => {
+                    info["config"]["num_replicas"] = json!(self.replicas);
+                    self.request(&format!("STREAM.UPDATE.{name}"), &info["config"]).await?;
                 }
                 info => drop(info?),
             }
@@ -173,44 +129,39 @@ impl Queue {
         Ok(())
     }
 
-    /// Returns false if the limits of the stream, the account or the server leave no room for `jobs` more jobs of `bytes` in total.
-    pub(super) async fn has_room(&self, jobs: u64, bytes: u64) -> Result<bool, Error> {
-        let name = self.stream_name(Stream::Jobs);
-        let info = self.request(format!("STREAM.INFO.{name}"), &json!({})).await?;
-        let account = self.request("INFO".to_owned(), &json!({})).await?;
-        let fits = |limit: &Value, used: &Value, more| {
-            limit.as_u64().is_none_or(|limit| limit == 0 || used.as_u64().unwrap_or(0) + more <= limit)
-        };
-        if !fits(&info["config"]["max_msgs"], &info["state"]["messages"], jobs)
-            || !fits(&info["config"]["max_bytes"], &info["state"]["bytes"], bytes)
-            || !fits(&account["limits"]["max_storage"], &account["storage"], bytes)
-        {
-            return Ok(false);
+    pub(super) async fn info(&self, stream: Stream) -> Result<Value, Error> {
+        self.request(&format!("STREAM.INFO.{}", self.stream_name(stream)), &json!({})).await
+    }
+
+    /// Returns the number of messages for each subject that matches the pattern `rest`. The key is the subject without its prefix.
+    pub(super) async fn counts(&self, stream: Stream, rest: &str) -> Result<BTreeMap<String, u64>, Error> {
+        let (request, prefix) = (format!("STREAM.INFO.{}", self.stream_name(stream)), self.subject(""));
+        let (mut counts, mut offset) = (BTreeMap::new(), 0);
+        loop {
+            let info =
+                self.request(&request, &json!({ "subjects_filter": self.subject(rest), "offset": offset })).await?;
+            let Some(page) = info["state"]["subjects"].as_object().filter(|page| !page.is_empty()) else {
+                return Ok(counts);
+            };
+            counts.extend(
+                page.iter()
+                    .filter_map(|(subject, count)| Some((subject.strip_prefix(&prefix)?.to_owned(), count.as_u64()?))),
+            );
+            offset += page.len() as u64;
+            if info["total"].as_u64() <= Some(offset) {
+                return Ok(counts);
+            }
         }
-        if info["config"]["max_bytes"].as_i64() > Some(0) {
-            return Ok(true); // the server has reserved that space for the stream
-        }
-        // The server does not reveal its own limit, but it rejects a stream that would exceed the limit. Try to create such a stream.
-        let name = format!("{name}_room");
-        let config = json!({ "name": name, "max_bytes": account["storage"].as_u64().unwrap_or(0) + bytes });
-        let delete = async || self.request(format!("STREAM.DELETE.{name}"), &json!({})).await;
-        let _ = delete().await; // the stream exists only if an earlier check was interrupted
-        let created = self.request(format!("STREAM.CREATE.{name}"), &config).await;
-        let _ = delete().await; // a concurrent check may have deleted the stream
-        Ok(!created.is_err_and(|error| error.is_full())) // another error, such as a limit on the number of streams, is no evidence
     }
 
     /// Returns the number of jobs of `run` that wait or are running.
     pub(super) async fn unfinished_jobs(&self, run: &str) -> Result<u64, Error> {
-        let (request, subject) =
-            (format!("STREAM.INFO.{}", self.stream_name(Stream::Jobs)), self.subject(&format!("jobs.{run}")));
-        let info = self.request(request, &json!({ "subjects_filter": subject })).await?;
-        Ok(info["state"]["subjects"][&subject].as_u64().unwrap_or(0))
+        Ok(self.counts(Stream::Jobs, &format!("jobs.{run}")).await?.values().sum())
     }
 
     /// Returns the consumer that all workers share. Creates the streams and the consumer if they do not exist.
     pub(super) async fn workers(&self) -> Result<PullConsumer, Error> {
-        self.create_streams().await?;
+        self.create_streams(false).await?;
         // `max_deliver` stays unlimited, because the server would keep a job at that limit for ever. The workers count the deliveries.
         let config = pull::Config {
             durable_name: Some(CONSUMER.to_owned()),
@@ -219,67 +170,101 @@ impl Queue {
             max_waiting: MAX_WAITING,
             ..pull::Config::default()
         };
-        self.consumer(Stream::Jobs, config).await
+        self.consumer(Stream::Jobs, &config).await
     }
 
     /// Returns the durable consumer that `config` names, and creates it if necessary. Without a name, creates a temporary consumer.
-    pub(super) async fn consumer(&self, stream: Stream, config: pull::Config) -> Result<PullConsumer, Error> {
-        let stream = self.context.get_stream_no_info(self.stream_name(stream)).await.map_err(Error::unavailable)?;
-        let consumer = match config.durable_name.clone() {
-            Some(name) => stream.get_or_create_consumer(&name, config).await,
-            None => stream.create_consumer(config).await,
+    pub(super) async fn consumer(&self, stream: Stream, config: &pull::Config) -> Result<PullConsumer, Error> {
+        let name = &self.stream_name(stream);
+        let request = |context: Context| async move {
+            let stream = context.get_stream_no_info(name).await.map_err(Error::unavailable)?;
+            let consumer = match &config.durable_name {
+                Some(durable) => stream.get_or_create_consumer(durable, config.clone()).await,
+                None => stream.create_consumer(config.clone()).await,
+            };
+            consumer.map_err(|error| match error.kind() {
+                ConsumerErrorKind::JetStream(rejection) => self.rejection(rejection),
+                ConsumerErrorKind::TimedOut => Error::Timeout,
+                _ => Error::unavailable(error),
+            })
         };
-        consumer.map_err(|error| match error.kind() {
-            ConsumerErrorKind::JetStream(rejection) => Error::Rejected(rejection),
-            _ => Error::unavailable(error),
-        })
+        self.connection.send(&format!(".{name}"), request).await
     }
 
-    /// Stores a message under the subject that ends with `rest`. Returns false if the server already has a message with this id.
+    /// Stores a message under the subject that ends with `rest`.
     pub(super) async fn store(
         &self,
         rest: &str,
         id: &str,
         mut headers: HeaderMap,
         payload: Bytes,
-    ) -> Result<bool, Error> {
+    ) -> Result<Receipt, Error> {
         headers.insert(async_nats::header::NATS_MESSAGE_ID, async_nats::HeaderValue::from_lossy(id));
-        let stored = async { self.context.publish_with_headers(self.subject(rest), headers, payload).await?.await };
-        stored.await.map(|ack| !ack.duplicate).map_err(|error| {
-            match error.source().and_then(|cause| cause.downcast_ref()) {
-                Some(rejection) => Error::Rejected(jetstream::Error::clone(rejection)),
-                None if error.kind() == PublishErrorKind::MaxPayloadExceeded => Error::TooLarge,
-                None if error.kind() == PublishErrorKind::StreamNotFound => {
-                    Error::unavailable("the stream is not there")
-                }
-                None => Error::unavailable(error),
+        let (subject, attempts) = (self.subject(rest), AtomicU32::new(0));
+        let request = |context: Context| {
+            let (subject, headers, payload) = (subject.clone(), headers.clone(), payload.clone());
+            attempts.fetch_add(1, Ordering::Relaxed);
+            async move {
+                let stored = async { context.publish_with_headers(subject, headers, payload).await?.await };
+                stored.await.map_err(|error| {
+                    match (error.source().and_then(|cause| cause.downcast_ref()), error.kind()) {
+                        (Some(rejection), _) => Error::Rejected(jetstream::Error::clone(rejection)),
+                        (None, PublishErrorKind::MaxPayloadExceeded) => Error::TooLarge,
+                        (None, PublishErrorKind::StreamNotFound) => Error::unavailable("the stream is not there"),
+                        (None, PublishErrorKind::TimedOut) => Error::Timeout,
+                        (None, _) => Error::unavailable(&error),
+                    }
+                })
             }
-        })
+        };
+        let ack = self.connection.send(&subject, request).await?;
+        // A repeated request can be the duplicate of its own first attempt.
+        Ok(Receipt { sequence: ack.sequence, is_duplicate: ack.duplicate && attempts.into_inner() == 1 })
     }
 
     /// Returns the newest JSON record in the stream of results whose subject matches the pattern `rest`.
     pub(super) async fn last_record<T: DeserializeOwned>(&self, rest: &str) -> Result<Option<T>, Error> {
-        let request = format!("STREAM.MSG.GET.{}", self.stream_name(Stream::Results));
-        match self.request(request, &json!({ "last_by_subj": self.subject(rest) })).await {
-            Err(error) if error.has_code(ErrorCode::NO_MESSAGE_FOUND) => Ok(None),
-            found => {
-                let data = found?["message"]["data"].as_str().and_then(|data| BASE64.decode(data).ok());
-                Ok(data.and_then(|data| serde_json::from_slice(&data).ok()))
-            }
+        let stored = self.message(Stream::Results, &json!({ "last_by_subj": self.subject(rest) })).await?;
+        Ok(stored.and_then(|stored| serde_json::from_slice(&stored.payload).ok()))
+    }
+
+    /// Returns the first job whose sequence number is at least `sequence`.
+    pub(super) async fn job_from(&self, sequence: u64) -> Result<Option<Stored>, Error> {
+        self.message(Stream::Jobs, &json!({ "seq": sequence, "next_by_subj": self.subject("jobs.*") })).await
+    }
+
+    async fn message(&self, stream: Stream, query: &Value) -> Result<Option<Stored>, Error> {
+        let found = match self.request(&format!("STREAM.MSG.GET.{}", self.stream_name(stream)), query).await {
+            Err(error) if error.has_code(ErrorCode::NO_MESSAGE_FOUND) => return Ok(None),
+            found => found?,
+        };
+        let message = &found["message"];
+        let bytes = |field: &str| message[field].as_str().and_then(|data| BASE64.decode(data).ok()).unwrap_or_default();
+        Ok(Some(Stored {
+            sequence: message["seq"].as_u64().unwrap_or_default(),
+            subject: message["subject"].as_str().unwrap_or_default().to_owned(),
+            headers: String::from_utf8_lossy(&bytes("hdrs")).into_owned(),
+            payload: bytes("data").into(),
+        }))
+    }
+
+    /// Deletes a message, unless it is already gone.
+    pub(super) async fn delete(&self, stream: Stream, sequence: u64) -> Result<(), Error> {
+        let request = format!("STREAM.MSG.DELETE.{}", self.stream_name(stream));
+        match self.request(&request, &json!({ "seq": sequence, "no_erase": true })).await {
+            Err(Error::Rejected(_)) if self.message(stream, &json!({ "seq": sequence })).await?.is_none() => Ok(()),
+            deleted => deleted.map(drop),
         }
     }
 
-    pub(super) async fn last_sequence(&self, stream: Stream) -> Result<u64, Error> {
-        let info = self.request(format!("STREAM.INFO.{}", self.stream_name(stream)), &json!({})).await?;
-        Ok(info["state"]["last_seq"].as_u64().unwrap_or(0))
+    /// Deletes all jobs of `run`, and returns their number.
+    pub(super) async fn purge(&self, run: &str) -> Result<u64, Error> {
+        let request = format!("STREAM.PURGE.{}", self.stream_name(Stream::Jobs));
+        let purged = self.request(&request, &json!({ "filter": self.subject(&format!("jobs.{run}")) })).await?;
+        Ok(purged["purged"].as_u64().unwrap_or(0))
     }
 
-    pub(super) async fn delete(&self, stream: Stream, sequence: u64) -> Result<(), Error> {
-        let request = format!("STREAM.MSG.DELETE.{}", self.stream_name(stream));
-        self.request(request, &json!({ "seq": sequence, "no_erase": true })).await.map(drop)
-    }
-
-    fn stream_name(&self, stream: Stream) -> String {
+    pub(super) fn stream_name(&self, stream: Stream) -> String {
         let kind = match stream {
             Stream::Jobs => "jobs",
             Stream::Results => "results",
@@ -289,18 +274,26 @@ impl Queue {
     }
 
     /// Sends a request to the API of JetStream.
-    async fn request(&self, subject: String, body: &Value) -> Result<Value, Error> {
-        match self.context.request(subject, body).await {
-            Ok(Response::Ok(response)) => Ok(response),
-            Ok(Response::Err { error })
-                if [ErrorCode::JETSTREAM_NOT_ENABLED, ErrorCode::JETSTREAM_NOT_ENABLED_FOR_ACCOUNT]
-                    .contains(&error.error_code()) =>
-            {
-                Err(Error::NoJetStream)
+    pub(super) async fn request(&self, subject: &str, body: &Value) -> Result<Value, Error> {
+        let request = |context: Context| async move {
+            match context.request(subject.to_owned(), body).await {
+                Ok(Response::Ok(response)) => Ok(response),
+                Ok(Response::Err { error }) => Err(self.rejection(error)),
+                Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(Error::NoJetStream),
+                Err(error) if error.kind() == RequestErrorKind::TimedOut => Err(Error::Timeout),
+                Err(error) => Err(Error::unavailable(error)),
             }
-            Ok(Response::Err { error }) => Err(Error::Rejected(error)),
-            Err(error) if error.kind() == RequestErrorKind::NoResponders => Err(Error::NoJetStream),
-            Err(error) => Err(Error::unavailable(error)),
+        };
+        self.connection.send(&format!("$JS.API.{subject}"), request).await
+    }
+
+    /// Interprets an error of the API.
+    fn rejection(&self, error: jetstream::Error) -> Error {
+        match error.error_code() {
+            ErrorCode::JETSTREAM_NOT_ENABLED | ErrorCode::JETSTREAM_NOT_ENABLED_FOR_ACCOUNT => Error::NoJetStream,
+            // The resource that a cluster lacks for a new stream or consumer is a server that is down.
+            ErrorCode::INSUFFICIENT_RESOURCES if self.connection.is_cluster() => Error::unavailable(error),
+            _ => Error::Rejected(error),
         }
     }
 }

@@ -13,9 +13,12 @@ use serde_json::json;
 use tokio::sync::oneshot;
 
 use super::args::Submit;
+use super::error::Error;
 use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Run};
+use super::repair::repair;
+use super::room::has_room;
 use super::scan::for_each_record;
-use super::server::{DUPLICATE_WINDOW, Error, Queue};
+use super::server::{DUPLICATE_WINDOW, Queue};
 use crate::cli::signals::Signals;
 use crate::cli::{Failure, Kind, Output};
 use crate::pool::inputs::{Input, Inputs};
@@ -24,6 +27,8 @@ use crate::tools::{counted, entropy};
 
 /// Maximum number of jobs that are sent before the first of them is confirmed.
 const IN_FLIGHT: usize = 256;
+/// Number of jobs between two checks whether the run has been cancelled.
+const CANCEL_CHECK_JOBS: u64 = 10_000;
 /// Bytes that the server needs for a job in addition to its line: the subject, the headers, and its own record.
 const OVERHEAD_BYTES: u64 = 256;
 
@@ -80,20 +85,24 @@ pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
 }
 
 async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Result<(), Failure> {
-    let queue = Queue::connect(&args.url).await?;
+    let queue = Queue::create(&args.address, args.replicas).await?;
     let failure = |error| queue.failure(&error);
-    queue.create_streams().await.map_err(failure)?;
     let list = read_on_thread(inputs).await?;
     if list.jobs == 0 && args.run.is_none() {
         tracing::warn!("the list is empty, so there is no new run");
         return Ok(());
+    }
+    match repair(&queue).await {
+        Err(Error::Denied(_)) => {} // the workers repair the queue too
+        repaired => repaired.map_err(failure)?,
     }
     let (run, finished) = match earlier_run(&queue, args.run.as_deref(), &list).await? {
         Some(run) => (run.clone(), finished_jobs(&queue, &run.run).await.map_err(failure)?),
         None => (new_run(&queue, args.run.as_deref(), &list).await?, BTreeSet::new()),
     };
     progress.run = Some(run.clone());
-    if run.is_complete {
+    // A complete run that is recent gets its jobs again, in case the server has lost some.
+    if run.is_complete && is_old(&run) {
         progress.present = run.jobs;
         return Ok(());
     }
@@ -101,24 +110,55 @@ async fn submit(args: &Submit, inputs: Inputs, progress: &mut Progress) -> Resul
     let lines = (1..).zip(list.lines()).filter(|(number, _)| !finished.contains(number));
     let store = async |(number, line): (u64, io::Result<Vec<u8>>)| {
         let line = line.map_err(|error| spool_failure(&error))?.into();
-        QueuedJob { run: run.run.clone(), number, round: 0, line }.submit(&queue).await.map_err(failure)
+        QueuedJob { run: run.run.clone(), number, round: 0, line }
+            .submit(&queue, run.has_fingerprints)
+            .await
+            .map_err(failure)
     };
     let mut stored = stream::iter(lines).map(store).buffered(IN_FLIGHT);
-    while let Some(is_new) = stored.next().await {
-        *(if is_new? { &mut progress.added } else { &mut progress.present }) += 1;
+    while let Some(receipt) = stored.next().await {
+        *(if receipt?.is_duplicate { &mut progress.present } else { &mut progress.added }) += 1;
+        if (progress.added + progress.present).is_multiple_of(CANCEL_CHECK_JOBS)
+            && Run::is_cancelled(&queue, &run.run).await.map_err(failure)?
+        {
+            break;
+        }
     }
-    Run { is_complete: true, ..run.clone() }.store(&queue).await.map_err(failure)
+    drop(stored);
+    if Run::is_cancelled(&queue, &run.run).await.map_err(failure)? {
+        progress.run = None;
+        queue.purge(&run.run).await.map_err(failure)?;
+        return Err(Failure::new(Kind::No, format!("the run {} was cancelled", run.run)));
+    }
+    if run.is_complete { Ok(()) } else { Run { is_complete: true, ..run }.store(&queue).await.map_err(failure) }
+}
+
+/// Returns true if the server may have forgotten the ids of the run's jobs.
+fn is_old(run: &Run) -> bool {
+    run.submitted_at.saturating_add(DUPLICATE_WINDOW.as_secs()) < now()
+}
+
+fn other_list(id: &str) -> Failure {
+    Failure::usage(format!("the run {id} has another list. Choose a new --run"))
 }
 
 /// Returns the run that this command repeats: the run `id`, or without an id, a recent run of the same list that is not complete.
 async fn earlier_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Option<Run>, Failure> {
-    let is_old = |run: &Run| run.submitted_at.saturating_add(DUPLICATE_WINDOW.as_secs()) < now();
-    let latest = Run::latest(queue, if id.is_some() { "*" } else { &list.hash }, id.unwrap_or("*")).await;
-    match (latest.map_err(|error| queue.failure(&error))?, id) {
-        (Some(run), Some(id)) if run.list != list.hash => {
-            Err(Failure::usage(format!("the run {id} has another list. Choose a new --run")))
+    let failure = |error| queue.failure(&error);
+    // Count the jobs first, because a concurrent `submit` stores its record before its jobs.
+    let has_jobs = match id {
+        Some(id) if Run::is_cancelled(queue, id).await.map_err(failure)? => {
+            return Err(Failure::usage(format!("the run {id} was cancelled. Choose a new --run")));
         }
+        Some(id) => queue.unfinished_jobs(id).await.map_err(failure)? > 0,
+        None => false,
+    };
+    let latest = Run::latest(queue, if id.is_some() { "*" } else { &list.hash }, id.unwrap_or("*")).await;
+    match (latest.map_err(failure)?, id) {
+        (None, Some(id)) if has_jobs => Err(other_list(id)),
+        (Some(run), Some(id)) if run.list != list.hash => Err(other_list(id)),
         (Some(run), None) if run.is_complete || is_old(&run) => Ok(None),
+        (Some(run), None) => Ok((!Run::is_cancelled(queue, &run.run).await.map_err(failure)?).then_some(run)),
         (Some(run), Some(id)) if !run.is_complete && is_old(&run) => Err(Failure::usage(format!(
             "the run {id} is older than 24 hours, so it cannot be continued. Choose a new --run"
         ))),
@@ -128,7 +168,7 @@ async fn earlier_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Opt
 
 async fn new_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Run, Failure> {
     let bytes = list.bytes + list.jobs * OVERHEAD_BYTES;
-    if !queue.has_room(list.jobs, bytes).await.map_err(|error| queue.failure(&error))? {
+    if !has_room(queue, list.jobs, bytes).await.map_err(|error| queue.failure(&error))? {
         return Err(Failure::local(format!(
             "{} is too full for {} of about {bytes} bytes, so no job was added. Free space there, or raise its limit",
             queue.url,
@@ -136,9 +176,16 @@ async fn new_run(queue: &Queue, id: Option<&str>, list: &List) -> Result<Run, Fa
         )));
     }
     let run = id.map_or(format!("{:016x}", entropy()?), str::to_owned);
-    let run = Run { run, list: list.hash.clone(), jobs: list.jobs, submitted_at: now(), is_complete: false };
-    run.store(queue).await.map_err(|error| queue.failure(&error))?;
-    Ok(run)
+    let run = Run {
+        run,
+        list: list.hash.clone(),
+        jobs: list.jobs,
+        submitted_at: now(),
+        is_complete: false,
+        has_fingerprints: true,
+    };
+    let run = run.claim(queue).await.map_err(|error| queue.failure(&error))?;
+    if run.list == list.hash { Ok(run) } else { Err(other_list(&run.run)) }
 }
 
 /// Returns the numbers of the jobs that have a result. After a restart, the server does not recognise these jobs as duplicates.

@@ -1,4 +1,4 @@
-//! The address of a queue: `nats://[USER:PASSWORD@]HOST[:PORT]/NAME`.
+//! The address of a queue: `nats://[USER:PASSWORD@]HOST[:PORT],../NAME`.
 
 use std::ffi::OsStr;
 use std::fmt;
@@ -14,7 +14,7 @@ pub(super) const MAX_NAME_BYTES: usize = 64;
 
 #[derive(Clone, PartialEq, Eq)]
 pub(crate) struct QueueUrl {
-    /// The address without credentials, such as `nats://HOST:4222`.
+    /// The addresses without credentials, such as `nats://a:4222,b:4222`.
     pub(super) server: String,
     /// A user and a password, or a token without a password.
     pub(super) login: Option<(String, Option<String>)>,
@@ -26,15 +26,29 @@ impl QueueUrl {
         let (scheme, rest) =
             text.split_once("://").filter(|_| is_url(text)).ok_or("it must start with nats:// or tls://")?;
         let (login, rest) = rest.rsplit_once('@').map_or((None, rest), |(login, rest)| (Some(login), rest));
-        let (host, name) = rest.split_once('/').ok_or("it names no queue")?;
-        let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
-        let host = address(&if has_port { host.to_owned() } else { format!("{host}:4222") })?;
+        let rest = rest.replace(&format!(",{scheme}://"), ","); // the tools of NATS repeat the scheme
+        if rest.contains("://") || login.is_some_and(|login| login.contains(&format!(",{scheme}://"))) {
+            return Err("all servers share the scheme and the login of the first".to_owned());
+        }
+        let (hosts, name) = rest.split_once('/').ok_or("it names no queue")?;
+        let with_port = |host: &str| {
+            let has_port = host.rsplit_once(':').is_some_and(|(_, port)| !port.ends_with(']'));
+            address(&if has_port { host.to_owned() } else { format!("{host}:4222") })
+        };
+        let hosts = hosts.split(',').map(with_port).collect::<Result<Vec<_>, _>>()?.join(",");
         let decode = |text: &str| percent_decode_str(text).decode_utf8_lossy().into_owned();
         let login = login.map(|login| match login.split_once(':') {
             Some((user, password)) => (decode(user), Some(decode(password))),
             None => (decode(login), None),
         });
-        Ok(Self { server: format!("{scheme}://{host}"), login, name: self::name(name)? })
+        Ok(Self { server: format!("{scheme}://{hosts}"), login, name: self::name(name)? })
+    }
+
+    /// Returns one URL for each server.
+    #[cfg(feature = "nats")]
+    pub(super) fn servers(&self) -> Vec<String> {
+        let (scheme, hosts) = self.server.split_once("://").unwrap_or_default();
+        hosts.split(',').map(|host| format!("{scheme}://{host}")).collect()
     }
 }
 
@@ -98,6 +112,16 @@ mod tests {
         for wrong in
             ["http://host/a", "nats://host", "nats://host/", "nats://host/a.b", "nats://host/>", "nats://host:x/a"]
         {
+            assert!(QueueUrl::parse(wrong).is_err(), "{wrong}");
+        }
+    }
+
+    #[test]
+    fn url_can_name_several_servers() {
+        for text in ["tls://t@a,b:1/q", "tls://t@a,tls://b:1/q"] {
+            assert_eq!(QueueUrl::parse(text).unwrap().to_string(), "tls://a:4222,b:1/q");
+        }
+        for wrong in ["tls://a,nats://b/q", "nats://t@a,nats://t@b/q", "nats://a,/q"] {
             assert!(QueueUrl::parse(wrong).is_err(), "{wrong}");
         }
     }

@@ -4,12 +4,15 @@ use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
+use rustix::fs::{Access, access};
 use rustix::process::fchdir;
+use serde_json::json;
 use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 
 use super::args;
 use super::delivery::Worker;
+use super::repair::keep_repaired;
 use super::server::Queue;
 use crate::cli::signals::Signals;
 use crate::cli::{Common, Failure, Kind, Output};
@@ -26,14 +29,23 @@ use crate::tools::worker_pool::sizing::pool_for;
 use crate::tools::worker_pool::text::TextFormat;
 
 pub(super) async fn run(
-    args::Work { url, options }: &args::Work,
+    args::Work { address, replicas, options }: &args::Work,
     common: &Common,
     output: &Output,
 ) -> Result<(), Failure> {
     let (template, columns) = options.queue_template()?;
     let (workdir, (workers, workers_file)) = (options.open_workdir()?, run::workers(options, None)?);
-    let queue = Queue::connect(url).await?;
-    let consumer = queue.workers().await.map_err(|error| queue.failure(&error))?;
+    let (mut signals, mut urgent) = (Signals::patient()?, UrgentSignals::new()?);
+    let connect = async {
+        let queue = Queue::create(address, *replicas).await?;
+        let consumer = queue.workers().await.map_err(|error| queue.failure(&error))?;
+        Ok::<_, Failure>((queue, consumer))
+    };
+    let (queue, consumer) = tokio::select! {
+        connected = connect => connected?,
+        _ = signals.stop() => return print_empty_summary(output),
+        _ = urgent.next() => return print_empty_summary(output),
+    };
     let open_log = |path: &Path| {
         if path.is_file() { Joblog::resume(path, Skip::Finished).map(|(log, _)| log) } else { Joblog::create(path) }
     };
@@ -41,13 +53,16 @@ pub(super) async fn run(
     let joblog = joblog.map_err(|error| Failure::local(error.to_string()))?;
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     if let Some(program) = options.program().filter(|program| !args::is_program(program)) {
-        // Without this check, each job of the queue would fail within seconds.
         return Err(Failure::usage(format!(
             "cannot run {}: command not found. Check its name, or use --shell",
             program.display()
         )));
     }
-    let (signals, urgent, pause) = (Signals::patient()?, UrgentSignals::new()?, PauseSignals::new()?);
+    let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
+    if let Some(program) = options.program().filter(|program| !args::has_program(program, is_executable)) {
+        return Err(Failure::usage(format!("cannot run {}: it is not executable. Use chmod +x", program.display())));
+    }
+    let pause = PauseSignals::new()?;
 
     let work = run::work(options, template, workers_file, OutputMode::Collected, common, output)?;
     let work = Arc::new(Work { limits: options.limits(Spill::Named), ..work }); // a result names the file of a long output
@@ -78,15 +93,26 @@ pub(super) async fn run(
         lost: BTreeSet::new(),
     };
     let finished = printer.start(results)?;
-    work.print_notice(&format!("ready on {url}"));
+    work.print_notice(&format!("ready on {}", address.url));
+    let repairer = Arc::clone(&worker);
+    tokio::spawn(async move { keep_repaired(&repairer.queue).await });
     let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
     let Some((printer, outcome)) = control.run_until(finished).await? else {
         let signal = control.signal.unwrap_or_default();
         return Err(Failure::new(Kind::Interrupted { signal }, "interrupted before all output was printed"));
     };
-    match printer.conclude(outcome.and_then(|()| worker.outcome()), control.signal) {
+    match printer.conclude(outcome.and(worker.close().await), control.signal) {
         // A signal is the normal end of a worker, as of a server.
         Err(Failure { kind: Kind::Interrupted { .. }, .. }) => Ok(()),
         result => result,
     }
+}
+
+/// Prints the summary of a worker that was stopped while it was connecting.
+fn print_empty_summary(output: &Output) -> Result<(), Failure> {
+    let summary = json!({
+        "event": "summary", "jobs": 0, "ok": 0, "failed": 0, "timeout": 0, "cancelled": 0, "skipped": 0, "not_started": 0, "seconds": 0.0,
+        "halted": false, "interrupted": true,
+    });
+    if output.is_json() { output.line(&summary.to_string()) } else { Ok(()) }
 }
