@@ -10,10 +10,10 @@
 services:
   nats:
     image: ${NATS_IMAGE:-nats:2}
-    command: ["-js", "-sd", "/data"]
+    command: ["-c", "/etc/nats/queue.conf"]
     restart: unless-stopped
     ports: ["127.0.0.1:4222:4222"]
-    volumes: ["queue:/data"]
+    volumes: ["queue:/data", "./nats.conf:/etc/nats/queue.conf:ro"]
   worker:
     image: netbelt
     build: ../..
