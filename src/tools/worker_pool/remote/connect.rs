@@ -195,9 +195,11 @@ impl Connector {
 
     fn no_agent(&self, exit: Exit) -> Failure {
         match (exit.code, &self.binary) {
-            (_, Some(_)) => {
-                self.failure(exit, "cannot start worker-pool on", " (scripts/static.sh builds it without libraries)")
-            }
+            (_, Some(_)) => self.failure(
+                exit,
+                "cannot start worker-pool on",
+                " (its C library may be too old: install worker-pool there)",
+            ),
             (Some(NOT_FOUND), None) => Failure::new(
                 Kind::Peer,
                 format!("{} has no worker-pool in its PATH: install it there, or add --bring", self.host),
