@@ -104,7 +104,10 @@ fn full_disk_of_the_server_exits_with_6() {
     let Some(_mount) = Mount::tmpfs(&disk, "8m") else { return };
     let Some(nats) = Nats::with_settings(&format!("jetstream {{ store_dir: \"{}\" }}", disk.display())) else { return };
     nats.submit("a\n");
+    // Leave enough room for the checks of `submit`, so that the disk fills up in the middle of the list.
+    fs::write(disk.join("spare"), vec![0; 128 << 10]).unwrap();
     fs::write(disk.join("other"), vec![0; 8 << 20]).unwrap_err();
+    fs::remove_file(disk.join("spare")).unwrap();
     run_with(nats.command("submit", &[]), numbers(2000)).expect(6).expect_stderr(&[" full"]);
 }
 
