@@ -1,15 +1,17 @@
 #!/bin/sh
 # Measures the overhead per job. worker-pool, similar tools and a minimal posix_spawn loop each run `true` many times, two at a time.
+# Then --pipe passes a large text to `wc -l`, beside GNU parallel and a single `wc -l`.
 # The tools take turns over several rounds, so that other load on the machine affects them equally. Prints the medians.
 set -eu
 
 usage() {
     cat <<'EOF'
-usage: benches/pool.sh [JOBS [ROUNDS]]      (default: 5000 jobs, 7 rounds)
+usage: benches/pool.sh [JOBS [ROUNDS [MIB]]]      (default: 5000 jobs, 7 rounds, 1024 MiB for --pipe)
 
 Environment:
   NETBELT_BIN  where worker-pool is (default: target/dist, built when missing)
   CC           the C compiler for the bare loop (default: cc)
+  TMPDIR       holds the text for --pipe
 EOF
 }
 
@@ -21,6 +23,7 @@ case ${1:-} in
 esac
 jobs=${1:-5000}
 rounds=${2:-7}
+mib=${3:-1024}
 root=$(cd "$(dirname "$0")/.." && pwd)
 bin=${NETBELT_BIN:-$root/target/dist}
 
@@ -106,3 +109,44 @@ awk '
             printf "%-26s %10.3f %12.0f %8.2f %10.2f..%.2f\n", shown, middle / 1e6, middle / jobs, typical, ratio[1], ratio[count[name]]
         }
     }' jobs="$jobs" "$dir/times"
+
+if ! env time -f %M true 2>/dev/null; then
+    echo "GNU time is not installed: --pipe is left out"
+    exit 0
+fi
+yes 'a line of 64 bytes, as in a log: 0123456789 0123456789 01234567' | head -c $((mib << 20)) >"$dir/text"
+
+# Appends the time and the peak memory of the largest process to a file, and checks that each line has arrived.
+pipe() {
+    name=$1
+    shift
+    before=$(date +%s%N)
+    # shellcheck disable=SC2002 # the input must be a pipe
+    cat "$dir/text" | env time -f %M -o "$dir/memory" "$@" >"$dir/counts" || die "$name failed"
+    after=$(date +%s%N)
+    [ "$(awk '{ sum += $1 } END { print sum }' "$dir/counts")" = $((mib << 14)) ] || die "$name lost lines"
+    echo "$(((after - before) / 1000)) $(cat "$dir/memory")" >>"$dir/pipe-$name"
+}
+
+round=0
+while [ "$round" -lt "$rounds" ]; do
+    round=$((round + 1))
+    pipe wc wc -l
+    pipe worker-pool "$bin/worker-pool" -j 2 --pipe wc -l
+    if command -v parallel >/dev/null && [ $((round % 3)) -eq 1 ]; then
+        pipe parallel parallel --will-cite -j 2 --pipe wc -l
+    fi
+done
+
+printf '\n--pipe: %s MiB in blocks of 1 MiB to wc -l, 2 at a time\n' "$mib"
+printf '%-26s %10s %12s %8s %18s\n' '' 'median s' 'MiB/s' ratio 'peak MiB'
+ours=$(sort -n "$dir/pipe-worker-pool" | awk '{ time[NR] = $1 } END { print time[int((NR + 1) / 2)] }')
+for name in wc worker-pool parallel; do
+    [ -f "$dir/pipe-$name" ] || continue
+    sort -n "$dir/pipe-$name" | awk -v name="$name" -v mib="$mib" -v ours="$ours" '
+        { time[NR] = $1; if ($2 > peak) peak = $2 }
+        END {
+            middle = time[int((NR + 1) / 2)]
+            printf "%-26s %10.3f %12.0f %8.2f %18.1f\n", name, middle / 1e6, mib / middle * 1e6, middle / ours, peak / 1024
+        }'
+done

@@ -18,20 +18,32 @@ impl Functions {
         Self(std::env::vars_os().filter_map(function).collect())
     }
 
+    fn contains(&self, word: &[u8]) -> bool {
+        self.0.iter().any(|(name, _)| name == word)
+    }
+
+    /// Returns true if `script` names one of the functions, and therefore runs in bash.
+    pub(crate) fn occur_in(&self, script: &[u8]) -> bool {
+        script.split(|byte| b" \t\n;&|()<>`\"'".contains(byte)).any(|word| self.contains(word))
+    }
+
     /// Rewrites `command` to run in bash if it calls an exported function. `is_script` means that `command` is `sh -c SCRIPT`.
     ///
     /// A command for a remote host also gets the definitions of all exported functions, because the functions can call each other.
     pub fn resolve(&self, command: &[OsString], is_script: bool, is_remote: bool) -> Option<Vec<OsString>> {
-        let is_function = |word: &[u8]| self.0.iter().any(|(name, _)| name == word);
         let (bash, rest) = match command {
             _ if self.0.is_empty() => return None,
-            [_, _, script, ..] if is_script => {
-                let mut words = script.as_bytes().split(|byte| b" \t\n;&|()<>`\"'".contains(byte));
-                words.any(is_function).then_some((&["bash"][..], &command[1..]))?
+            [shell, _, script, ..] if is_script => {
+                let in_bash = if shell.as_bytes().ends_with(b"bash") {
+                    (&[][..], command)
+                } else {
+                    (&["bash"][..], &command[1..])
+                };
+                self.occur_in(script.as_bytes()).then_some(in_bash)?
             }
-            _ => {
-                is_function(command.first()?.as_bytes()).then_some((&["bash", "-c", r#""$@""#, "bash"][..], command))?
-            }
+            _ => self
+                .contains(command.first()?.as_bytes())
+                .then_some((&["bash", "-c", r#""$@""#, "bash"][..], command))?,
         };
         let definitions =
             [OsString::from("env")].into_iter().chain(self.0.iter().map(|(_, variable)| variable.clone()));

@@ -1,5 +1,6 @@
 //! Builds the input of each job from lines, batches of lines, columns, or combinations of several sources.
 
+use std::collections::VecDeque;
 use std::ffi::OsString;
 use std::fmt;
 use std::fs::File;
@@ -8,12 +9,13 @@ use std::os::fd::AsFd;
 use std::os::unix::ffi::OsStringExt;
 use std::os::unix::fs::FileExt;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use regex::bytes::Regex;
 
 use super::lines::{Line, Separator};
 pub use super::list::Input;
-use super::list::{Format, Rows};
+use super::list::{Dialect, Format, Row, Rows};
 use crate::cli::stdio::Blocking;
 use crate::defaults::MAX_JOB_BYTES;
 
@@ -54,50 +56,88 @@ pub enum Error {
         line: usize,
     },
     /// The second or a later input source is too large to hold in memory.
-    #[error("{from} has more than {MAX_SOURCE_BYTES} bytes: make it the first source, which can have any size")]
+    #[error(
+        "{from} has more than {MAX_SOURCE_BYTES} bytes: only the first source can have any size, if it is not linked"
+    )]
     TooMuch { from: String },
+}
+
+/// How the sources are read and combined.
+#[derive(Clone, Debug)]
+pub(crate) struct Layout {
+    pub(crate) dialect: Dialect,
+    /// As [`Shape::lines`]. With `usize::MAX`, a job takes as many lines as fit.
+    pub(crate) lines: usize,
+    /// Indices of the sources that are paired row by row with the source before them.
+    pub(crate) linked: Vec<usize>,
+    /// If true, the shorter of two linked sources starts again. If false, it ends the pairs.
+    pub(crate) wraps: bool,
 }
 
 /// Iterator over the inputs of all jobs. With several sources, there is one job for each combination of their rows, and the row of the last
 /// source varies fastest. The first source is read lazily, and the others are loaded into memory.
 pub struct Inputs {
-    first: Rows,
+    /// The first source, unless it is linked and therefore among the `others`.
+    first: Option<Rows>,
     /// Name of the first source, for error messages.
     source_name: String,
-    line_count: LineCount,
+    origin: Origin,
     /// Current row of the first source.
-    row: Row,
-    others: Vec<Vec<Row>>,
+    row: Values,
+    /// Number of rows that the first source has had.
+    seen: Position,
+    others: Arc<[Table]>,
     /// Number of ways to combine one row of the first source with rows of the other sources.
     combinations: u64,
     combination_index: u64,
-    shape: Shape,
-    format: Format,
+    /// Position of the last combination among all combinations.
+    position: Position,
+    layout: Layout,
     /// Column names from the headers of all sources.
     names: Vec<Vec<u8>>,
-    /// Input that was already read, but did not fit into the previous job.
-    pending: Option<Result<Input, Error>>,
+    /// Rows that were already read, but belong to later jobs.
+    pending: VecDeque<Result<Input, Error>>,
+    max_values: usize,
+    /// Number of jobs that share the last batch.
+    spread: usize,
+    is_counted: bool,
+    /// True after the warning that a skipped line has shifted a batch.
+    has_warned: bool,
+    warnings: Vec<String>,
 }
 
-type Row = Vec<Vec<u8>>;
+type Values = Vec<Vec<u8>>;
 
-/// The number of lines in the first input source, or the file in which they can be counted.
-#[derive(Debug)]
-enum LineCount {
-    Lines(u64),
-    /// A regular file whose lines can be counted from this offset.
-    File(File, u64),
-    Unknown,
+/// A count of rows in the two ways in which releases have numbered jobs: with empty rows, and with empty rows and blank lines.
+type Position = [u64; 2];
+
+/// A source in memory, or several linked sources.
+#[derive(Default)]
+struct Table {
+    /// Each row with the number of rows before it.
+    rows: Vec<(Values, Position)>,
+    length: Position,
+    /// The first skipped line that has a row after it.
+    gap: Option<usize>,
+}
+
+/// The place from which the first source can be read again.
+#[derive(Clone, Debug)]
+enum Origin {
+    Words(Vec<OsString>),
+    /// A regular file, and the offset of the list.
+    File(Arc<File>, u64),
+    /// The source is linked, and therefore in memory.
+    Linked,
+    Stream,
 }
 
 /// Counts the jobs without consuming the input.
 #[derive(Debug)]
 pub struct Count {
-    lines: LineCount,
-    separator: Separator,
-    format: Format,
+    origin: Origin,
+    layout: Layout,
     combinations: u64,
-    lines_per_job: u64,
 }
 
 impl Inputs {
@@ -114,33 +154,79 @@ impl Inputs {
     /// # Errors
     /// Fails like [`Inputs::open`], or if a header cannot be read.
     pub fn open_as(sources: &[Source], shape: Shape, format: Format) -> Result<Self, Error> {
-        let (source, others) = sources.split_first().unwrap_or((&Source::Stdin, &[]));
-        let mut names = Vec::new();
-        let mut open = |source: &Source| {
+        let Shape { separator, lines, columns } = shape;
+        let dialect = Dialect { terminator: separator.byte(), format, columns, has_default_delimiter: false };
+        Self::open_with(sources, Layout { dialect, lines, linked: Vec::new(), wraps: false })
+    }
+
+    pub(crate) fn open_with(sources: &[Source], layout: Layout) -> Result<Self, Error> {
+        let sources = if sources.is_empty() { &[Source::Stdin] } else { sources };
+        let (mut names, mut warnings, mut first, mut origin) = (Vec::new(), Vec::new(), None, Origin::Linked);
+        let mut others = Vec::<Table>::new();
+        for (nth, source) in sources.iter().enumerate() {
             let failed = |error| Error::Read { from: source.to_string(), error };
-            let (mut rows, line_count) = source.open(&shape, format).map_err(failed)?;
-            if format.has_header {
+            let (mut rows, from) = source.open(&layout.dialect).map_err(failed)?;
+            if layout.dialect.format.has_header {
                 names.extend(rows.header().map_err(failed)?);
             }
-            Ok((rows, line_count))
-        };
-        let (first, line_count) = open(source)?;
-        let others = others.iter().map(|source| source.read(open(source)?.0)).collect::<Result<Vec<_>, _>>()?;
-        let combinations = others.iter().fold(1_u64, |all, rows| all.saturating_mul(rows.len() as u64));
-        let source_name = source.to_string();
-        Ok(Self {
+            let is_linked = layout.linked.contains(&nth);
+            let is_paired = is_linked || layout.linked.contains(&(nth + 1));
+            if nth == 0 && !is_paired {
+                (first, origin) = (Some(rows), from);
+                continue;
+            }
+            let table = source.read(&mut rows)?;
+            warnings.extend(rows.warnings.iter().map(|warning| format!("{source}: {warning}")));
+            if let Some(line) = table.gap.filter(|_| is_paired) {
+                let why = format!("line {line} is blank, which would shift the pairs (remove it, or use --keep-blank)");
+                return Err(failed(io::Error::new(io::ErrorKind::InvalidData, why)));
+            }
+            match others.last_mut().filter(|_| is_linked) {
+                Some(previous) => {
+                    if !layout.wraps && previous.rows.len() != table.rows.len() {
+                        let (one, other) = (previous.rows.len(), table.rows.len());
+                        warnings
+                            .push(format!("linked lists have {one} and {other} values, so the longer one is cut off"));
+                    }
+                    previous.link(&table, layout.wraps).ok_or_else(|| Error::TooMuch { from: source.to_string() })?;
+                }
+                None => others.push(table),
+            }
+        }
+        Ok(Self { names, warnings, ..Self::new(first, sources[0].to_string(), origin, others.into(), layout) })
+    }
+
+    fn new(first: Option<Rows>, source_name: String, origin: Origin, others: Arc<[Table]>, layout: Layout) -> Self {
+        Self {
             first,
             source_name,
-            line_count,
+            origin,
             row: Vec::new(),
+            seen: [0; 2],
+            combinations: others.iter().fold(1_u64, |all, table| all.saturating_mul(table.rows.len() as u64)),
             others,
-            combinations,
             combination_index: 0,
-            shape,
-            format,
-            names,
-            pending: None,
-        })
+            position: [0; 2],
+            layout,
+            names: Vec::new(),
+            pending: VecDeque::new(),
+            max_values: usize::MAX,
+            spread: 1,
+            is_counted: false,
+            has_warned: false,
+            warnings: Vec::new(),
+        }
+    }
+
+    /// Returns a second iterator from the start of the list, unless the list is a stream.
+    pub(crate) fn preview(&self) -> Option<Self> {
+        let first = match self.origin {
+            Origin::Linked => None,
+            _ => Some(self.origin.reopen(&self.layout.dialect)?),
+        };
+        let fresh =
+            Self::new(first, self.source_name.clone(), Origin::Stream, Arc::clone(&self.others), self.layout.clone());
+        Some(Self { max_values: self.max_values, ..fresh })
     }
 
     /// Returns the names of the columns, if the sources have headers.
@@ -148,14 +234,69 @@ impl Inputs {
         &self.names
     }
 
+    /// Returns the line of the first source's header, if it looks like a title.
+    pub(crate) fn title_as_header(&mut self) -> Result<Option<usize>, Error> {
+        let title = self.first.as_mut().map_or(Ok(None), Rows::title_as_header);
+        title.map_err(|error| Error::Read { from: self.source_name.clone(), error })
+    }
+
+    /// Limits the number of values in a batch of lines.
+    pub(crate) const fn limit_values(&mut self, most: usize) {
+        self.max_values = most;
+    }
+
+    /// Divides the last batch among `jobs` jobs, if jobs take as many lines as fit. Otherwise a short list would run on one worker.
+    pub(crate) const fn spread_over(&mut self, jobs: usize) {
+        if self.layout.lines == usize::MAX {
+            self.spread = jobs;
+        }
+    }
+
+    /// Returns the warnings about the lines that were read since the last call.
+    pub(crate) fn take_warnings(&mut self) -> Vec<String> {
+        let of_first = self.first.iter_mut().flat_map(|rows| rows.warnings.drain(..));
+        self.warnings.extend(of_first.map(|warning| format!("{}: {warning}", self.source_name)));
+        std::mem::take(&mut self.warnings)
+    }
+
+    /// Returns the numbers that the last job has had in releases that ran empty rows, or empty rows and blank lines.
+    pub(crate) fn older_numbers(&self) -> Option<[u64; 2]> {
+        (self.layout.lines == 1).then(|| self.position.map(|before| before.saturating_add(1)))
+    }
+
     /// Returns a `Count`, which computes the total number of jobs. Call this only once: a second `Count` reports the total as unknown.
     pub fn counter(&mut self) -> Count {
-        Count {
-            lines: std::mem::replace(&mut self.line_count, LineCount::Unknown),
-            separator: self.shape.separator,
-            format: self.format,
-            combinations: self.combinations,
-            lines_per_job: self.shape.lines.max(1) as u64,
+        let is_unknown = std::mem::replace(&mut self.is_counted, true) || self.layout.lines == usize::MAX;
+        let origin = if is_unknown { Origin::Stream } else { self.origin.clone() };
+        Count { origin, layout: self.layout.clone(), combinations: self.combinations }
+    }
+
+    /// Returns the next row of the first source.
+    fn next_row(&mut self) -> Option<Result<Input, Error>> {
+        let mut gap = None;
+        loop {
+            let row = match &mut self.first {
+                Some(rows) => rows.next()?,
+                None => (self.seen == [0; 2]).then_some(Ok(Row::Job(Input::Values(Vec::new()))))?,
+            };
+            let row = match row {
+                Ok(row) => row,
+                Err(error) => return Some(Err(Error::Read { from: self.source_name.clone(), error })),
+            };
+            advance(&mut self.seen, &row);
+            let Row::Job(input) = row else {
+                gap = gap.or(self.first.as_ref().map(|rows| rows.line));
+                continue;
+            };
+            if let Some(line) = gap.filter(|_| (2..usize::MAX).contains(&self.layout.lines))
+                && !std::mem::replace(&mut self.has_warned, true)
+            {
+                self.warnings.push(format!(
+                    "{}: line {line} is blank and is skipped, so later lines move up in their jobs (--keep-blank passes it)",
+                    self.source_name
+                ));
+            }
+            return Some(Ok(input));
         }
     }
 
@@ -165,22 +306,26 @@ impl Inputs {
             if self.combinations == 0 {
                 return None;
             }
-            match self.first.next()? {
+            match self.next_row()? {
                 Ok(Input::Values(row)) => self.row = row,
-                Ok(too_long @ Input::TooLong(_)) => return Some(Ok(too_long)),
-                Err(error) => return Some(Err(Error::Read { from: self.source_name.clone(), error })),
+                other => return Some(other),
             }
         }
         let mut turn = self.combination_index;
-        let others = self.others.iter().rev().map(|rows| {
-            let nth = (turn % rows.len() as u64) as usize;
-            turn /= rows.len() as u64;
-            &rows[nth]
+        let others = self.others.iter().rev().map(|table| {
+            let nth = (turn % table.rows.len() as u64) as usize;
+            turn /= table.rows.len() as u64;
+            (&table.rows[nth], table.length)
         });
         let others: Vec<_> = others.collect();
         self.combination_index = (self.combination_index + 1) % self.combinations;
         let mut values = if self.combination_index == 0 { std::mem::take(&mut self.row) } else { self.row.clone() };
-        values.extend(others.into_iter().rev().flatten().cloned());
+        self.position = self.seen.map(|seen| seen - 1);
+        for ((row, before), length) in others.into_iter().rev() {
+            values.extend_from_slice(row);
+            self.position =
+                [0, 1].map(|way| self.position[way].saturating_mul(length[way]).saturating_add(before[way]));
+        }
         Some(Ok(Input::Values(values)))
     }
 }
@@ -189,26 +334,45 @@ impl Iterator for Inputs {
     type Item = Result<Input, Error>;
 
     fn next(&mut self) -> Option<Self::Item> {
-        let first = self.pending.take().or_else(|| self.next_combination())?;
-        let Ok(Input::Values(mut values)) = first else { return Some(first) };
-        let mut bytes = size(&values);
-        for _ in 1..self.shape.lines {
-            match self.next_combination() {
-                Some(Ok(Input::Values(more))) if bytes + size(&more) <= MAX_LINES_BYTES => {
-                    bytes += size(&more);
-                    values.extend(more);
+        let first = self.pending.pop_front().or_else(|| self.next_combination())?;
+        let Ok(Input::Values(values)) = first else { return Some(first) };
+        match self.layout.lines {
+            0 => return Some(Ok(Input::Values(Vec::new()))),
+            1 => return Some(Ok(Input::Values(values))),
+            _ => {}
+        }
+        let (mut bytes, mut count, mut rows) = (size(&values), values.len(), vec![values]);
+        while rows.len() < self.layout.lines {
+            match self.pending.pop_front().or_else(|| self.next_combination()) {
+                Some(Ok(Input::Values(more)))
+                    if bytes + size(&more) <= MAX_LINES_BYTES && count + more.len() <= self.max_values =>
+                {
+                    (bytes, count) = (bytes + size(&more), count + more.len());
+                    rows.push(more);
                 }
-                other => {
-                    self.pending = other;
+                Some(other) => {
+                    self.pending.push_front(other);
+                    break;
+                }
+                None => {
+                    // A terminal would deliver more lines after its end of file.
+                    self.combinations = 0;
+                    if self.spread > 1 {
+                        self.layout.lines = rows.len().div_ceil(std::mem::replace(&mut self.spread, 1));
+                        self.pending.extend(rows.drain(self.layout.lines..).map(|row| Ok(Input::Values(row))));
+                    }
                     break;
                 }
             }
         }
-        if self.shape.lines == 0 {
-            values.clear();
-        }
-        Some(Ok(Input::Values(values)))
+        Some(Ok(Input::Values(rows.into_iter().flatten().collect())))
     }
+}
+
+/// Counts `row`.
+fn advance(position: &mut Position, row: &Row) {
+    position[0] += u64::from(*row != Row::Blank);
+    position[1] += 1;
 }
 
 /// Estimates the size of `values` as command arguments. Adds 16 bytes per value for an `argv` pointer or a shell parameter reference.
@@ -216,24 +380,54 @@ fn size(values: &[Vec<u8>]) -> usize {
     values.iter().map(|value| value.len() + 16).sum()
 }
 
+impl Table {
+    /// Appends each row of `other` to the row with the same number. Returns `None` if the result is too large.
+    fn link(&mut self, other: &Self, wraps: bool) -> Option<()> {
+        let (shorter, longer) = (self.rows.len().min(other.rows.len()), self.rows.len().max(other.rows.len()));
+        let length = if wraps && shorter > 0 { longer } else { shorter };
+        let mut bytes = 0;
+        let pairs = self.rows.iter().cycle().zip(other.rows.iter().cycle()).take(length).zip(0..);
+        let rows = pairs.map(|(((one, _), (other, _)), nth)| {
+            bytes += size(one) + size(other);
+            (bytes <= 4 * MAX_SOURCE_BYTES).then(|| ([&one[..], other].concat(), [nth; 2]))
+        });
+        (self.rows, self.length) = (rows.collect::<Option<_>>()?, [length as u64; 2]);
+        Some(())
+    }
+}
+
 impl Count {
     /// Returns the number of jobs, or `None` if it cannot be known in advance, as with a pipe.
     pub fn jobs(self) -> Option<u64> {
-        let lines = match self.lines {
-            LineCount::Lines(lines) => lines,
-            LineCount::File(file, at) => Rows::of_stream(ReadAt { file, at }, self.separator, self.format, None)
-                .map_while(Result::ok)
-                .count() as u64,
-            LineCount::Unknown => return None,
+        let rows = match self.origin {
+            Origin::Linked => 1,
+            origin => {
+                let rows = origin.reopen(&self.layout.dialect)?.map_while(Result::ok);
+                rows.filter(|row| matches!(row, Row::Job(_))).count() as u64
+            }
         };
-        let rows = lines.saturating_sub(self.format.has_header.into());
-        Some(rows.saturating_mul(self.combinations).div_ceil(self.lines_per_job))
+        Some(rows.saturating_mul(self.combinations).div_ceil(self.layout.lines.max(1) as u64))
+    }
+}
+
+impl Origin {
+    /// Returns the rows after the header, if the source can be read again.
+    fn reopen(&self, dialect: &Dialect) -> Option<Rows> {
+        let mut rows = match self {
+            Self::Words(words) => rows_of_words(words, dialect),
+            Self::File(file, at) => Rows::of_stream(ReadAt { file: Arc::clone(file), at: *at }, dialect),
+            Self::Linked | Self::Stream => return None,
+        };
+        if dialect.format.has_header {
+            rows.header().ok()?;
+        }
+        Some(rows)
     }
 }
 
 /// Reads a file without moving its file offset, so that counting the lines does not disturb reading the jobs.
 struct ReadAt {
-    file: File,
+    file: Arc<File>,
     at: u64,
 }
 
@@ -252,46 +446,47 @@ impl Source {
         }
     }
 
-    fn open(&self, shape: &Shape, format: Format) -> io::Result<(Rows, LineCount)> {
-        let file = match self {
-            Self::Words(words) => {
-                let lines = words.clone().into_iter().map(|word| Ok(Line::Whole(word.into_vec())));
-                return Ok((
-                    Rows::of_lines(lines, format, shape.columns.clone()),
-                    LineCount::Lines(words.len() as u64),
-                ));
-            }
+    fn open(&self, dialect: &Dialect) -> io::Result<(Rows, Origin)> {
+        let mut file = match self {
+            Self::Words(words) => return Ok((rows_of_words(words, dialect), Origin::Words(words.clone()))),
             Self::File(path) if !self.is_stdin() => File::open(path)?,
             Self::Stdin | Self::File(_) => io::stdin().as_fd().try_clone_to_owned()?.into(),
         };
         let from: Box<dyn Read + Send> =
             if self.is_stdin() { Box::new(Blocking(io::stdin())) } else { Box::new(file.try_clone()?) };
-        Ok((Rows::of_stream(from, shape.separator, format, shape.columns.clone()), LineCount::in_file(file)))
+        let origin = match file.stream_position() {
+            Ok(at) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => Origin::File(Arc::new(file), at),
+            Ok(_) | Err(_) => Origin::Stream,
+        };
+        Ok((Rows::of_stream(from, dialect), origin))
     }
 
-    fn read(&self, mut rows: Rows) -> Result<Vec<Row>, Error> {
-        let (mut all, mut bytes) = (Vec::new(), 0);
+    fn read(&self, rows: &mut Rows) -> Result<Table, Error> {
+        let (mut table, mut bytes, mut skipped) = (Table::default(), 0, None);
         while let Some(row) = rows.next() {
-            let Input::Values(row) = row.map_err(|error| Error::Read { from: self.to_string(), error })? else {
-                return Err(Error::TooLong { from: self.to_string(), line: rows.line });
-            };
-            bytes += row.iter().map(|value| value.len() + size_of::<Vec<u8>>()).sum::<usize>();
+            let row = row.map_err(|error| Error::Read { from: self.to_string(), error })?;
+            let before = table.length;
+            advance(&mut table.length, &row);
+            match row {
+                Row::Job(Input::Values(values)) => {
+                    bytes += values.iter().map(|value| value.len() + size_of::<Vec<u8>>()).sum::<usize>();
+                    table.gap = skipped;
+                    table.rows.push((values, before));
+                }
+                Row::Job(Input::TooLong(_)) => return Err(Error::TooLong { from: self.to_string(), line: rows.line }),
+                Row::Blank | Row::Empty => skipped = skipped.or(Some(rows.line)),
+            }
             if bytes > MAX_SOURCE_BYTES {
                 return Err(Error::TooMuch { from: self.to_string() });
             }
-            all.push(row);
         }
-        Ok(all)
+        Ok(table)
     }
 }
 
-impl LineCount {
-    fn in_file(mut file: File) -> Self {
-        match file.stream_position() {
-            Ok(at) if file.metadata().is_ok_and(|metadata| metadata.is_file()) => Self::File(file, at),
-            Ok(_) | Err(_) => Self::Unknown,
-        }
-    }
+fn rows_of_words(words: &[OsString], dialect: &Dialect) -> Rows {
+    let lines: Vec<_> = words.iter().map(|word| Ok(Line::Whole(word.clone().into_vec()))).collect();
+    Rows::of_lines(lines.into_iter(), dialect)
 }
 
 impl fmt::Display for Source {

@@ -6,6 +6,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, BufRead, BufReader, Read, Write};
+use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -60,6 +61,8 @@ pub enum Skip {
 pub struct Seen {
     remaining: BTreeMap<[u8; 16], RunCounts>,
     failed: u64,
+    /// True if the last line has no newline, and is therefore ignored.
+    is_torn: bool,
 }
 
 /// Numbers of successful and failed runs of one command.
@@ -116,6 +119,16 @@ impl Joblog {
             log.write(HEADER.as_bytes())?;
         }
         Ok((log, seen))
+    }
+
+    /// Starts a log on stdout.
+    pub(crate) fn on_stdout() -> Result<Self, Error> {
+        let path = PathBuf::from("-");
+        let file =
+            io::stdout().as_fd().try_clone_to_owned().map_err(|error| Error::Io { path: path.clone(), error })?;
+        let mut log = Self { file: file.into(), path };
+        log.write(HEADER.as_bytes())?;
+        Ok(log)
     }
 
     fn open(path: &Path) -> Result<Self, Error> {
@@ -209,6 +222,10 @@ impl Seen {
         true
     }
 
+    pub(crate) const fn is_torn(&self) -> bool {
+        self.is_torn
+    }
+
     /// Returns the number of skipped jobs that failed according to the log, and did not succeed in a later attempt.
     pub const fn failed(&self) -> u64 {
         self.failed
@@ -250,33 +267,52 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
         if length == MAX_JOBLOG_LINE {
             return wrong("it is too long");
         }
-        if number == 1 {
+        let Some(text) = line.strip_suffix(b"\n") else {
             // The header can be incomplete if `worker-pool` was killed while writing it.
-            match line.as_slice() {
-                header if header == HEADER.as_bytes() => {}
-                torn if HEADER.as_bytes().starts_with(torn) => return Ok((0, seen)),
-                _ => return wrong("it is not the header of a job log"),
+            if whole == 0 && !HEADER.as_bytes().starts_with(&line) {
+                return wrong(why_no_header(&line));
             }
-        } else {
-            let Some(text) = line.strip_suffix(b"\n") else { return Ok((whole, seen)) };
-            match Entry::parse(text) {
-                Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
-                    seen.remaining.entry(key(entry.command)).or_default().ok += 1;
-                }
-                Ok(entry) if skip == Skip::Finished => {
-                    seen.remaining.entry(key(entry.command)).or_default().failed += 1;
-                }
-                Ok(_) => {}
-                Err(what) => return wrong(what),
+            seen.is_torn = whole > 0 && !line.trim_ascii().is_empty();
+            return Ok((whole, seen));
+        };
+        // An editor may have added carriage returns, a byte-order mark and blank lines.
+        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
+        match Entry::parse(text) {
+            Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
+                seen.remaining.entry(key(entry.command)).or_default().ok += 1;
             }
+            Ok(entry) if skip == Skip::Finished => {
+                seen.remaining.entry(key(entry.command)).or_default().failed += 1;
+            }
+            Ok(_) => {}
+            Err(_) if is_header(text) || number > 1 && text.trim_ascii().is_empty() => {}
+            Err(_) if number == 1 => return wrong(why_no_header(text)),
+            Err(what) => return wrong(what),
         }
         whole += length as u64;
+    }
+}
+
+fn is_header(line: &[u8]) -> bool {
+    let names = line.trim_ascii().split(|byte| *byte == b'\t').map(|name| name.trim_ascii().to_ascii_lowercase());
+    names.eq(HEADER.trim_end().split('\t').map(|name| name.to_ascii_lowercase().into_bytes()))
+}
+
+fn why_no_header(line: &[u8]) -> &'static str {
+    match line {
+        [0xff, 0xfe, ..] | [0xfe, 0xff, ..] => "the text is UTF-16",
+        _ if line.trim_ascii().contains(&b'\r') => "the lines end with a carriage return alone",
+        [b'"', ..] => "its columns have quotes",
+        [b'S', b'e', b'q', b',' | b';' | b' ', ..] => "its columns are not separated by tabs",
+        _ => "it is not the header of a job log, with the columns Seq to Command",
     }
 }
 
 #[cfg(test)]
 mod tests {
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -337,6 +373,8 @@ mod tests {
     }
 
     proptest! {
+        #![proptest_config(ProptestConfig { rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
         #[test]
         fn parser_reads_all_complete_lines_of_truncated_log(commands in prop::collection::vec("[a-c]{1,3}", 0..6), cut in 0.0..1.0) {
             let lines: Vec<_> = commands.iter().map(|command| line(&entry(command, 0))).collect();
@@ -352,6 +390,11 @@ mod tests {
         fn parsing_random_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200), header: bool) {
             let text = if header { [HEADER.as_bytes(), &bytes].concat() } else { bytes };
             let _ = read(&mut text.as_slice(), Skip::Finished);
+        }
+
+        #[test]
+        fn parsing_random_columns_never_panics(text in "((1|-1|1e999|NaN| 0.5|\u{feff}|'|\\$'\\\\3|)\t){6,9}[\r\n]{0,2}") {
+            let _ = read(&mut text.as_bytes(), Skip::Finished);
         }
 
         #[test]

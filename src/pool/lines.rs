@@ -40,13 +40,17 @@ const PREFIX_BYTES: usize = 64;
 #[derive(Debug)]
 pub struct Lines<R> {
     from: R,
-    separator: Separator,
+    terminator: u8,
     is_skipping: bool,
 }
 
 impl<R: BufRead> Lines<R> {
     pub const fn new(from: R, separator: Separator) -> Self {
-        Self { from, separator, is_skipping: false }
+        Self::ending_with(from, separator.byte())
+    }
+
+    pub(super) const fn ending_with(from: R, terminator: u8) -> Self {
+        Self { from, terminator, is_skipping: false }
     }
 
     /// Calls `sink` with the buffered bytes up to the next separator. Returns whether the buffer contained a separator. Returns `None` at
@@ -61,7 +65,7 @@ impl<R: BufRead> Lines<R> {
         if chunk.is_empty() {
             return Ok(None);
         }
-        let found = memchr(self.separator.byte(), chunk);
+        let found = memchr(self.terminator, chunk);
         let length = found.unwrap_or(chunk.len());
         sink(&chunk[..length]);
         self.from.consume(length + usize::from(found.is_some()));

@@ -5,9 +5,11 @@
 //! - [`Pool`]: N workers take jobs of any type from a bounded queue;
 //! - [`reorder`]: sorts results into submission order;
 //! - [`size`]: the number of active workers, which can change at run time;
-//! - [`lines`] splits a stream into lines, [`list`] parses lines into rows, and [`inputs`] combines rows into jobs;
+//! - [`lines`] splits a stream into lines, [`list`] and `csv` parse lines into rows, and [`inputs`] combines rows into jobs;
+//! - `blocks` splits a stream into blocks for the stdin of jobs;
 //! - [`template`] builds the command of a job, [`parts`] extracts parts of paths, and [`quote`] quotes commands for a shell;
-//! - `script` finds the quoting context of placeholders, and [`functions`] runs exported bash functions;
+//! - `placeholders` parses a command, `substitution` has their values, and `refusal` has the reasons to reject a command or a job;
+//! - `shell` analyses a script, `script` passes a job to it, and [`functions`] runs exported bash functions;
 //! - [`process`] runs a command with a timeout, and [`capture`] stores its output;
 //! - [`family`] finds the processes that a command started, and [`groups`] pauses and resumes all commands;
 //! - [`files`] raises the limit of open files for the pool, but not for its commands;
@@ -36,7 +38,9 @@ use crate::threads;
 use reorder::Reorder;
 use size::Size;
 
+pub(crate) mod blocks;
 pub mod capture;
+mod csv;
 pub(crate) mod exit;
 pub mod family;
 pub mod files;
@@ -47,12 +51,16 @@ pub mod joblog;
 pub mod lines;
 pub mod list;
 pub mod parts;
+pub(crate) mod placeholders;
 pub mod process;
 pub mod process_limit;
 pub mod quote;
+pub(crate) mod refusal;
 pub mod reorder;
 mod script;
+pub(crate) mod shell;
 pub mod size;
+mod substitution;
 pub mod template;
 
 /// Number of queued jobs per worker. Two are enough to keep each worker busy, without reading far ahead in the input.

@@ -1,257 +1,256 @@
-//! Finds the shell quoting context of each placeholder in a script (POSIX.1-2024, Shell Command Language, 2.2, 2.6 and 2.7.4).
-//!
-//! A placeholder such as `{}` becomes a parameter such as `${1}`. With wrong quoting, the shell would split the value or add quotes to it.
+//! Builds the `sh -c` command of a job. The values are parameters of the script, and never a part of its text.
 
-use std::collections::VecDeque;
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStringExt;
 
-/// Marks the position of a placeholder. NUL is safe as a marker, because a script cannot contain it.
-pub(super) const PLACEHOLDER: u8 = 0;
+use super::parts::Part;
+use super::placeholders::Piece;
+use super::quote::quote;
+use super::refusal::{Error, Refusal};
+use super::shell::{self, Context, Guard, PLACEHOLDER, Usage};
+use super::substitution::Substitution;
 
-/// The quoting context of a placeholder, which determines how the shell expands a parameter at that position.
+/// The length limit of Linux for one argument, such as the script.
+const MAX_SCRIPT_BYTES: usize = 128 << 10;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) struct Script {
+    sections: Vec<Section>,
+    /// True if the script first copies its parameters to variables, because `$1` changes in functions and with `shift` or `set`.
+    uses_variables: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+struct Section {
+    pieces: Vec<(Piece, Usage)>,
+    /// True for a word that `-X` repeats for each value.
+    is_repeated: bool,
+}
+
+/// The ways in which releases refer to parameters. A job log can contain each of them.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Context {
-    /// Unquoted. The parameter needs double quotes to prevent word splitting.
-    Word,
-    /// In double quotes or in a here-document. The parameter is not split, and must not be quoted again.
-    Text,
-    /// Inside `$((..))` or `((..))`. Quotes have no special meaning, and the shell evaluates the parameter as an arithmetic expression.
-    Arithmetic,
-    /// In single quotes, where parameters are not expanded.
-    SingleQuotes,
-    /// In a here-document with a quoted delimiter, where parameters are not expanded.
-    QuotedDocument,
+pub(super) enum Style {
+    Current,
+    /// Always `${1}`, with quotes only in a word.
+    Positional,
+    /// Always `${1}`, with quotes everywhere but in double quotes.
+    Quoted,
 }
 
-/// Returns the context of each placeholder in `script`.
-pub(super) fn contexts(script: &[u8]) -> Vec<Context> {
-    scan(script).found
-}
-
-/// Returns true if a placeholder is in the first word of one of the script's commands.
-pub(super) fn has_placeholder_as_program(script: &[u8]) -> bool {
-    scan(script).has_placeholder_as_program
-}
-
-fn scan(script: &[u8]) -> Scanner<'_> {
-    let mut scanner = Scanner { rest: script, is_command: true, ..Scanner::default() };
-    let mut before = b'\n';
-    while !scanner.rest.is_empty() {
-        scanner.step(before);
-        before = script[script.len() - scanner.rest.len() - 1];
-    }
-    scanner
-}
-
-/// A shell construct whose end the scanner has not reached yet.
-#[derive(Debug, PartialEq, Eq)]
-enum Construct {
-    DoubleQuotes,
-    /// A subshell, or `$(`.
-    Parenthesis,
-    Backtick,
-    /// One parenthesis of an arithmetic expansion.
-    Arithmetic,
-    /// A `case` statement, in which `)` ends a pattern.
-    Case,
-    Document(Document),
-}
-
-#[derive(Debug, PartialEq, Eq)]
-struct Document {
-    delimiter: Vec<u8>,
-    is_quoted: bool,
-    strips_tabs: bool,
-}
-
-#[derive(Default)]
-struct Scanner<'a> {
-    rest: &'a [u8],
-    open: Vec<Construct>,
-    /// Here-documents that begin after the current line.
-    documents: VecDeque<Document>,
-    /// True if the next word starts a command. `case` and `esac` are reserved words only in that position.
-    is_command: bool,
-    found: Vec<Context>,
-    has_placeholder_as_program: bool,
-}
-
-const WORD_ENDS: &[u8] = b" \t\n;&|()<>";
-
-impl Scanner<'_> {
-    /// Advances the scanner by at least one byte. `before` is the previous byte.
-    fn step(&mut self, before: u8) {
-        if before == b'\n' && self.document_line() {
-            return;
+impl Script {
+    pub(super) fn new(pieces: Vec<Piece>, repeats_words: bool) -> Result<Self, Refusal> {
+        let analysis = shell::analyse(&marked(&pieces)).ok_or(Refusal::TooDeep)?;
+        let mut usages = analysis.usages.into_iter();
+        let mut placed = Vec::new();
+        for piece in pieces {
+            let usage = if let Piece::Text(_) = piece { None } else { usages.next() };
+            let usage = usage.unwrap_or(Usage { context: Context::Word, guards: Vec::new() });
+            match (&piece, usage.context) {
+                (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) => return Err(Error::SingleQuotes.into()),
+                (Piece::Each(_) | Piece::Nth(..), Context::QuotedDocument) => return Err(Error::QuotedDocument.into()),
+                (Piece::Each(_) | Piece::Nth(..), Context::Escaped) => return Err(Refusal::Escaped),
+                _ => placed.push((piece, usage)),
+            }
         }
-        let context = match self.open.last() {
-            Some(Construct::DoubleQuotes | Construct::Document(_)) => Context::Text,
-            Some(Construct::Arithmetic) => Context::Arithmetic,
-            Some(Construct::Parenthesis | Construct::Backtick | Construct::Case) | None => Context::Word,
+        let sections =
+            if repeats_words { words(placed)? } else { vec![Section { pieces: placed, is_repeated: false }] };
+        Ok(Self { sections, uses_variables: analysis.changes_parameters })
+    }
+
+    pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        self.sections.iter().flat_map(|section| &section.pieces).map(|(piece, _)| piece)
+    }
+
+    /// Returns true if the script accepts only some values.
+    pub(super) fn has_guards(&self) -> bool {
+        self.sections.iter().flat_map(|section| &section.pieces).any(|(_, usage)| !usage.guards.is_empty())
+    }
+
+    /// Returns the number of values whose references still fit into the script.
+    pub(super) fn max_values(&self) -> usize {
+        let reference = if self.uses_variables || self.has_guards() {
+            r#"_wp12345=${12345} "${_wp12345?}" "#.len()
+        } else {
+            r#""${12345}" "#.len()
         };
-        match (self.rest, self.open.last()) {
-            ([b'\\', next, ..], _) if *next != PLACEHOLDER => self.skip(2, context),
-            ([b'$', b'(', b'(', ..], _) => {
-                self.open.push(Construct::Arithmetic);
-                self.begin(3, Construct::Arithmetic);
+        let (mut fixed, mut per_value) = (0, 0);
+        for section in &self.sections {
+            for (piece, _) in &section.pieces {
+                let length = if let Piece::Text(text) = piece { text.len() } else { reference };
+                *if section.is_repeated || matches!(piece, Piece::Each(_)) { &mut per_value } else { &mut fixed } +=
+                    length;
             }
-            ([b'$', b'(', ..], _) => self.begin(2, Construct::Parenthesis),
-            ([b'`', ..], Some(Construct::Backtick))
-            | ([b'"', ..], Some(Construct::DoubleQuotes))
-            | ([b')', ..], Some(Construct::Parenthesis | Construct::Arithmetic)) => self.end(),
-            ([b'`', ..], _) => self.begin(1, Construct::Backtick),
-            ([b'(', ..], Some(Construct::Arithmetic)) => self.begin(1, Construct::Arithmetic),
-            _ if context == Context::Word => self.code(WORD_ENDS.contains(&before) || before == b'`'),
-            _ => self.skip(1, context),
         }
+        MAX_SCRIPT_BYTES.saturating_sub(fixed).checked_div(per_value).unwrap_or(usize::MAX)
     }
 
-    /// Reads a token outside quotes.
-    fn code(&mut self, begins_word: bool) {
-        if begins_word && self.is_command {
-            // The search ends at `=` and `#`, because an assignment or a comment names no program.
-            let name = &self.rest[..until(self.rest, b" \t\n;&|()<>=#")];
-            self.has_placeholder_as_program |= name.contains(&PLACEHOLDER);
-        }
-        match self.rest {
-            [b'"', ..] => self.begin(1, Construct::DoubleQuotes),
-            [b'(', b'(', rest @ ..] if is_arithmetic(rest) => {
-                self.open.push(Construct::Arithmetic);
-                self.begin(2, Construct::Arithmetic);
+    /// Returns the script as GNU parallel logs it, with the values in place of the placeholders.
+    pub(super) fn inlined(&self, filling: &Substitution<'_>) -> String {
+        let text = |piece: &Piece| match piece {
+            Piece::Each(part) => filling.job.iter().map(|value| quote(part.of(value))).collect::<Vec<_>>().join(" "),
+            Piece::Nth(number, part) => {
+                filling.index(*number).map(|nth| quote(part.of(&filling.job[nth])).into()).unwrap_or_default()
             }
-            [b'(', ..] => self.begin(1, Construct::Parenthesis),
-            [b'\'', rest @ ..] => {
-                self.is_command = false;
-                self.skip(until(rest, b"'") + 2, Context::SingleQuotes);
+            other => String::from_utf8_lossy(filling.piece(other, b"")).into_owned(),
+        };
+        self.pieces().map(text).collect()
+    }
+
+    /// Returns the arguments of the shell. The parameters are the job's values, followed by derived values such as that of `{/}`.
+    pub(super) fn arguments(&self, filling: &Substitution<'_>, style: Style) -> Result<Vec<OsString>, Refusal> {
+        let uses_variables = self.uses_variables && style == Style::Current;
+        let mut writer = Writer {
+            filling,
+            style,
+            uses_variables,
+            text: Vec::new(),
+            parameters: filling.job.to_vec(),
+            used: Vec::new(),
+            requoted: Vec::new(),
+        };
+        for Section { pieces, is_repeated } in &self.sections {
+            if *is_repeated {
+                writer
+                    .for_each_value(|writer, nth| pieces.iter().try_for_each(|piece| writer.piece(piece, Some(nth))))?;
+            } else {
+                pieces.iter().try_for_each(|piece| writer.piece(piece, None))?;
             }
-            [b'#', ..] if begins_word => self.skip(until(self.rest, b"\n"), Context::Word),
-            [b'<', b'<', b'<', ..] => self.skip(3, Context::Word),
-            [b'<', b'<', ..] => self.queue_document(),
-            [b' ' | b'\t', ..] => self.skip(1, Context::Word),
-            [end @ (b'\n' | b';' | b'&' | b'|' | b')'), ..] => {
-                self.is_command = true;
-                self.open.extend(if *end == b'\n' {
-                    self.documents.pop_front().map(Construct::Document)
-                } else {
-                    None
-                });
-                self.skip(1, Context::Word);
-            }
-            _ => self.word(begins_word),
         }
-    }
-
-    /// Reads a reserved word, or one byte of another word.
-    fn word(&mut self, begins_word: bool) {
-        let word = if begins_word && self.is_command { &self.rest[..until(self.rest, b" \t\n;&|()<>`")] } else { b"" };
-        self.is_command =
-            matches!(word, b"if" | b"then" | b"elif" | b"else" | b"while" | b"until" | b"do" | b"{" | b"!");
-        match word {
-            b"case" => self.open.push(Construct::Case),
-            b"esac" => drop(self.open.pop_if(|open| *open == Construct::Case)),
-            _ => {}
+        let Writer { text, parameters, mut used, requoted, .. } = writer;
+        let mut script = Vec::new();
+        if !requoted.is_empty() {
+            script.extend(format!("{}; shift {}; ", copies("_wq", 1..=requoted.len()), requoted.len()).into_bytes());
         }
-        self.skip(if self.is_command { word.len() } else { 1 }, Context::Word);
-    }
-
-    /// Reads `<<` and its delimiter, and queues the here-document.
-    fn queue_document(&mut self) {
-        let strips_tabs = self.rest.starts_with(b"<<-");
-        let operator = 2 + usize::from(strips_tabs);
-        let start = operator + self.rest[operator..].iter().take_while(|byte| b" \t".contains(byte)).count();
-        let (mut end, mut quote, mut delimiter) = (start, None, Vec::new());
-        for &byte in &self.rest[start..] {
-            match (byte, quote) {
-                (_, Some(open)) if byte == open => quote = None,
-                (b'\'' | b'"', None) => quote = Some(byte),
-                (b'\\', None) => {}
-                (_, None) if WORD_ENDS.contains(&byte) => break,
-                _ => delimiter.push(byte),
-            }
-            end += 1;
+        if uses_variables && !used.is_empty() {
+            used.sort_unstable();
+            used.dedup();
+            script.extend(format!("{}; ", copies("_wp", used)).into_bytes());
         }
-        self.documents.push_back(Document { is_quoted: delimiter.len() < end - start, delimiter, strips_tabs });
-        self.skip(end, Context::QuotedDocument);
-    }
-
-    /// Consumes the current line if it ends a here-document or is inside a quoted here-document. Returns false for other lines.
-    fn document_line(&mut self) -> bool {
-        let Some(Construct::Document(document)) = self.open.last() else { return false };
-        let line = &self.rest[..until(self.rest, b"\n")];
-        let tabs = line.iter().take_while(|byte| document.strips_tabs && **byte == b'\t').count();
-        if line[tabs..] == document.delimiter {
-            self.open.pop();
-            self.open.extend(self.documents.pop_front().map(Construct::Document));
-            self.is_command = true;
-        } else if !document.is_quoted {
-            return false;
-        }
-        self.skip(line.len() + 1, Context::QuotedDocument);
-        true
-    }
-
-    fn begin(&mut self, length: usize, open: Construct) {
-        self.is_command = matches!(open, Construct::Parenthesis | Construct::Backtick);
-        self.open.push(open);
-        self.rest = &self.rest[length..];
-    }
-
-    fn end(&mut self) {
-        // Inside `case`, `)` can end a pattern. The next word then starts a command.
-        self.is_command = self.open.pop() == Some(Construct::Parenthesis) && self.open.last() == Some(&Construct::Case);
-        self.rest = &self.rest[1..];
-    }
-
-    /// Skips up to `length` bytes, and records `context` for each placeholder in them.
-    fn skip(&mut self, length: usize, context: Context) {
-        let (skipped, rest) = self.rest.split_at(length.min(self.rest.len()));
-        self.found.extend(skipped.iter().filter(|byte| **byte == PLACEHOLDER).map(|_| context));
-        self.rest = rest;
+        script.extend(text);
+        let start = [b"-c".to_vec(), script, b"sh".to_vec()];
+        Ok(start.into_iter().chain(requoted).chain(parameters).map(OsString::from_vec).collect())
     }
 }
 
-/// Returns true if the text after `((` is an arithmetic command of bash, and not two subshells. Such a command ends with `))`.
-fn is_arithmetic(text: &[u8]) -> bool {
-    const LONGEST: usize = 4096;
-    let mut depth = 0;
-    let end = text.iter().take(LONGEST).position(|byte| {
-        depth += i32::from(*byte == b'(') - i32::from(*byte == b')');
-        depth < 0
-    });
-    end.is_some_and(|end| text[end..].starts_with(b"))"))
+/// Returns assignments that copy parameters to variables.
+fn copies(prefix: &str, numbers: impl IntoIterator<Item = usize>) -> String {
+    numbers.into_iter().map(|number| format!("{prefix}{number}=${{{number}}}")).collect::<Vec<_>>().join(" ")
 }
 
-/// Returns the length of the longest prefix of `text` that contains no byte from `ends`.
-fn until(text: &[u8], ends: &[u8]) -> usize {
-    text.iter().take_while(|byte| !ends.contains(byte)).count()
+/// Joins `pieces`, with a marker for each placeholder.
+pub(super) fn marked<'a>(pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<u8> {
+    let text = |piece: &'a Piece| if let Piece::Text(text) = piece { text } else { &[PLACEHOLDER][..] };
+    pieces.into_iter().flat_map(text).copied().collect()
 }
 
-#[cfg(test)]
-mod tests {
-    use proptest::prelude::*;
+/// Splits a script at blanks and operators, and marks the words that have a placeholder such as `{}`.
+fn words(pieces: Vec<(Piece, Usage)>) -> Result<Vec<Section>, Refusal> {
+    let is_boundary = |byte: &u8| b" \t\n;&|()<>`".contains(byte);
+    let new = || Section { pieces: Vec::new(), is_repeated: false };
+    let (mut sections, mut word) = (Vec::new(), new());
+    for (piece, usage) in pieces {
+        let Piece::Text(text) = &piece else {
+            word.is_repeated |= matches!(piece, Piece::Each(_));
+            word.pieces.push((piece, usage));
+            continue;
+        };
+        for run in text.chunk_by(|one, next| is_boundary(one) == is_boundary(next)) {
+            let piece = (Piece::Text(run.to_vec()), usage.clone());
+            if is_boundary(&run[0]) {
+                sections
+                    .extend([std::mem::replace(&mut word, new()), Section { pieces: vec![piece], is_repeated: false }]);
+            } else {
+                word.pieces.push(piece);
+            }
+        }
+    }
+    sections.push(word);
+    let is_part_of_word = |section: &Section| {
+        let text = marked(section.pieces.iter().map(|(piece, _)| piece));
+        text.ends_with(b"\\")
+            || text.ends_with(b"$")
+            || b"'\"".iter().any(|quote| memchr::memchr_iter(*quote, &text).count() % 2 == 1)
+    };
+    match sections.iter().any(|section| section.is_repeated && is_part_of_word(section)) {
+        true => Err(Refusal::CannotRepeat),
+        false => Ok(sections),
+    }
+}
 
-    use super::Context::*;
-    use super::*;
+struct Writer<'a> {
+    filling: &'a Substitution<'a>,
+    style: Style,
+    uses_variables: bool,
+    text: Vec<u8>,
+    parameters: Vec<Vec<u8>>,
+    /// Numbers of the parameters that `text` refers to.
+    used: Vec<usize>,
+    /// Values that are quoted for another shell. They precede the parameters and are shifted away, so that `"$@"` does not have them.
+    requoted: Vec<Vec<u8>>,
+}
 
-    #[test]
-    fn scanner_finds_quoting_context_of_each_placeholder() {
-        for (script, wanted) in [
-            ("echo $(( (@ + 1) << 2 )) @ \"$((@)) @\"", &[Arithmetic, Word, Arithmetic, Text][..]),
-            ("(( x = (@) << 2 ))\necho @; ((echo @) | cat)", &[Arithmetic, Word, Word]),
-            ("echo $(( $(wc -l < @) * @ ))", &[Word, Arithmetic]),
-            ("echo \"$(case @ in a) echo @;; (b) case x in y) : @; esac;; esac) @\"", &[Word, Word, Word, Text]),
-            ("echo \"$(echo case) @ $(if :; then case a in a) : @\nesac; fi) @\"", &[Text, Word, Text]),
-            ("cat <<END > @\nit's \"@\" $(echo @)\n END\n@\nEND\necho @", &[Word, Text, Word, Text, Word]),
-            ("cat <<-A << 'B C'\n\t@\n\tA\n@\nB C\necho @", &[Text, QuotedDocument, Word]),
-            ("cat <<\\A\nit's\nA\ncat <<< @\necho @ '@'", &[Word, Word, SingleQuotes]),
-        ] {
-            assert_eq!(contexts(script.replace('@', "\0").as_bytes()), wanted, "{script}");
+impl Writer<'_> {
+    /// Writes a piece. `only` is the index of the value for `{}` in a repeated word.
+    fn piece(&mut self, (piece, usage): &(Piece, Usage), only: Option<usize>) -> Result<(), Refusal> {
+        match piece {
+            Piece::Each(part) if only.is_none() => {
+                self.for_each_value(|writer, nth| writer.reference(Some(nth), *part, usage))
+            }
+            Piece::Each(part) => self.reference(only, *part, usage),
+            Piece::Nth(number, part) => self.reference(self.filling.index(*number), *part, usage),
+            Piece::Text(_) | Piece::Number | Piece::Worker => {
+                self.text.extend_from_slice(self.filling.piece(piece, b""));
+                Ok(())
+            }
         }
     }
 
-    proptest! {
-        #[test]
-        fn scanner_finds_all_placeholders_in_random_script(script in "(\0|case |esac|<<|\\$\\(|[-\n\t a;#()`'\"\\\\]){0,30}") {
-            prop_assert_eq!(contexts(script.as_bytes()).len(), script.matches('\0').count());
+    fn for_each_value(
+        &mut self,
+        mut write: impl FnMut(&mut Self, usize) -> Result<(), Refusal>,
+    ) -> Result<(), Refusal> {
+        (0..self.filling.job.len()).try_for_each(|nth| {
+            self.text.extend((nth > 0).then_some(b' '));
+            write(self, nth)
+        })
+    }
+
+    /// Writes a reference to a part of the value with index `nth`, or to an empty value.
+    fn reference(&mut self, nth: Option<usize>, part: Part, usage: &Usage) -> Result<(), Refusal> {
+        let job = self.filling.job;
+        let original = nth.map_or(&[][..], |nth| part.of(&job[nth]));
+        let mut value = original.to_vec();
+        if self.style == Style::Current {
+            let arithmetic = (usage.context == Context::Arithmetic).then_some(&Guard::Number);
+            for guard in arithmetic.into_iter().chain(&usage.guards) {
+                let refusal = if *guard == Guard::Number { Error::NotANumber.into() } else { Refusal::NeedsQuoting };
+                value = guard.apply(value).ok_or(refusal)?;
+            }
         }
+        let number = match nth {
+            Some(nth) if part == Part::Whole => nth + 1,
+            Some(_) | None => {
+                self.parameters.push(original.to_vec());
+                self.parameters.len()
+            }
+        };
+        // With `?`, an exported function fails in another shell, where the variable is missing.
+        let name = if value != original {
+            self.requoted.push(value);
+            format!("_wq{}?", self.requoted.len())
+        } else if self.uses_variables {
+            self.used.push(number);
+            format!("_wp{number}?")
+        } else {
+            number.to_string()
+        };
+        let is_quoted = match usage.context {
+            Context::DoubleQuotes => false,
+            Context::Document | Context::Arithmetic => self.style == Style::Quoted,
+            _ => true,
+        };
+        let quote = if is_quoted { "\"" } else { "" };
+        self.text.extend_from_slice(format!("{quote}${{{name}}}{quote}").as_bytes());
+        Ok(())
     }
 }

@@ -1,38 +1,49 @@
 //! Builds the command of a job by filling in the placeholders of a template.
 
-use std::borrow::Cow;
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::parts::Part;
-use super::quote::quote;
-use super::script::{self, Context};
+use super::placeholders::{self, Piece, Syntax};
+pub use super::refusal::Error;
+use super::refusal::Refusal;
+use super::script::{Script, Style, marked};
+use super::shell::{self, Context, choice};
+use super::substitution::{Substitution, index};
+
+/// Space for the text that is repeated with each value. Linux allows 2 MiB for all arguments and the environment.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
 
 /// A command with placeholders for the job's values (`{}`, `{/}`, `{2}` and so on), job number (`{#}`) and worker number (`{%}`).
 ///
 /// A job has several values if it is a batch of input lines, a line with columns, or a combination of several input sources.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Template(Form);
+pub struct Template {
+    form: Form,
+    passing: Passing,
+}
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 enum Form {
     /// A program and its arguments, run without a shell.
     Words(Vec<Vec<Piece>>),
-    /// A shell script, split into pieces with their quoting contexts. The job's values are passed as the first positional parameters.
-    Script(Vec<(Piece, Context)>),
-    /// No template. Each job is itself a shell script.
-    Jobs,
+    /// A shell and its script.
+    Script(OsString, Script),
+    /// A shell without a script. Each job is itself a script.
+    Jobs(OsString),
 }
 
-#[derive(Clone, Debug, PartialEq, Eq)]
-enum Piece {
-    Text(Vec<u8>),
-    /// A placeholder for all values of the job, such as `{}` or `{/}`.
-    Each(Part),
-    /// A placeholder for one value, such as `{2}`. The stored index starts at 0.
-    Nth(usize, Part),
-    Number,
-    Worker,
+/// How the values of a job replace `{}` in a word such as `x{}y`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(crate) enum Passing {
+    /// Like `RepeatedWord` without a shell, and like `List` in a script.
+    Usual,
+    /// `x1y x2y`
+    RepeatedWord,
+    /// `x1 2y`
+    List,
+    /// Jobs have no values.
+    Nothing,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -43,30 +54,16 @@ pub struct Places {
     pub numbered: usize,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Error {
-    /// The command is empty, which is allowed only with a shell.
-    #[error("no command")]
-    NoCommand,
-    /// A placeholder is inside single quotes, where the shell expands nothing.
-    #[error("{{}} is in single quotes, where the shell does not replace it: remove the quotes, or use double quotes")]
-    SingleQuotes,
-    /// The job contains a NUL byte, which an argument cannot contain.
-    #[error("the job contains a NUL byte, which is not possible in an argument (use -0 if the jobs end with NUL)")]
-    Nul,
-    /// A placeholder is inside a quoted here-document, where the shell expands nothing.
-    #[error(
-        "the shell does not replace {{}} in a here-document with a quoted delimiter: remove the quotes from the delimiter"
-    )]
-    QuotedDocument,
-    /// A non-numeric value is used in an arithmetic expansion, where the shell could run it as code.
-    #[error("the job is used in arithmetic, but it is not a whole number")]
-    NotANumber,
-}
-
 impl Default for Places {
     fn default() -> Self {
         Self { job: "{}".into(), numbered: 0 }
+    }
+}
+
+impl Places {
+    fn syntax(&self) -> Syntax {
+        let job = self.job.as_bytes().to_vec();
+        Syntax { job, values: self.numbered, is_plain_line: false, is_strict: false, names: Vec::new() }
     }
 }
 
@@ -75,16 +72,9 @@ impl Template {
     /// contains `{}` is repeated for each value of the job.
     ///
     /// # Errors
-    /// Fails if `words` is empty.
+    /// Fails if `words` is empty, or has a Perl expression of GNU parallel.
     pub fn words(words: &[OsString], places: &Places) -> Result<Self, Error> {
-        if words.is_empty() {
-            return Err(Error::NoCommand);
-        }
-        let mut words: Vec<_> = words.iter().map(|word| places.pieces(word.as_bytes())).collect();
-        if words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_))) {
-            words.push(vec![Piece::Each(Part::Whole)]);
-        }
-        Ok(Self(Form::Words(words)))
+        Ok(Self::new(words, None, &places.syntax(), Passing::Usual)?)
     }
 
     /// Creates a template for `sh` by joining `words` with spaces. If `words` is empty, each job is itself a script.
@@ -93,161 +83,210 @@ impl Template {
     /// wrong. A value therefore runs as code only if the script evaluates it, for example with `eval`.
     ///
     /// # Errors
-    /// Fails if a placeholder is inside single quotes or a quoted here-document.
+    /// Fails if the shell would not replace a placeholder, as in single quotes or in a quoted here-document.
     pub fn script(words: &[OsString], places: &Places) -> Result<Self, Error> {
-        if words.is_empty() {
-            return Ok(Self(Form::Jobs));
-        }
+        Ok(Self::new(words, Some("sh".as_ref()), &places.syntax(), Passing::Usual)?)
+    }
+
+    /// Creates a template that runs in `shell`, or without a shell.
+    pub(crate) fn new(
+        words: &[OsString],
+        shell: Option<&OsStr>,
+        syntax: &Syntax,
+        passing: Passing,
+    ) -> Result<Self, Refusal> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
-        let mut script = places.pieces(&words.join(&b' '));
-        if script.iter().all(|piece| matches!(piece, Piece::Text(_))) {
-            script.push(Piece::Text(b" ".to_vec()));
-            script.push(Piece::Each(Part::Whole));
-        }
-        let text =
-            script.iter().map(|piece| if let Piece::Text(text) = piece { text } else { &[script::PLACEHOLDER][..] });
-        let mut contexts = script::contexts(&text.collect::<Vec<_>>().concat()).into_iter();
-        let placed = |piece| {
-            let context = if let Piece::Text(_) = piece { None } else { contexts.next() };
-            match (&piece, context.unwrap_or(Context::Word)) {
-                (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) => Err(Error::SingleQuotes),
-                (Piece::Each(_) | Piece::Nth(..), Context::QuotedDocument) => Err(Error::QuotedDocument),
-                (_, context) => Ok((piece, context)),
+        let appends = |words: &[Vec<Piece>]| {
+            passing != Passing::Nothing && words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)))
+        };
+        let form = match shell {
+            Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
+            _ if words.is_empty() => return Err(Error::NoCommand.into()),
+            Some(shell) => {
+                let script = syntax.parse(&[&words.join(&b' ')], true)?;
+                let mut pieces = script.concat();
+                if appends(&script) {
+                    pieces.extend([Piece::Text(b" ".to_vec()), Piece::Each(Part::Whole)]);
+                    check_appended(&marked(&pieces))?;
+                }
+                Form::Script(shell.to_owned(), Script::new(pieces, passing == Passing::RepeatedWord)?)
+            }
+            None => {
+                let mut words = syntax.parse(&words, false)?;
+                words.extend(appends(&words).then(|| vec![Piece::Each(Part::Whole)]));
+                Form::Words(words)
             }
         };
-        Ok(Self(Form::Script(script.into_iter().map(placed).collect::<Result<_, _>>()?)))
+        let template = Self { form, passing };
+        if passing == Passing::Nothing
+            && template.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
+        {
+            return Err(Refusal::NoValues);
+        }
+        Ok(template)
+    }
+
+    fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        let (words, script) = match &self.form {
+            Form::Words(words) => (&words[..], None),
+            Form::Script(_, script) => (&[][..], Some(script)),
+            Form::Jobs(_) => (&[][..], None),
+        };
+        words.iter().flatten().chain(script.into_iter().flat_map(Script::pieces))
+    }
+
+    /// Returns the numbers of the placeholders such as `{2}`.
+    fn numbers(&self) -> impl Iterator<Item = isize> {
+        self.pieces().filter_map(|piece| if let Piece::Nth(number, _) = piece { Some(*number) } else { None })
     }
 
     /// Returns true if the commands are `sh -c SCRIPT`.
     pub const fn is_script(&self) -> bool {
-        !matches!(self.0, Form::Words(_))
+        !matches!(self.form, Form::Words(_))
     }
 
-    /// Returns true if a job can determine which program runs. A program that runs its argument, such as `env`, is not detected.
+    /// Returns the text of the script, with a NUL byte for each placeholder.
+    pub(crate) fn script_text(&self) -> Option<Vec<u8>> {
+        matches!(self.form, Form::Script(..)).then(|| marked(self.pieces()))
+    }
+
+    /// Returns true if a job can determine which program runs. Shells, `ssh` and wrappers such as `env` are recognised, but other programs
+    /// that run an argument are not.
     pub fn lets_job_choose_program(&self) -> bool {
-        match &self.0 {
-            Form::Words(words) => words[0].iter().any(|piece| !matches!(piece, Piece::Text(_))),
-            Form::Script(pieces) => {
-                let text = pieces
-                    .iter()
-                    .map(|(piece, _)| if let Piece::Text(text) = piece { text } else { &[script::PLACEHOLDER][..] });
-                script::has_placeholder_as_program(&text.collect::<Vec<_>>().concat())
+        let text = |piece: &Piece| match piece {
+            Piece::Number | Piece::Worker => vec![b'1'],
+            other => marked([other]),
+        };
+        match &self.form {
+            Form::Words(words) => {
+                words[0].iter().any(|piece| !matches!(piece, Piece::Text(_)))
+                    || choice::in_words(
+                        &words.iter().map(|word| word.iter().flat_map(text).collect()).collect::<Vec<_>>(),
+                    )
             }
-            Form::Jobs => true,
+            Form::Script(..) => choice::in_script(&self.pieces().flat_map(text).collect::<Vec<_>>()),
+            Form::Jobs(_) => true,
         }
+    }
+
+    /// Returns the highest number of values with which a command can still be started.
+    pub(crate) fn max_values(&self) -> usize {
+        match &self.form {
+            Form::Words(words) => {
+                let repeated =
+                    words.iter().filter(|word| has_each(word)).map(|word| marked(word).len() + size_of::<usize>());
+                MAX_REPEATED_BYTES.checked_div(repeated.sum()).unwrap_or(usize::MAX)
+            }
+            Form::Script(_, script) => script.max_values(),
+            Form::Jobs(_) => usize::MAX,
+        }
+    }
+
+    /// Returns true if [`Template::check`] can fail.
+    pub(crate) fn can_refuse(&self) -> bool {
+        self.numbers().next().is_some() || matches!(&self.form, Form::Script(_, script) if script.has_guards())
+    }
+
+    /// Fails if the job does not fit the placeholders. Faults that only make the job itself fail, such as a NUL byte, are not reported.
+    pub(crate) fn check(&self, job: &[Vec<u8>]) -> Result<(), Refusal> {
+        match self.build(job, 1, 1) {
+            Ok(_) | Err(Refusal::Basic(_)) => Ok(()),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Returns the number of a placeholder such as `{2}` whose value is empty.
+    pub(crate) fn empty_value(&self, job: &[Vec<u8>]) -> Option<isize> {
+        self.numbers().find(|number| index(*number, job.len()).is_some_and(|nth| job[nth].is_empty()))
     }
 
     /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
     pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
-        let text = |(piece, _): &(Piece, Context)| match piece {
-            Piece::Text(text) => String::from_utf8_lossy(text).into_owned(),
-            Piece::Each(part) => job.iter().map(|value| quote(part.of(value))).collect::<Vec<_>>().join(" "),
-            Piece::Nth(nth, part) => job.get(*nth).map(|value| quote(part.of(value)).into()).unwrap_or_default(),
-            Piece::Number => number.to_string(),
-            Piece::Worker => "{%}".to_owned(),
-        };
-        match &self.0 {
+        match &self.form {
             Form::Words(_) => None,
-            Form::Script(pieces) => Some(pieces.iter().map(text).collect()),
-            Form::Jobs => String::from_utf8(job.join(&b' ')).ok(),
+            Form::Script(_, script) => {
+                Some(script.inlined(&Substitution { job, number: number.to_string(), worker: b"{%}" }))
+            }
+            Form::Jobs(_) => String::from_utf8(job.join(&b' ')).ok(),
         }
     }
 
-    /// Returns the program and arguments for a job. Fails if the job contains a NUL byte, or if the script uses a non-numeric value in
-    /// arithmetic.
+    /// Returns the program and arguments for a job. Fails if the job contains a NUL byte, or if the script could run a value as code.
     pub fn command(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Error> {
-        self.fill(job, number, worker.to_string().as_bytes())
+        Ok(self.fill(job, number, worker.to_string().as_bytes(), Style::Current)?)
+    }
+
+    /// Like [`Template::command`], but also fails if the job has no value for a placeholder.
+    pub(crate) fn build(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Refusal> {
+        match self.numbers().find(|number| index(*number, job.len()).is_none()) {
+            Some(number) => Err(Refusal::Missing { number, values: job.len() }),
+            None => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
+        }
     }
 
     /// Returns a job's command in a form that identifies the job across runs. `{%}` is not replaced, because the worker number varies.
     pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
-        self.fill(job, number, b"{%}")
+        Ok(self.fill(job, number, b"{%}", Style::Current)?)
     }
 
-    fn fill(&self, job: &[Vec<u8>], number: u64, worker: &[u8]) -> Result<Vec<OsString>, Error> {
+    /// Returns each form of [`Template::identity`] that a release has written to job logs.
+    pub(crate) fn identities(&self, job: &[Vec<u8>], number: u64) -> impl Iterator<Item = Vec<OsString>> {
+        let styles = [Style::Current, Style::Positional, Style::Quoted];
+        let styles = styles.into_iter().take(if matches!(self.form, Form::Script(..)) { styles.len() } else { 1 });
+        styles.filter_map(move |style| self.fill(job, number, b"{%}", style).ok())
+    }
+
+    fn fill(&self, job: &[Vec<u8>], number: u64, worker: &[u8], style: Style) -> Result<Vec<OsString>, Refusal> {
         if job.iter().any(|value| value.contains(&0)) {
-            return Err(Error::Nul);
+            return Err(Error::Nul.into());
         }
         let filling = Substitution { job, number: number.to_string(), worker };
-        Ok(match &self.0 {
-            Form::Words(words) => words.iter().flat_map(|word| filling.words(word)).collect(),
-            Form::Script(script) => filling.script(script)?,
-            Form::Jobs => vec!["sh".into(), "-c".into(), OsString::from_vec(job.join(&b' '))],
+        Ok(match &self.form {
+            Form::Words(words) => {
+                words.iter().flat_map(|word| filling.words(word, self.passing)).map(OsString::from_vec).collect()
+            }
+            Form::Script(shell, script) => {
+                [shell.clone()].into_iter().chain(script.arguments(&filling, style)?).collect()
+            }
+            Form::Jobs(shell) => vec![shell.clone(), "-c".into(), OsString::from_vec(job.join(&b' '))],
         })
     }
 }
 
-/// The values that replace the placeholders of one command.
-struct Substitution<'a> {
-    job: &'a [Vec<u8>],
-    number: String,
-    worker: &'a [u8],
+/// Fails if the placeholder that was appended to `script` is on a line of its own, or spoils the delimiter of a here-document.
+fn check_appended(script: &[u8]) -> Result<(), Refusal> {
+    let context = shell::analyse(script).and_then(|analysis| Some(analysis.usages.last()?.context));
+    let last_line =
+        memchr::memrchr(b'\n', script).filter(|end| !script[..*end].ends_with(b"\\")).map(|end| &script[end..]);
+    let is_alone = last_line.is_some_and(|line| line.trim_ascii().len() == 1);
+    if is_alone || context == Some(Context::Document) { Err(Refusal::CannotAppend) } else { Ok(()) }
+}
+
+fn has_each(word: &[Piece]) -> bool {
+    word.iter().any(|piece| matches!(piece, Piece::Each(_)))
 }
 
 impl Substitution<'_> {
-    /// Fills in the placeholders of `word`. Returns one argument per value of the job if `word` has a placeholder such as `{}`, and
-    /// otherwise a single argument.
-    fn words(&self, word: &[Piece]) -> Vec<OsString> {
-        if word.iter().any(|piece| matches!(piece, Piece::Each(_))) {
-            self.job.iter().map(|value| self.word(word, value)).collect()
-        } else {
-            vec![self.word(word, b"")]
+    /// Returns the arguments that `word` becomes.
+    fn words(&self, word: &[Piece], passing: Passing) -> Vec<Vec<u8>> {
+        let filled = |each| word.iter().map(|piece| self.piece(piece, each)).collect::<Vec<_>>().concat();
+        if !has_each(word) {
+            return vec![filled(b"")];
         }
-    }
-
-    fn word(&self, word: &[Piece], each: &[u8]) -> OsString {
-        let filled = word.iter().map(|piece| match piece {
-            Piece::Text(text) => Cow::Borrowed(text.as_slice()),
-            Piece::Each(part) => Cow::Borrowed(part.of(each)),
-            Piece::Nth(nth, part) => Cow::Borrowed(self.job.get(*nth).map_or(&b""[..], |value| part.of(value))),
-            Piece::Number => Cow::Borrowed(self.number.as_bytes()),
-            Piece::Worker => Cow::Borrowed(self.worker),
-        });
-        OsString::from_vec(filled.collect::<Vec<_>>().concat())
-    }
-
-    /// Builds the `sh -c` command. Its parameters are the job's values, followed by the results of path placeholders such as `{/}`.
-    fn script(&self, pieces: &[(Piece, Context)]) -> Result<Vec<OsString>, Error> {
-        let mut parameters: Vec<_> = self.job.to_vec();
-        let mut script = Vec::new();
-        for (piece, context) in pieces {
-            let (values, part) = match piece {
-                Piece::Text(_) | Piece::Number | Piece::Worker => {
-                    script.extend_from_slice(self.word(std::slice::from_ref(piece), b"").as_bytes());
-                    continue;
-                }
-                Piece::Each(part) => (0..self.job.len(), part),
-                Piece::Nth(nth, part) => (*nth..nth + 1, part),
-            };
-            let references = values.map(|nth| {
-                let parameter = match self.job.get(nth) {
-                    Some(_) if *part == Part::Whole => nth + 1,
-                    value => {
-                        parameters.push(value.map_or_else(Vec::new, |value| part.of(value).to_vec()));
-                        parameters.len()
-                    }
-                };
-                match context {
-                    Context::Word => Ok(format!("\"${{{parameter}}}\"")),
-                    Context::Arithmetic if !is_constant(&parameters[parameter - 1]) => Err(Error::NotANumber),
-                    _ => Ok(format!("${{{parameter}}}")),
-                }
-            });
-            script.extend_from_slice(references.collect::<Result<Vec<_>, _>>()?.join(" ").as_bytes());
+        if passing != Passing::List {
+            return self.job.iter().map(|value| filled(value)).collect();
         }
-        let sh = ["sh".into(), "-c".into(), OsString::from_vec(script), "sh".into()];
-        Ok(sh.into_iter().chain(parameters.into_iter().map(OsString::from_vec)).collect())
+        let (mut words, mut last) = (Vec::new(), Vec::new());
+        for piece in word {
+            let count = if let Piece::Each(_) = piece { self.job.len() } else { 1 };
+            for nth in 0..count {
+                words.extend((nth > 0).then(|| std::mem::take(&mut last)));
+                last.extend_from_slice(self.piece(piece, self.job.get(nth).map_or(b"", |value| value)));
+            }
+        }
+        words.push(last);
+        words
     }
-}
-
-/// Returns true if `value` contains only integers and arithmetic operators. Variable names are rejected, because bash would execute the
-/// command in a value such as `a[$(command)]`.
-fn is_constant(value: &[u8]) -> bool {
-    let is_number = |term: &[u8]| match term {
-        [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
-        digits => digits.iter().all(u8::is_ascii_digit),
-    };
-    value.iter().any(u8::is_ascii_digit) && value.split(|byte| b" \t+-*/%()".contains(byte)).all(is_number)
 }
 
 /// Replaces column names in placeholders with column numbers, such as `{name.}` with `{2.}`. In a script, `${name}` is left unchanged.
@@ -255,93 +294,25 @@ fn is_constant(value: &[u8]) -> bool {
 /// # Errors
 /// Returns the unknown name if a placeholder refers to a column that is not in `names`.
 pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> Result<OsString, String> {
-    let column = |inside: &[u8]| {
-        let named = (1_usize..).zip(names).filter(|(_, name)| !name.is_empty());
-        let parts = named.filter_map(|(number, name)| Some((number, inside.strip_prefix(&name[..])?)));
-        let (number, part) =
-            parts.filter(|(_, part)| Part::named(part).is_some()).min_by_key(|(_, part)| part.len())?;
-        Some([number.to_string().as_bytes(), part].concat())
-    };
     let mut numbered = Vec::new();
     for piece in word.as_bytes().split_inclusive(|byte| *byte == b'{') {
         let is_place = numbered.ends_with(b"{") && !(is_script && numbered.ends_with(b"${"));
         let (inside, rest) = piece.split_at(memchr::memchr(b'}', piece).filter(|_| is_place).unwrap_or(0));
-        match column(inside) {
-            Some(place) => numbered.extend(place.iter().chain(rest)),
-            None if is_name(inside) => return Err(String::from_utf8_lossy(inside).into_owned()),
+        match placeholders::column(inside, names) {
+            Some((number, part)) => numbered.extend([number.to_string().as_bytes(), part, rest].concat()),
+            None if placeholders::is_name(inside) => return Err(String::from_utf8_lossy(inside).into_owned()),
             None => numbered.extend(piece),
         }
     }
     Ok(OsString::from_vec(numbered))
 }
 
-/// Returns true if the text in braces looks like a column name, optionally with a suffix such as `.` or `/`.
-fn is_name(inside: &[u8]) -> bool {
-    let length = inside
-        .iter()
-        .take_while(|byte| byte.is_ascii_alphanumeric() || b"_-".contains(byte) || !byte.is_ascii())
-        .count();
-    length > 0 && !inside[0].is_ascii_digit() && Part::named(&inside[length..]).is_some()
-}
-
-impl Places {
-    /// Splits `text` into literal text and placeholders. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
-    fn pieces(&self, text: &[u8]) -> Vec<Piece> {
-        let mut pieces = Vec::new();
-        let mut plain = Vec::new();
-        let mut rest = text;
-        while let Some((first, after)) = rest.split_first() {
-            match self.parse_placeholder(rest) {
-                Some((length, piece)) => {
-                    if !plain.is_empty() {
-                        pieces.push(Piece::Text(std::mem::take(&mut plain)));
-                    }
-                    pieces.push(piece);
-                    rest = &rest[length..];
-                }
-                None => {
-                    plain.push(*first);
-                    rest = after;
-                }
-            }
-        }
-        if !plain.is_empty() || pieces.is_empty() {
-            pieces.push(Piece::Text(plain));
-        }
-        pieces
-    }
-
-    /// Parses a placeholder at the start of `text`. Returns its length in bytes and the placeholder.
-    fn parse_placeholder(&self, text: &[u8]) -> Option<(usize, Piece)> {
-        if text.starts_with(self.job.as_bytes()) {
-            return Some((self.job.len(), Piece::Each(Part::Whole)));
-        }
-        let inside = text.strip_prefix(b"{")?;
-        let inside = &inside[..inside.iter().take(MAX_PLACEHOLDER_LENGTH).position(|byte| *byte == b'}')?];
-        let (number, part) = inside.split_at(inside.iter().take_while(|byte| byte.is_ascii_digit()).count());
-        let piece = match (number, part) {
-            (b"", b"#") => Piece::Number,
-            (b"", b"%") => Piece::Worker,
-            (b"", b"") => return None,
-            (b"", part) => Piece::Each(Part::named(part)?),
-            (number, part) => {
-                let number: usize = std::str::from_utf8(number).ok()?.parse().ok()?;
-                let nth = number.checked_sub(1).filter(|nth| *nth < self.numbered)?;
-                Piece::Nth(nth, Part::named(part)?)
-            }
-        };
-        Some((inside.len() + 2, piece))
-    }
-}
-
-/// Maximum length of the text between a placeholder's braces: a number and a suffix of two characters.
-const MAX_PLACEHOLDER_LENGTH: usize = 22;
-
 #[cfg(test)]
 mod tests {
     use std::process::Command;
 
     use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
 
     use super::*;
 
@@ -470,6 +441,25 @@ mod tests {
         }
         for bad in ["", "-", "x", "1.5", "PATH=0", "a[$(touch pwned)]", "0x1[0]"] {
             assert_eq!(script_with("echo $(({} * 2))", &[bad]), Err(Error::NotANumber), "{bad}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn random_template_never_panics(
+            text in r#"(\{\}|\{-?[0-3a][./]?\}|sh <<E\n|[-{}=#%$\\'" \n\[\]()a1é.]){0,16}"#,
+            job in prop::collection::vec("[a '\n]{0,3}".prop_map(Vec::from), 0..4),
+            passing in prop::sample::select(&[Passing::Usual, Passing::RepeatedWord, Passing::List, Passing::Nothing][..]),
+            (values, has_header, has_shell) in (0_usize..4, any::<bool>(), any::<bool>()),
+        ) {
+            let names = if has_header { job.clone() } else { Vec::new() };
+            let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
+            if let Ok(template) = Template::new(&os(&[&text]), has_shell.then_some("sh".as_ref()), &syntax, passing) {
+                let _ = (template.build(&job, 1, 1), template.identities(&job, 1).count(), template.inlined(&job, 1));
+                let _ = (template.max_values(), template.lets_job_choose_program(), template.empty_value(&job));
+            }
         }
     }
 

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 use crate::defaults::MAX_JOB_BYTES;
 use crate::pool::capture::{self, Capture};
 use crate::pool::process::{self, End, Outcome};
-use crate::pool::template;
+use crate::pool::refusal::Refusal;
 
 /// Number of consecutive jobs with the exit code 126 or 127 after which a machine counts as unable to run the command.
 pub(super) const MAX_SUSPECTS: u32 = 3;
@@ -43,7 +43,7 @@ pub(super) enum JobError {
     #[error("line {0} is too long: a job can have at most {MAX_JOB_BYTES} bytes")]
     TooLong(u64),
     #[error(transparent)]
-    Template(#[from] template::Error),
+    Template(#[from] Refusal),
     #[error(transparent)]
     Process(#[from] process::Error),
     #[error(transparent)]

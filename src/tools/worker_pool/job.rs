@@ -205,7 +205,7 @@ impl Work {
         match job.input {
             Input::Values(values) => {
                 finished.values = values;
-                Ok(self.template.command(&finished.values, finished.number, finished.worker)?)
+                Ok(self.template.build(&finished.values, finished.number, finished.worker)?)
             }
             Input::TooLong(beginning) => {
                 finished.values = vec![beginning];

@@ -1,10 +1,12 @@
 //! `worker-pool`: runs a command for each line of stdin, N at a time.
 //!
 //! - `options` parses the command line, with `workers` for `--workers` and `halt` for `--halt`;
+//! - `unsupported` has the tips for other options of GNU parallel, and `shell_check` finds commands that need another shell;
+//! - `plan` opens the command and the lists, and `feed` checks and numbers their jobs;
 //! - `run` connects the reader, the pool, the printer and the signal handlers;
 //! - `reader` submits jobs, `intake` counts them, and `sizing` limits the pool to the available files and processes;
 //! - `job` runs one job with its retries, and `ending` holds the result of an attempt;
-//! - `report` prints results, using `text`, `event` (JSON) and `bar` (progress);
+//! - `report` prints results, using `text`, `event` (JSON), `result_files` and `bar` (progress);
 //! - `control` and `signals` handle signals;
 //! - `remote` runs jobs on other machines;
 //! - `queue` takes jobs from a NATS server;
@@ -22,18 +24,23 @@ mod control;
 mod demo;
 mod ending;
 mod event;
+mod feed;
 mod halt;
 mod intake;
 mod job;
 mod options;
+mod plan;
 mod queue;
 mod reader;
 mod remote;
 mod report;
+mod result_files;
 mod run;
+mod shell_check;
 mod signals;
 mod sizing;
 mod text;
+mod unsupported;
 mod workers;
 
 /// Run a command for each line of stdin, several at a time
@@ -43,7 +50,7 @@ mod workers;
 /// directory and {/.} the file name without the extension.
 ///
 /// Jobs can also follow ::: on the command line, or come from a file (-a). If a job has several values, {1} and {2} are the first
-/// two.
+/// two, and {-1} is the last. $PARALLEL_SEQ and $PARALLEL_JOBSLOT are the same as {#} and {%}.
 ///
 /// CMD runs without a shell unless you use --shell. It can also be a function that bash has exported. The output of a job is printed in one piece when the job ends.
 #[derive(Debug, Parser)]
@@ -52,7 +59,7 @@ mod workers;
     version,
     override_usage = "worker-pool [OPTIONS] [--] CMD [ARG]... < JOBS\n       \
         worker-pool [OPTIONS] CMD [ARG]... ::: JOB...\n       \
-        worker-pool submit|work|results|dead nats://HOST/QUEUE [OPTIONS]\n       \
+        worker-pool submit|work|results|runs|cancel|dead nats://HOST/QUEUE [OPTIONS]\n       \
         worker-pool demo [OPTIONS]",
     after_help = "Examples:\n  \
         find . -name '*.log' -print0 | worker-pool -0 -- gzip -9\n  \
@@ -60,6 +67,7 @@ mod workers;
         worker-pool --shell 'convert {} {.}.webp && rm {}' ::: *.png\n  \
         worker-pool --tag ping -c 1 {1}.{2} ::: www mail ::: a.example b.example\n  \
         find . -type f | worker-pool -n 100 -- sha256sum   # 100 files at a time\n  \
+        worker-pool -k --pipe --block 10MiB gzip < big > big.gz\n  \
         worker-pool --joblog log --resume -- ./step {} < steps  # skips finished jobs\n  \
         worker-pool --first -- ping -c 1 < mirrors   # stops after the first success\n  \
         worker-pool --csv --header -- mail -s {subject} {to} < letters.csv\n  \
@@ -69,7 +77,7 @@ mod workers;
         After Ctrl-C, no new jobs start, and the running jobs finish. A second Ctrl-C ends the running jobs. Ctrl-Z pauses the \
         jobs, and fg continues them.\n\n\
         Most options have the same names as in xargs and GNU parallel. Differences: a line is always one argument, CMD runs \
-        without a shell unless you use --shell, times have a unit, as in --delay 500ms, and --retries does not count the \
+        without a shell unless you use --shell, blank lines are skipped, and --retries does not count the \
         first attempt, but --tries does. docs/worker-pool.md has the full comparison.\n\n\
         Exit codes: 0 all jobs succeeded, 1 a job failed or was lost, 2 wrong command line, 3 no host can be reached, 5 a host \
         cannot run jobs, 6 problem on this machine, 129, 130, 131 or 143 interrupted"
@@ -96,34 +104,7 @@ impl Tool for Args {
     const TAKES_ALL_FILES: bool = false;
 
     fn tip(option: &str) -> Option<&'static str> {
-        // Hints for options that users know from xargs and GNU parallel.
-        Some(match option {
-            "--jobs" | "--max-procs" => "use -j N to run N jobs at the same time",
-            "-l" | "--max-replace-args" => "use -n N to pass up to N lines to each command",
-            "-X" | "-m" | "--xargs" => "use -n 1000 to pass up to 1000 lines to each command, if they fit",
-            "-i" | "--replace" => "write {} in CMD for the job, or choose another string with -I REPLACE",
-            "-d" | "--delimiter" => {
-                "jobs end with a newline, or with NUL if you use -0: tr ';' '\n' < FILE | worker-pool CMD"
-            }
-            "-r" | "--no-run-if-empty" => "without jobs, nothing runs anyway: remove this option",
-            "-t" => "use --dry-run to print the commands, or --joblog to record them",
-            "-o" | "--open-tty" => "use --tty to give the terminal to the jobs",
-            "-u" | "--ungroup" => "use --line-buffer to print lines immediately",
-            "--link" | "--xapply" => "put the values of each job into one line, and split it with --colsep",
-            "--slf" | "--sshloginfile" => "pass the hosts with -S \"$(paste -s -d , FILE)\"",
-            "--transfer" | "--transferfile" | "--tf" | "--trc" | "--return" | "--basefile" => {
-                "files are not copied: use --workdir with a directory that the hosts share"
-            }
-            "--onall" | "--nonall" => "make the hosts the jobs: worker-pool --tag ssh {} CMD ::: web1 web2",
-            "--results" => "use --json to get the output of each job, or the name of its file if it is long",
-            "--pipe" | "--pipepart" | "--spreadstdin" => {
-                "the stdin of a job is empty: split the file, and pass the names of its parts"
-            }
-            "--bar" | "--eta" | "--progress" => {
-                "a terminal always shows a progress bar with the time left: remove this option"
-            }
-            _ => "options of the command follow its name: worker-pool [OPTIONS] CMD [ARG]...",
-        })
+        Some(unsupported::tip(option))
     }
 
     /// Accepts GNU parallel's spelling `--header :` by removing the colon, which would otherwise be parsed as the command. Also

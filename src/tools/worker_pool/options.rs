@@ -1,24 +1,21 @@
 //! Defines the command-line options, and converts them into settings for the pool.
 
-use std::ffi::{OsStr, OsString};
+use std::ffi::OsString;
 use std::io;
 use std::num::NonZeroUsize;
 use std::os::fd::OwnedFd;
+use std::os::unix::ffi::OsStrExt;
 use std::path::{self, Path, PathBuf};
 use std::time::Duration;
 
-use regex::bytes::{Regex, RegexBuilder};
 use rustix::fs::{Mode, OFlags};
 
 use crate::cli::Failure;
-use crate::cli::args::{duration, duration_or_zero};
+use crate::cli::args::{duration, duration_or_zero, size};
 use crate::pool::capture::Spill;
-use crate::pool::inputs::{Inputs, Shape, Source};
 use crate::pool::joblog::{Error as LogError, Joblog, Seen, Skip};
-use crate::pool::lines::Separator;
-use crate::pool::list::Format;
 use crate::pool::process::Limits;
-use crate::pool::template::{Error, Places, Template, number_columns};
+use crate::pool::shell::is_shell;
 
 use super::halt::Halt;
 use super::remote::args::RemoteArgs;
@@ -27,31 +24,33 @@ use super::workers::{Concurrency, Workers};
 
 /// Upper limit for `--queue` and `--window`, in jobs. It is a round number that is small enough for any computer's memory.
 const MAX_QUEUE: usize = 1 << 20;
+const MAX_BLOCK: usize = 2 << 30;
 
 /// Options for running jobs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
 pub(super) struct Options {
-    /// Number of jobs that run at the same time: N, a percentage of the processors such as 200%, or a file that contains such a
-    /// value and is read again after each job [default: one job per processor]
-    #[arg(long, short = 'j', visible_short_alias = 'P', value_name = "N|FILE", allow_negative_numbers = true, value_parser = Workers::parse)]
+    /// Number of jobs that run at the same time: N, a percentage of the processors such as 200%, 0 for 1024, or a file that contains
+    /// such a value and is read again after each job [default: one job per processor]
+    #[arg(long, short = 'j', visible_short_alias = 'P', visible_alias = "jobs", aliases = ["max-procs", "maxprocs"])]
+    #[arg(value_name = "N|FILE", allow_negative_numbers = true, value_parser = Workers::parse)]
     pub(super) workers: Option<Workers>,
     /// Maximum number of jobs that are read in advance [default: two per worker]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity)]
     pub(super) queue: Option<NonZeroUsize>,
     /// Print results in the order of the input
-    #[arg(long, short = 'k')]
+    #[arg(long, short = 'k', alias = "keeporder")]
     pub(super) keep_order: bool,
     /// Maximum number of jobs that can start before an earlier one has been printed [default: 16 per worker]
     #[arg(long, value_name = "N", allow_negative_numbers = true, value_parser = parse_capacity, requires = "keep_order")]
     pub(super) window: Option<NonZeroUsize>,
     /// Minimum time between the starts of two commands
-    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = duration_or_zero)]
+    #[arg(long, value_name = "DURATION", default_value = "0s", value_parser = seconds_or_zero)]
     pub(super) delay: Duration,
     /// Time limit for each job; after it, the job and all its processes get SIGTERM, then SIGKILL
-    #[arg(long, value_name = "DURATION", value_parser = duration)]
+    #[arg(long, value_name = "DURATION", value_parser = seconds)]
     timeout: Option<Duration>,
     /// Time between SIGTERM and SIGKILL, and time limit for the output of processes that a finished job has left behind
-    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = duration_or_zero)]
+    #[arg(long, value_name = "DURATION", default_value = "2s", value_parser = seconds_or_zero)]
     grace: Duration,
     /// Number of retries for a job that fails, times out or is lost; only the output of the last attempt is printed
     #[arg(long, value_name = "N", default_value_t = 0)]
@@ -60,65 +59,103 @@ pub(super) struct Options {
     #[arg(long, value_name = "N", conflicts_with = "retries")]
     tries: Option<u32>,
     /// Pause before the first retry; it doubles for each further retry, up to 30s
-    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = duration_or_zero)]
+    #[arg(long, value_name = "DURATION", default_value = "100ms", value_parser = seconds_or_zero)]
     pub(super) backoff: Duration,
     /// Effect of a failed job on the others: never (none), soon (no new jobs start) or now (running jobs are also ended).
     /// soon,fail=3 and now,fail=10% take effect only after several failures
-    #[arg(long, value_name = "never|soon|now|..", default_value = "never", value_parser = Halt::parse)]
+    #[arg(long, alias = "halt-on-error", value_name = "never|soon|now|..", default_value = "never", value_parser = Halt::parse)]
     pub(super) halt: Halt,
     /// End all other jobs as soon as one succeeds, and print only the output of that job
     #[arg(long, conflicts_with = "halt")]
     pub(super) first: bool,
-    /// Write a line for each finished job to this new log file, in the format of GNU parallel
-    #[arg(long, value_name = "FILE")]
-    pub(super) joblog: Option<PathBuf>,
+    /// Write a line for each finished job to this new log file, in the format of GNU parallel; +FILE appends, and - is stdout
+    #[arg(long, alias = "jl", value_name = "FILE")]
+    joblog: Option<PathBuf>,
     /// Skip the commands that the job log already contains, and continue the log
     #[arg(long, requires = "joblog")]
     resume: bool,
     /// Like --resume, but run failed commands again
-    #[arg(long, requires = "joblog", conflicts_with = "resume")]
+    #[arg(long, alias = "resumefailed", requires = "joblog", conflicts_with = "resume")]
     resume_failed: bool,
     /// Read jobs from this file instead of stdin; with several sources, each combination of their lines is a job
-    #[arg(long, short = 'a', value_name = "FILE")]
-    arg_file: Vec<PathBuf>,
-    /// Pass up to N lines to each command; with 0, the command runs for each line but does not get it
-    #[arg(long, short = 'n', visible_short_aliases = ['N', 'L'], visible_alias = "max-lines", value_name = "N", value_parser = lines)]
-    max_args: Option<usize>,
+    #[arg(long, short = 'a', alias = "argfile", value_name = "FILE")]
+    pub(super) arg_file: Vec<PathBuf>,
+    /// Pair the values of all sources instead of combining them; a shorter source starts again. :::+ pairs two sources, and stops
+    /// at the end of the shorter one
+    #[arg(long, alias = "xapply")]
+    pub(super) link: bool,
+    /// Pass up to N lines to each command; with 0, the command runs for each line but does not get it. With --pipe, pass N records
+    #[arg(long, short = 'n', visible_short_alias = 'N', aliases = ["maxargs", "max-replace-args"], value_name = "N", value_parser = lines)]
+    pub(super) max_args: Option<usize>,
+    /// Like --max-args. With --pipe, the number of lines in a record
+    #[arg(long, short = 'L', alias = "maxlines", value_name = "N", value_parser = lines)]
+    pub(super) max_lines: Option<usize>,
+    /// Pass as many lines as fit to each command, and repeat the word around {}: x{}y becomes x1y x2y
+    #[arg(short = 'X')]
+    pub(super) repeats_word: bool,
+    /// Like -X, but x{}y becomes x1 2y
+    #[arg(short = 'm', conflicts_with = "repeats_word")]
+    pub(super) fills_command: bool,
+    /// Split stdin into blocks of whole lines, and pass each block to the stdin of a job; --header repeats the first line
+    #[arg(long, alias = "spreadstdin")]
+    #[arg(conflicts_with_all = ["arg_file", "link", "repeats_word", "fills_command", "colsep", "csv", "null", "delimiter"])]
+    #[arg(conflicts_with_all = ["keep_blank", "tag", "tty", "hosts", "sshloginfile", "resume", "resume_failed"])]
+    pub(super) pipe: bool,
+    /// Size of a block of --pipe [default: 1MiB]
+    #[arg(long, aliases = ["block-size", "blocksize"], value_name = "SIZE", value_parser = block, requires = "pipe")]
+    pub(super) block: Option<NonZeroUsize>,
     /// Split each line at this regular expression into the columns {1}, {2} and so on, without surrounding blanks
-    #[arg(long, short = 'C', value_name = "REGEXP")]
-    colsep: Option<String>,
+    #[arg(long, short = 'C', alias = "col-sep", value_name = "REGEXP")]
+    pub(super) colsep: Option<String>,
     /// Read jobs as CSV with the columns {1}, {2} and so on; --colsep sets another delimiter than the comma
-    #[arg(long, conflicts_with = "null")]
-    csv: bool,
+    #[arg(long, conflicts_with_all = ["null", "delimiter"])]
+    pub(super) csv: bool,
     /// Take the names of the columns from the first line, for {name} in CMD; columns are separated by tabs by default
     #[arg(long)]
-    header: bool,
-    /// Run a job for each blank line, too; by default, blank lines are skipped as in xargs
+    pub(super) header: bool,
+    /// Run a job for each blank line and empty row, too; by default, they are skipped as in xargs
     #[arg(long)]
-    keep_blank: bool,
+    pub(super) keep_blank: bool,
     /// String that stands for the job in CMD, instead of {}
     #[arg(short = 'I', value_name = "REPLACE", value_parser = replace)]
-    replace: Option<OsString>,
+    pub(super) replace: Option<OsString>,
+    /// Write the output of each job to the files stdout, stderr and seq in DIR/1/VALUE/2/VALUE/.., and do not print it. With a
+    /// placeholder, write to NAME, NAME.err and NAME.seq, or into NAME/ if it ends with a slash
+    #[arg(long, aliases = ["result", "res"], value_name = "DIR|NAME", conflicts_with_all = ["tag", "line_buffer", "tty"])]
+    pub(super) results: Option<OsString>,
+    /// Print each command to stderr before it runs, as -v does among other messages
+    #[arg(long, short = 't')]
+    pub(super) print_commands: bool,
+    /// Show the progress bar of a terminal also with --json and --quiet
+    #[arg(long, visible_aliases = ["eta", "progress"], conflicts_with = "tty")]
+    pub(super) bar: bool,
+    /// Accepted for scripts that were written for GNU parallel
+    #[arg(long, aliases = ["willcite", "no-notice", "gnu"], hide = true)]
+    will_cite: bool,
     /// Print the job and a tab before each line of its output
     #[arg(long, conflicts_with = "json")]
     pub(super) tag: bool,
     /// Print each line immediately, so that the lines of different jobs mix
-    #[arg(long, visible_alias = "lb", conflicts_with_all = ["json", "keep_order", "first"])]
+    #[arg(long, visible_alias = "lb", aliases = ["linebuffer", "line-buffered"], conflicts_with_all = ["json", "keep_order", "first"])]
     pub(super) line_buffer: bool,
     /// Let jobs read from and print to the terminal, one job at a time unless you also use --workers
     #[arg(long, conflicts_with_all = ["json", "keep_order", "first", "tag", "line_buffer"])]
     pub(super) tty: bool,
-    /// Run CMD with sh, where {} is safely quoted. Without CMD, each line is a command
-    #[arg(long)]
-    shell: bool,
+    /// Run CMD with sh, or with another shell as in --shell=bash; {} is safely quoted. Without CMD, each line is a command
+    #[arg(long, value_name = "SHELL", require_equals = true, value_parser = shell)]
+    #[expect(clippy::option_option, reason = "clap's type for an option with an optional value")]
+    pub(super) shell: Option<Option<String>>,
     /// Read jobs that end with a NUL byte instead of a newline, as from find -print0
     #[arg(long, short = '0')]
-    null: bool,
+    pub(super) null: bool,
+    /// Read jobs that end with this byte instead of a newline
+    #[arg(long, short = 'd', value_name = "BYTE", value_parser = delimiter, conflicts_with = "null")]
+    pub(super) delimiter: Option<u8>,
     /// Print the commands without running them
-    #[arg(long)]
+    #[arg(long, aliases = ["dryrun", "dr"])]
     pub(super) dry_run: bool,
     /// Start the jobs in this directory; with -S, it must have the same path on all hosts
-    #[arg(long, visible_alias = "wd", value_name = "DIR")]
+    #[arg(long, visible_alias = "wd", alias = "work-dir", value_name = "DIR")]
     workdir: Option<PathBuf>,
     #[command(flatten)]
     pub(super) on_hosts: RemoteArgs,
@@ -127,7 +164,7 @@ pub(super) struct Options {
     pub(super) remote: bool,
     /// Command and its arguments
     #[arg(value_name = "CMD", trailing_var_arg = true)]
-    command: Vec<OsString>,
+    pub(super) command: Vec<OsString>,
 }
 
 fn parse_capacity(text: &str) -> Result<NonZeroUsize, String> {
@@ -144,147 +181,60 @@ fn replace(text: &str) -> Result<OsString, String> {
     if text.is_empty() { Err("it must not be empty".to_owned()) } else { Ok(text.into()) }
 }
 
-/// The command template, and the inputs from which the jobs are built.
-pub(super) struct Plan {
-    pub(super) template: Template,
-    pub(super) inputs: Inputs,
-    pub(super) reads_stdin: bool,
-    /// True if a job can have several input values, such as the columns of a line.
-    pub(super) has_multiple_values: bool,
-    /// Hint to print if there are no jobs.
-    pub(super) no_jobs_hint: Option<String>,
+/// Parses a duration. As in GNU parallel, a number without a unit means seconds.
+fn seconds_or_zero(text: &str) -> Result<Duration, String> {
+    duration_or_zero(&with_unit(text))
+}
+
+fn seconds(text: &str) -> Result<Duration, String> {
+    duration(&with_unit(text))
+}
+
+fn with_unit(text: &str) -> String {
+    let is_number = text.contains(|c: char| c.is_ascii_digit()) && text.chars().all(|c| c.is_ascii_digit() || c == '.');
+    if is_number { format!("0{}s", text.trim_end_matches('.')) } else { text.to_owned() }
+}
+
+/// Parses `--block`. As in GNU parallel, `1M` is 1 MiB and `1m` is 1,000,000 bytes.
+fn block(text: &str) -> Result<NonZeroUsize, String> {
+    let bytes = if text.ends_with(['K', 'M', 'G']) { size(&format!("{text}iB")) } else { size(text) }?;
+    NonZeroUsize::new(bytes)
+        .filter(|bytes| bytes.get() <= MAX_BLOCK)
+        .ok_or_else(|| "it must be from 1 to 2GiB".to_owned())
+}
+
+/// Parses `--delimiter`: one byte, or an escape as in C.
+fn delimiter(text: &str) -> Result<u8, String> {
+    let byte = match text.as_bytes() {
+        [byte] => Some(*byte),
+        br"\n" => Some(b'\n'),
+        br"\r" => Some(b'\r'),
+        br"\t" => Some(b'\t'),
+        br"\\" => Some(b'\\'),
+        [b'\\', b'x', ..] => u8::from_str_radix(&text[2..], 16).ok(),
+        [b'\\', ..] => u8::from_str_radix(&text[1..], 8).ok(),
+        _ => None,
+    };
+    byte.ok_or_else(|| r"it must be one byte, such as , or '\t'".to_owned())
+}
+
+fn shell(text: &str) -> Result<String, String> {
+    match is_shell(text.rsplit('/').next().unwrap_or_default().as_bytes()) {
+        true => Ok(text.to_owned()),
+        false => Err("it must be a POSIX shell, such as sh, bash, ksh or zsh, or the path of one".to_owned()),
+    }
 }
 
 impl Options {
-    /// Parses the command template, and opens the sources of jobs.
-    pub(super) fn plan(&self) -> Result<Plan, Failure> {
-        let behind_dashes = self.is_behind_dashes();
-        let separator = self.command.iter().position(|word| is_separator(word));
-        let (command, behind) = self.command.split_at(match separator {
-            Some(at) if !behind_dashes => at,
-            Some(_) | None => self.command.len(),
-        });
-        let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
-        sources.extend(parse_sources(behind)?);
-        let lines = self.max_args.unwrap_or(1);
-        let (columns, csv) = self.columns()?;
-        let has_columns = columns.is_some() || csv.is_some();
-        let numbered = match (has_columns, sources.is_empty() && self.max_args.is_none()) {
-            (true, _) => usize::MAX,
-            (false, true) => 0,
-            (false, false) => sources.len().max(1).saturating_mul(lines),
-        };
-        let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        // Validate the command before opening the input, because reading the input's header line can block.
-        let mut template = self.template(command, &places)?;
-
-        // With `-n 0`, the command runs once per line and ignores the line's content, so blank lines are not skipped.
-        let format = Format { skips_blank: !self.keep_blank && lines > 0, csv, has_header: self.header };
-        let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines, columns }, format);
-        let inputs = inputs.map_err(|error| Failure::local(error.to_string()))?;
-        if !inputs.names().is_empty() {
-            template = self.template(&self.with_columns(command, inputs.names())?, &places)?;
-        }
-        let reads_stdin = sources.is_empty() || sources.iter().any(Source::is_stdin);
-        let hint = no_jobs_hint(behind_dashes && separator.is_some(), &sources);
-        let has_multiple_values = sources.len() > 1 || lines != 1 || has_columns;
-        Ok(Plan { template, inputs, reads_stdin, has_multiple_values, no_jobs_hint: hint })
-    }
-
-    /// Opens the list of `submit`, which has one source and no command.
-    #[cfg(feature = "nats")]
-    pub(super) fn queue_inputs(&self) -> Result<Inputs, Failure> {
-        if let Some(word) = self.command.first().filter(|word| !is_separator(word)) {
-            return Err(Failure::usage(format!(
-                "submit takes no command, but got {}. Give the command to worker-pool work, and the jobs on stdin or after :::",
-                word.display()
-            )));
-        }
-        if let Some(word) = self.command.iter().find(|word| word.as_encoded_bytes().starts_with(b"--")) {
-            return Err(Failure::usage(format!(
-                "{} would become a job. Put options before :::, or pass the jobs on stdin",
-                word.display()
-            )));
-        }
-        let mut sources: Vec<_> = self.arg_file.iter().cloned().map(Source::File).collect();
-        sources.extend(parse_sources(&self.command)?);
-        if sources.len() > 1 {
-            return Err(Failure::usage(
-                "submit takes one list. Put the values of a job into one line, and split it with work --colsep",
-            ));
-        }
-        let format = Format { skips_blank: !self.keep_blank, ..Format::default() };
-        let inputs = Inputs::open_as(&sources, Shape { separator: self.separator(), lines: 1, columns: None }, format);
-        inputs.map_err(|error| Failure::local(error.to_string()))
-    }
-
-    /// Returns the command of `work`, and the pattern of `--colsep`. Fails if a job could choose the program.
-    #[cfg(feature = "nats")]
-    pub(super) fn queue_template(&self) -> Result<(Template, Option<Regex>), Failure> {
-        if self.command.is_empty() {
-            return Err(Failure::usage(
-                "work needs a command, because a queue carries only data. Write worker-pool work URL -- CMD {}",
-            ));
-        }
-        let (columns, _) = self.columns()?;
-        let numbered = if columns.is_some() { usize::MAX } else { 0 };
-        let places = Places { job: self.replace.clone().unwrap_or_else(|| "{}".into()), numbered };
-        let template = self.template(&self.command, &places)?;
-        if template.lets_job_choose_program() {
-            return Err(Failure::usage(
-                "a job from a queue must not choose the program. Name a program, and pass {} as its argument",
-            ));
-        }
-        if !self.is_behind_dashes() && self.command.iter().any(|word| is_separator(word)) {
-            return Err(Failure::usage("work takes its jobs from the queue. Pass ::: to worker-pool submit"));
-        }
-        Ok((template, columns))
+    /// Returns the shell that runs the command, if any.
+    pub(super) fn shell(&self) -> Option<&str> {
+        self.shell.as_ref().map(|shell| shell.as_deref().unwrap_or("sh"))
     }
 
     /// Returns the program of the command, unless a shell runs the command.
     #[cfg(feature = "nats")]
-    pub(super) fn program(&self) -> Option<&OsStr> {
-        self.command.first().filter(|_| !self.shell).map(OsString::as_os_str)
-    }
-
-    /// Returns how to split a line into columns: by a delimiter byte with `--csv`, and by an optional pattern without `--csv`.
-    fn columns(&self) -> Result<(Option<Regex>, Option<u8>), Failure> {
-        if self.csv {
-            return match self.colsep.as_deref().unwrap_or(",").as_bytes() {
-                br"\t" => Ok((None, Some(b'\t'))),
-                [delimiter] | [b'\\', delimiter @ (b'|' | b'.')] if !b"\"\n".contains(delimiter) => {
-                    Ok((None, Some(*delimiter)))
-                }
-                _ => Err(Failure::usage(r"with --csv, --colsep must be one character, such as ';' or '\t'")),
-            };
-        }
-        // Disable Unicode, because the lines need not be UTF-8.
-        let regex = |colsep| RegexBuilder::new(colsep).unicode(false).build();
-        let columns = self.colsep.as_deref().or(self.header.then_some("\t")).map(regex).transpose();
-        Ok((columns.map_err(|error| Failure::usage(format!("--colsep: {error}")))?, None))
-    }
-
-    /// Replaces the column names in `command` with column numbers.
-    fn with_columns(&self, command: &[OsString], names: &[Vec<u8>]) -> Result<Vec<OsString>, Failure> {
-        let numbered = command.iter().map(|word| number_columns(word, names, self.shell));
-        numbered.collect::<Result<_, _>>().map_err(|unknown| {
-            let known: Vec<_> = names.iter().map(|name| format!("{{{}}}", String::from_utf8_lossy(name))).collect();
-            Failure::usage(format!(
-                "the header has no column {{{unknown}}}, only {}: check the name, --csv and --colsep, or write {{ {unknown} }} for text",
-                known.join(" ")
-            ))
-        })
-    }
-
-    fn template(&self, command: &[OsString], places: &Places) -> Result<Template, Failure> {
-        let template = if self.shell { Template::script(command, places) } else { Template::words(command, places) };
-        template.map_err(|error| match error {
-            Error::NoCommand => Failure::usage(
-                "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
-                 command",
-            ),
-            error => Failure::usage(error.to_string()),
-        })
+    pub(super) fn program(&self) -> Option<&std::ffi::OsStr> {
+        self.command.first().filter(|_| self.shell.is_none()).map(OsString::as_os_str)
     }
 
     /// Returns the number of attempts after the first one.
@@ -320,16 +270,6 @@ impl Options {
         dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
     }
 
-    /// Returns true if `--` precedes the command on the command line. Separators such as `:::` are then ordinary arguments.
-    fn is_behind_dashes(&self) -> bool {
-        let before = crate::cli::arguments().len().checked_sub(self.command.len() + 1);
-        before.and_then(|before| crate::cli::arguments().nth(before)).is_some_and(|word| word == "--")
-    }
-
-    pub(super) const fn separator(&self) -> Separator {
-        if self.null { Separator::Nul } else { Separator::Newline }
-    }
-
     /// Returns which commands from the job log to skip, or `None` without `--resume` and `--resume-failed`.
     pub(super) const fn skip(&self) -> Option<Skip> {
         match (self.resume, self.resume_failed) {
@@ -339,11 +279,32 @@ impl Options {
         }
     }
 
-    pub(super) fn open_joblog(&self) -> Result<(Option<Joblog>, Option<Seen>), Failure> {
-        let Some(path) = &self.joblog else { return Ok((None, None)) };
+    /// Returns the path of the job log, and whether it was given as `+FILE`. An existing file with such a name is used as it is.
+    fn joblog_path(&self) -> Option<(&Path, bool)> {
+        let path = self.joblog.as_deref()?;
+        let appended = path.as_os_str().as_bytes().strip_prefix(b"+").filter(|_| !path.exists());
+        Some(appended.map_or((path, false), |name| (Path::new(std::ffi::OsStr::from_bytes(name)), true)))
+    }
+
+    /// Reads the commands to skip, without changing the log.
+    pub(super) fn read_joblog(&self) -> Result<Option<Seen>, Failure> {
+        let seen = self.joblog_path().zip(self.skip()).map(|((path, _), skip)| Seen::read(path, skip));
+        seen.transpose().map_err(|error| Failure::local(error.to_string()))
+    }
+
+    /// Opens the job log. With `appends`, an existing log is continued as with `+FILE`.
+    pub(super) fn open_joblog(&self, appends: bool, is_json: bool) -> Result<(Option<Joblog>, Option<Seen>), Failure> {
+        let Some((path, has_plus)) = self.joblog_path() else { return Ok((None, None)) };
         let opened = match self.skip() {
-            None => Joblog::create(path).map(|log| (Some(log), None)),
+            skip if path == Path::new("-") && (is_json || skip.is_some()) => {
+                return Err(Failure::usage("--joblog - cannot be used with --json or --resume: name a file"));
+            }
+            _ if path == Path::new("-") => Joblog::on_stdout().map(|log| (Some(log), None)),
             Some(skip) => Joblog::resume(path, skip).map(|(log, seen)| (Some(log), Some(seen))),
+            None if (appends || has_plus) && path.is_file() => {
+                Joblog::resume(path, Skip::Succeeded).map(|(log, _)| (Some(log), None))
+            }
+            None => Joblog::create(path).map(|log| (Some(log), None)),
         };
         opened.map_err(|error| match error {
             LogError::Exists { .. } | LogError::NoFile { .. } => Failure::usage(error.to_string()),
@@ -353,52 +314,8 @@ impl Options {
 }
 
 fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
-    Failure::local(format!("--workdir {}: {error}", dir.display()))
-}
-
-/// Returns a hint to print if there are no jobs and a misused `:::` is the likely cause.
-fn no_jobs_hint(has_separator_in_command: bool, sources: &[Source]) -> Option<String> {
-    if has_separator_in_command {
-        return Some(
-            "after --, the word ::: belongs to the command: to pass jobs, write worker-pool CMD ::: a b c".to_owned(),
-        );
-    }
-    let is_empty = sources.iter().any(|source| matches!(source, Source::Words(words) if words.is_empty()));
-    is_empty.then(|| "there are no jobs, because nothing follows :::".to_owned())
-}
-
-/// Returns true if `word` is one of GNU parallel's separators between the command and its jobs.
-fn is_separator(word: &OsStr) -> bool {
-    [":::", "::::", ":::+", "::::+"].iter().any(|separator| word == *separator)
-}
-
-/// Parses the job sources that follow the command. `:::` introduces values, and `::::` introduces files.
-fn parse_sources(words: &[OsString]) -> Result<Vec<Source>, Failure> {
-    if words.last().is_some_and(|word| word == "::::") {
-        return Err(Failure::usage(
-            "no file follows ::::, which reads jobs from files (to pass jobs as words, use :::)",
-        ));
-    }
-    let (mut sources, mut are_files) = (Vec::new(), false);
-    for word in words {
-        match word.to_str() {
-            Some(":::") => {
-                are_files = false;
-                sources.push(Source::Words(Vec::new()));
-            }
-            Some("::::") => are_files = true,
-            Some(":::+" | "::::+") => {
-                let word = word.display();
-                return Err(Failure::usage(format!(
-                    "{word} is not supported: put the values of each job into one line, and split it with --colsep"
-                )));
-            }
-            _ if are_files => sources.push(Source::File(word.into())),
-            _ => match sources.last_mut() {
-                Some(Source::Words(words)) => words.push(word.clone()),
-                Some(Source::Stdin | Source::File(_)) | None => unreachable!("a word follows its separator"),
-            },
-        }
-    }
-    Ok(sources)
+    let is_special = dir == Path::new("...") || dir.as_os_str().as_bytes().contains(&b'{');
+    let hint =
+        if is_special { " (placeholders and ... are not supported here: use cd in a --shell script)" } else { "" };
+    Failure::local(format!("--workdir {}: {error}{hint}", dir.display()))
 }

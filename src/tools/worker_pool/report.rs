@@ -18,7 +18,7 @@ use crate::cli::measure::rounded_seconds;
 use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::pool::capture::{Capture, Lines, Spilled};
-use crate::pool::joblog::{Entry, Joblog, LOCAL_HOST};
+use crate::pool::joblog::{Entry, Error as LogError, Joblog, LOCAL_HOST};
 use crate::pool::{Done, Results, quote};
 use crate::threads;
 use crate::tools::counted;
@@ -27,6 +27,7 @@ use super::ending::{JobError, Status};
 use super::event::JobEvent;
 use super::intake::Intake;
 use super::job::{Finished, Work};
+use super::result_files::ResultFiles;
 use super::text::{TextFormat, describe, shorten};
 
 /// Delay before the progress bar appears, so that short runs show no bar.
@@ -49,6 +50,8 @@ pub(super) struct Printer {
     pub(super) work: Arc<Work>,
     pub(super) intake: Arc<Intake>,
     pub(super) joblog: Option<Joblog>,
+    /// The files that get the output of jobs, with `--results`.
+    pub(super) results: Option<ResultFiles>,
     pub(super) bar: ProgressBar,
     pub(super) shows_bar: bool,
     /// Notified when a signal requests a progress report.
@@ -154,6 +157,12 @@ impl Printer {
         }
         let printed = job.ending.output.take();
         let entry = self.joblog.is_some().then(|| self.entry(&job, printed.as_ref())).flatten();
+        if let Some(files) =
+            self.results.as_ref().filter(|_| job.attempts > 0 && job.ending.status != Status::Cancelled)
+        {
+            files.write(&job, printed.as_ref())?;
+        }
+        let printed = printed.filter(|_| self.results.is_none() || self.output.is_json());
         // While the progress bar is visible, each job's output must end with a newline, or the bar overwrites its last line. Decide this
         // before calling `bar.suspend`, because `bar.is_hidden` would deadlock inside that call.
         let finish_lines = self.format.finish_lines || !self.bar.is_hidden() && io::stdout().is_terminal();
@@ -167,8 +176,15 @@ impl Printer {
         })?;
         self.update_bar();
         if let (Some(log), Some(entry)) = (&mut self.joblog, entry) {
-            log.append_for(job.host.as_deref().unwrap_or(LOCAL_HOST), &entry)
-                .map_err(|error| Failure::local(error.to_string()))?;
+            let logged = bar.suspend(|| log.append_for(job.host.as_deref().unwrap_or(LOCAL_HOST), &entry));
+            logged.map_err(|error| match error {
+                LogError::Io { path, error }
+                    if path.as_os_str() == "-" && error.kind() == io::ErrorKind::BrokenPipe =>
+                {
+                    Failure::new(Kind::ClosedPipe, "")
+                }
+                error => Failure::local(error.to_string()),
+            })?;
         }
         match job.ending.error {
             Some(job_error @ JobError::Output(_)) => Err(Failure::local(format!("job {}: {job_error}", job.number))),
@@ -201,7 +217,8 @@ impl Printer {
                     .map(|host| format!(" on {host}"));
                 let (number, host, what) =
                     (job.id().unwrap_or_else(|| job.number.to_string()), host.unwrap_or_default(), harmless(&what));
-                stderr.write_all(format!("worker-pool: job {number} ({}){host}: {what}\n", shorten(&input)).as_bytes())
+                let input = if job.values.is_empty() { String::new() } else { format!(" ({})", shorten(&input)) };
+                stderr.write_all(format!("worker-pool: job {number}{input}{host}: {what}\n").as_bytes())
             };
             let _ = describe(job, self.work.limits.timeout, self.work.has_winner.load(Ordering::Relaxed))
                 .into_iter()
@@ -230,7 +247,7 @@ impl Printer {
             Status::Lost => (255, 0),    // the exit code of ssh
             Status::Ok | Status::Failed => (job.ending.exit.unwrap_or(0), job.ending.signal.unwrap_or(0)),
         };
-        if matches!(job.ending.error, Some(JobError::TooLong(_) | JobError::Output(_))) {
+        if matches!(job.ending.error, Some(JobError::TooLong(_) | JobError::Output(_) | JobError::Template(_))) {
             return None;
         }
         Some(Entry {

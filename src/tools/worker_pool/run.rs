@@ -7,7 +7,7 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, IsTerminal, Write};
 use std::num::NonZeroUsize;
-use std::sync::atomic::{AtomicBool, AtomicU64};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 
 use rustix::process::fchdir;
@@ -26,8 +26,6 @@ use crate::defaults::{DRAIN, MAX_WORKERS, OUTPUT_QUEUE};
 use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
 use crate::pool::inputs::Input;
-use crate::pool::joblog::Seen;
-use crate::pool::lines::Separator;
 use crate::pool::process::{Cancel, TERMINAL};
 use crate::pool::quote;
 use crate::pool::template::Template;
@@ -35,39 +33,43 @@ use crate::threads;
 
 use super::bar::hidden_bar;
 use super::control::Control;
+use super::feed::Next;
 use super::intake::Intake;
-use super::job::{OutputMode, SpawnState, Work};
-use super::options::{Options, Plan};
-use super::reader::{Reader, count_ahead, is_logged, stdin_is_null};
+use super::job::{Job, OutputMode, SpawnState, Work};
+use super::options::Options;
+use super::plan::Plan;
+use super::reader::{Reader, count_ahead, stdin_is_null};
 use super::remote::hosts::{self, Connections, Hosts};
 use super::report::{Printer, Tally};
+use super::result_files::ResultFiles;
 use super::signals::{PauseSignals, UrgentSignals};
 use super::sizing::pool_for;
 use super::text::TextFormat;
 use super::workers::{Throttle, Workers, WorkersFile, processors};
 
 pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> Result<(), Failure> {
-    let mut plan = options.plan()?;
-    if options.dry_run {
-        let seen = match &options.joblog {
-            Some(path) => options.skip().map(|skip| Seen::read(path, skip)).transpose(),
-            None => Ok(None),
-        };
-        return dry_run(plan, seen.map_err(|e| Failure::local(e.to_string()))?, output);
-    }
-    let stdin_is_terminal = plan.reads_stdin && io::stdin().is_terminal();
-    if options.tty {
-        check_terminal(stdin_is_terminal)?;
-    }
     let print_notice = |what: &str| {
         if !common.quiet {
             let _ = writeln!(stdio::stderr(), "worker-pool: {what}");
         }
     };
+    let mut plan = options.plan(&print_notice)?;
+    if options.dry_run {
+        plan.feed.resume(options.read_joblog()?, &print_notice);
+        plan.feed.spread_over(workers(options, None)?.0);
+        return dry_run(plan, &print_notice, output);
+    }
+    let stdin_is_terminal = plan.reads_stdin && io::stdin().is_terminal();
+    if options.tty {
+        check_terminal(stdin_is_terminal)?;
+    }
     let workdir = options.open_workdir()?;
     let (hosts, mut connections, signals) = connect(options, print_notice).await?;
     let (workers, workers_file) = workers(options, hosts.as_deref())?;
-    let (joblog, seen) = options.open_joblog()?;
+    let (joblog, seen) = options.open_joblog(false, output.is_json())?;
+    plan.feed.resume(seen, &print_notice);
+    plan.feed.spread_over(workers);
+    plan.results.iter().try_for_each(ResultFiles::prepare)?;
     // Change the directory only after all files from the command line are open, because their paths can be relative.
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     // Install the signal handlers. Before this point, a signal terminates the process.
@@ -81,7 +83,7 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         (false, true) => OutputMode::Live(shows_bar),
         (false, false) => OutputMode::Collected,
     };
-    let count = plan.inputs.counter();
+    let count = plan.feed.counter();
     let notices = hosts.is_some().then(|| Events::start_on(Stream::Stderr, CancellationToken::new())).transpose();
     let notices =
         notices.map_err(|error| Failure::local(format!("cannot start the thread that prints messages: {error}")))?;
@@ -92,18 +94,23 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         connections.serve(hosts, &work.cancel, &work.groups, &move |what: &str| on_host.print_notice(what));
     }
     let pool = pool_for(options, workers, &work)?;
-    let on_worker = Arc::clone(&work);
+    let (on_worker, prints_commands) = (Arc::clone(&work), options.print_commands || common.verbose > 0);
     let (jobs, results) = pool
         .start(move |worker, job| {
             let work = Arc::clone(&on_worker);
-            async move { work.run(worker, job).await }
+            async move {
+                if prints_commands {
+                    print_command(&work, worker, &job);
+                }
+                work.run(worker, job).await
+            }
         })
         .map_err(|error| Failure::local(format!("cannot start the workers: {error}")))?;
 
-    let shows_bar = io::stderr().is_terminal() && !output.is_json() && !common.quiet && !options.tty;
+    let shows_bar = io::stderr().is_terminal() && (options.bar || !output.is_json() && !common.quiet) && !options.tty;
     let intake = Arc::new(Intake::default());
     let bar = hidden_bar(&intake);
-    if shows_bar || options.halt.is_percentage() {
+    if let Some(count) = count.filter(|_| shows_bar || options.halt.is_percentage()) {
         count_ahead(count, &bar, &intake, &work);
     }
     if stdin_is_terminal {
@@ -112,13 +119,11 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     }
     let mut reader = Reader {
         jobs,
-        inputs: plan.inputs,
-        seen,
+        feed: plan.feed,
         work: Arc::clone(&work),
         intake: Arc::clone(&intake),
         bar: bar.clone(),
         runtime: Handle::current(),
-        warns_of_returns: options.separator() == Separator::Newline,
     };
     let interval = Arc::new(Notify::new());
     let printer = Printer {
@@ -130,6 +135,7 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         work: Arc::clone(&work),
         intake,
         joblog,
+        results: plan.results,
         bar,
         shows_bar,
         interval: Arc::clone(&interval),
@@ -163,6 +169,18 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
         }
     }
     printer.conclude(outcome, control.signal)
+}
+
+/// Prints the command of a job to stderr, over the line of the progress bar.
+fn print_command(work: &Work, worker: usize, job: &Job) {
+    let Input::Values(values) = &job.input else { return };
+    let Ok(command) = work.template.build(values, job.number, worker) else { return };
+    let over_bar = if work.bar_shown.load(Ordering::Relaxed) { "\r\x1b[2K" } else { "" };
+    let line = format!("{over_bar}{}", quote::line(&command));
+    match &work.notices {
+        Some(notices) => notices.put(line),
+        None => drop(stdio::stderr().write_all((line + "\n").as_bytes())),
+    }
 }
 
 /// Installs the signal handlers, and then connects to the remote hosts (`-S`). The handlers must come first because the ssh processes
@@ -256,7 +274,7 @@ pub(super) fn work(
 }
 
 /// Prints the commands without running them.
-fn dry_run(Plan { template, inputs, .. }: Plan, mut seen: Option<Seen>, output: &Output) -> Result<(), Failure> {
+fn dry_run(Plan { template, mut feed, .. }: Plan, warn: &dyn Fn(&str), output: &Output) -> Result<(), Failure> {
     #[derive(Serialize)]
     struct Planned {
         event: &'static str,
@@ -271,16 +289,15 @@ fn dry_run(Plan { template, inputs, .. }: Plan, mut seen: Option<Seen>, output: 
         dry_run: bool,
     }
     let mut summary = Summary { event: "summary", jobs: 0, skipped: 0, dry_run: true };
-    for (job, input) in (1..).zip(inputs) {
-        let input = input.map_err(|error| Failure::local(error.to_string()))?;
+    while let Some(next) = feed.next(warn) {
+        let Next::Run(Job { number: job, input, .. }) = next.map_err(Failure::local)? else {
+            summary.skipped += 1;
+            continue;
+        };
         let bad = |what: String| Failure::new(Kind::No, format!("job {job}: {what}"));
         let Input::Values(values) = input else { return Err(bad("the line is too long".to_owned())) };
         let command = template.identity(&values, job).map_err(|error| bad(error.to_string()))?;
         let command = quote::line(&command);
-        if seen.as_mut().is_some_and(|seen| is_logged(seen, &template, &values, job)) {
-            summary.skipped += 1;
-            continue;
-        }
         summary.jobs += 1;
         output.result(&Planned { event: "plan", job, command: command.clone() }, || command)?;
     }

@@ -42,7 +42,8 @@ fn pool(options: &Options, workers: NonZeroUsize, work: &Work) -> Pool {
         None => Pool::new(workers),
     };
     pool = pool.stop_with(work.stop.clone()).alone_until(work.spawn_state.one_started.clone());
-    if let Some(queue) = options.queue {
+    // One block that is read in advance keeps the workers busy, and blocks are large.
+    if let Some(queue) = options.queue.or(options.pipe.then_some(NonZeroUsize::MIN)) {
         pool = pool.queue(queue);
     }
     match (options.window, &work.workers_file) {
@@ -73,8 +74,10 @@ fn fit_to_file_limit(
     // Without `--keep-order`, reserve files for three jobs per worker: one that is running and two whose results are not yet printed.
     let window = if options.keep_order { options.window } else { Some(max_workers.saturating_mul(THREE)) };
     let open = window.unwrap_or(max_workers.saturating_mul(WINDOW)).get() as u64;
+    let per_job = process::FILES + u64::from(options.pipe);
+    let other = OTHER_FILES + u64::from(options.results.is_some());
     let files = |jobs: u64, threads: NonZeroUsize| {
-        OTHER_FILES + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(process::FILES)
+        other + threads.get() as u64 * FILES_PER_THREAD + jobs.saturating_mul(per_job)
     };
     // Whenever the pool spawns a job, it briefly restores the original limit of open files. The files of an idle pool must therefore fit
     // within the original limit. Raise the limit only if they do.
@@ -82,7 +85,7 @@ fn fit_to_file_limit(
         files::raise(files(open, threads));
     }
     let room = files::left();
-    let jobs = room.saturating_sub(files(0, threads)) / process::FILES;
+    let jobs = room.saturating_sub(files(0, threads)) / per_job;
     let Some(jobs) = NonZeroUsize::new(usize::try_from(jobs).unwrap_or(usize::MAX)) else {
         return Err(Failure::local(format!(
             "cannot start a job: the limit of open files leaves {room}, but {} are needed (raise it with ulimit -n)",

@@ -14,6 +14,9 @@ use crate::defaults::MAX_WORKERS;
 use crate::pool::files;
 use crate::pool::size::Size;
 
+/// Number of workers for `-j 0`, which means "as many as possible" in `xargs` and GNU parallel.
+const MANY: usize = 1024;
+
 /// The value of `--workers`.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum Workers {
@@ -26,6 +29,7 @@ impl Workers {
     /// Parses `8`, `200%`, `+1`, `-1`, or the name of a file that contains such a value.
     pub(super) fn parse(text: &str) -> Result<Self, String> {
         match Concurrency::parse(text) {
+            Err(_) if text == "0" => Ok(Self::Number(Concurrency::Exactly(MANY))),
             Err(_) if PathBuf::from(text).is_file() => Ok(Self::File(text.into())),
             Err(wrong) => Err(format!("{wrong}, or a file that contains such a value")),
             Ok(number) => Ok(Self::Number(number)),

@@ -61,7 +61,7 @@ fn no_job_runs_if_input_list_is_empty() {
         let result = ordered(arguments).expect(0).expect_stderr(&["there are no jobs", "nothing follows :::"]);
         assert_eq!(result.stdout, "");
     }
-    ordered(&["echo", ":::", "a", ":::+", "b"]).expect(2).expect_stderr(&[":::+ is not supported", "--colsep"]);
+    ordered(&["echo", ":::+", "b"]).expect(2).expect_stderr(&[":::+", "it comes first"]);
     ordered(&["echo", "::::"]).expect(2).expect_stderr(&["no file follows ::::"]);
     ordered(&[":::", "a"]).expect(2).expect_stderr(&["there is no command"]);
 }
@@ -81,11 +81,11 @@ fn max_args_option_passes_several_lines_to_one_command() {
         let result = run_pool("a b\nc\nd\n", &["-j1", option, "printf", "<%s>", "{}", "end\n"]).expect(0);
         assert_eq!(result.stdout, "<a b><c><end\n><d><end\n>", "{option}");
     }
-    let result = run_pool("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{2}:{1}", "--x={}"]).expect(0);
+    let result = run_pool("a\nb\nc\n", &["-k", "-n2", "--json", "echo", "{-1}:{1}", "--x={}"]).expect(0);
     let (jobs, summary) = jobs_and_summary(&result);
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b".into(), &serde_json::json!(["a", "b"])));
     assert_eq!((&jobs[1]["input"], &jobs[1]["inputs"]), (&"c".into(), &serde_json::json!(["c"])));
-    assert_eq!((&jobs[0]["stdout"], &jobs[1]["stdout"]), (&"b:a --x=a --x=b\n".into(), &":c --x=c\n".into()));
+    assert_eq!((&jobs[0]["stdout"], &jobs[1]["stdout"]), (&"b:a --x=a --x=b\n".into(), &"c:c --x=c\n".into()));
     assert_eq!(summary["jobs"], 2);
     assert_eq!(run_pool("a\nb\n", &["-n0", "echo", "hi"]).expect(0).stdout, "hi\nhi\n");
 }
@@ -107,7 +107,7 @@ fn colsep_option_splits_line_into_columns() {
     let of = |command: &[&str]| run_pool(table, &[&["-k", "--colsep", ","], command].concat()).expect(0).stdout;
     assert_eq!(of(&["printf", "<%s>", "{2}", "{1}"]), "<c><a b><e><d>");
     assert_eq!(of(&["printf", "<%s>"]), "<a b><c><d><e><f>");
-    assert_eq!(of(&["--shell", "echo {3}. {1} | tr a-z A-Z"]), ". A B\nF. D\n");
+    assert_eq!(of(&["--shell", "echo {-1}. {1} | tr a-z A-Z"]), "C. A B\nF. D\n");
     let (jobs, _) = jobs_and_summary(&run_pool("a\t b\n", &["--colsep", "\\t", "--json", "true"]).expect(0));
     assert_eq!((&jobs[0]["input"], &jobs[0]["inputs"]), (&"a b".into(), &serde_json::json!(["a", "b"])));
     run_pool(table, &["--colsep", "(", "echo"]).expect(2).expect_stderr(&["--colsep", "unclosed group"]);
@@ -131,7 +131,51 @@ fn number_in_braces_stays_literal_if_job_has_one_input() {
     let grep = ["grep", "-oE", "[0-9]{3}"];
     assert_eq!(run_pool_in(dir.path(), "a\n", &grep).expect(0).stdout, "345\n");
     assert_eq!(run_pool_in(dir.path(), "", &[&grep[..], &[":::", "a"]].concat()).expect(0).stdout, "345\n");
-    assert_eq!(run_pool("a\n", &["echo", "{1}"]).expect(0).stdout, "{1} a\n");
+    assert_eq!(run_pool("a\n", &["sh", "-c", "echo ${1}", "sh"]).expect(0).stdout, "a\n");
+    assert_eq!(run_pool("a\n", &["-I@", "echo", "{1}", "{2}", "@"]).expect(0).stdout, "{1} {2} a\n");
+}
+
+#[test]
+fn first_value_of_stdin_is_the_line() {
+    assert_eq!(run_pool("a.txt\n", &["echo", "{1}", "{1.}.bak", "{-1}"]).expect(0).stdout, "a.txt a.bak a.txt\n");
+}
+
+#[test]
+fn placeholder_without_a_value_is_rejected_before_the_first_job() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("table"), "a,b\nc\n").unwrap();
+    for (arguments, code, cause) in [
+        (&["echo", "{1}", "{2}", ":::", "a", "b"][..], 2, "uses {2}, but a job has only 1 value"),
+        (&["echo", "log.{= $_++ =}", ":::", "a"], 2, "the Perl expression {= $_++ =}"),
+        (&["-n2", "echo", "x/{2}", ":::", "a", "b", "c"], 6, "job 2 (c): the command uses {2}"),
+        (&["-C,", "-a", "table", "--shell", "echo x/{2}"], 6, "job 2 (c): the command uses {2}"),
+        (&["-C,", "-a", "table", "--results", "out/{2}", "echo"], 6, "job 2 (c): the command uses {2}"),
+        (&["-C|", "-a", "table", "echo"], 2, "would split everywhere"),
+    ] {
+        assert_eq!(run_pool_in(dir.path(), "", arguments).expect(code).expect_stderr(&[cause]).stdout, "");
+    }
+    let piped = run_pool("a,b\nc\nd,e\n", &["-C,", "echo", "x/{2}"]).expect(6).expect_stderr(&["job 2 (c)"]);
+    assert_eq!(piped.stdout, "x/b\n");
+}
+
+#[test]
+fn linked_lists_report_what_shifts_or_drops_values() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("gap"), "1\n\n2\n").unwrap();
+    let pairs = ["-k", "echo", ":::", "a", "b", "::::+", "gap"];
+    assert_eq!(run_pool_in(dir.path(), "", &pairs).expect(6).expect_stderr(&["line 2 is blank"]).stdout, "");
+    let kept = run_pool_in(dir.path(), "", &[&["--keep-blank"], &pairs[..]].concat()).expect(0);
+    assert_eq!(kept.expect_stderr(&["have 2 and 3 values"]).stdout, "a 1\nb \n");
+}
+
+#[test]
+fn longest_batch_fits_into_a_command() {
+    let context = format!("{}{{}}", "x".repeat(400));
+    for command in [&["--shell", "f() { echo {} {/} | wc -w; }; f"][..], &["sh", "-c", "echo $#", "sh", &context, "{}"]]
+    {
+        let result = run_pool("1\n".repeat(20_000), &[&["-X"], command].concat()).expect(0);
+        assert_eq!(result.stdout.lines().map(|words| words.trim().parse::<u32>().unwrap()).sum::<u32>(), 40_000);
+    }
 }
 
 #[test]

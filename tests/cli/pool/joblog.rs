@@ -265,3 +265,66 @@ fn job_log_from_older_release_can_be_resumed() {
     let jobs = b"http://h/a%20b\nit's\nnew\na\tb\xe9'\n";
     assert_eq!(run_pool_in(dir.path(), jobs, &["--joblog", "log", "--resume", "echo"]).expect(0).stdout, "new\n");
 }
+
+/// Resumes a log in which `commands` have succeeded.
+fn resumed(commands: &[&str], jobs: &str, arguments: &[&str]) -> String {
+    let dir = tempfile::tempdir().unwrap();
+    let lines: String = commands.iter().map(|command| format!("1\t:\t1.0\t0.1\t0\t0\t0\t0\t{command}\n")).collect();
+    fs::write(dir.path().join("log"), format!("{HEADER}\n{lines}")).unwrap();
+    let resume =
+        || run_pool_in(dir.path(), jobs, &[&["-k", "--joblog", "log", "--resume"], arguments].concat()).expect(0);
+    let printed = resume().stdout;
+    assert_eq!(resume().stdout, "");
+    printed
+}
+
+#[test]
+fn resumed_run_continues_the_job_numbers_of_the_log() {
+    let (list, echo) = ("a\n\nb\nc\n", ["echo", "{#}", "{}"]);
+    assert_eq!(resumed(&["echo 1 a", "echo 2 ''", "echo 3 b"], list, &echo), "4 c\n");
+    assert_eq!(resumed(&["echo 1 a", "echo 2 b"], list, &echo), "3 c\n");
+    assert_eq!(
+        resumed(&["echo 1 a 1", "echo 3 b 2"], "a,1\n,\n\nb,2\nc,3\n", &[&["--csv"], &echo[..]].concat()),
+        "4 c 3\n"
+    );
+    let product = ["echo", "{#}", "{}", ":::", "x", "y", "::::", "-"];
+    assert_eq!(resumed(&["echo 1 x a", "echo 3 x b", "echo 4 y a"], "a\n\nb\n", &product), "6 y b\n");
+}
+
+#[test]
+fn scripts_in_logs_of_older_releases_are_recognised() {
+    let logged = [r#"sh -c 'set -e; echo "${1}"' sh a"#];
+    assert_eq!(resumed(&logged, "a\nb\n", &["--shell", "set -e; echo {}"]), "b\n");
+    let logged = [r#"sh -c $'sh <<E\necho "${1}"\nE' sh a"#, "sh -c 'sh <<E\0echo ${1}\0E' sh b"];
+    assert_eq!(resumed(&logged, "a\nb\nc\n", &["--shell", "sh <<E\necho {}\nE"]), "c\n");
+}
+
+#[test]
+fn log_that_an_editor_has_saved_can_be_resumed() {
+    let dir = tempfile::tempdir().unwrap();
+    let line = |job| format!("1\t:\t1.0\t0.1\t0\t0\t0\t0\techo {job}");
+    let resume = |text: String| {
+        fs::write(dir.path().join("log"), text).unwrap();
+        run_pool_in(dir.path(), "a\nb\nc\n", &["-k", "--joblog", "log", "--resume", "echo"])
+    };
+    let (a, b) = (line("a"), line("b"));
+    for text in [format!("\u{feff}{HEADER}\r\n{a}\r\n\r\n{b}\n \n"), format!("{a}\n{HEADER}\n{b}\n")] {
+        assert_eq!(resume(text).expect(0).stdout, "c\n");
+    }
+    assert_eq!(resume(format!("{HEADER}\n{a}\n{b}")).expect(0).expect_stderr(&["has no newline"]).stdout, "b\nc\n");
+    resume(format!("{HEADER}\r{a}\r")).expect(6).expect_stderr(&["a carriage return alone"]);
+    resume(format!("{HEADER}\n").replace('\t', ",")).expect(6).expect_stderr(&["not separated by tabs"]);
+}
+
+#[test]
+fn log_can_be_appended_to_or_printed() {
+    let dir = tempfile::tempdir().unwrap();
+    for _ in 0..2 {
+        assert_eq!(run_pool_in(dir.path(), "a\n", &["--joblog", "+log", "echo"]).expect(0).stdout, "a\n");
+    }
+    assert_eq!(lines(&dir.path().join("log")).len(), 2);
+    let printed = run_pool_in(dir.path(), "a\n", &["--joblog", "-", "echo"]).expect(0).stdout;
+    assert!(printed.starts_with(&format!("{HEADER}\na\n1\t:\t")) && printed.ends_with("\techo a\n"), "{printed}");
+    run_pool_in(dir.path(), "a\n", &["--joblog", "-", "--resume", "echo"]).expect(2).expect_stderr(&["name a file"]);
+    assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
+}

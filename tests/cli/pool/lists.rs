@@ -69,11 +69,68 @@ fn header_line_provides_column_names() {
         .expect(6)
         .expect_stderr(&["1 in line 3, but 2 in the header"]);
     assert_eq!(short.stdout, "1 a\n");
-    let wrong = echo("file;size\na;1\n", &["--csv", "--header"])
-        .expect(2)
-        .expect_stderr(&["no column {size}, only {file;size}"]);
+    let wrong = echo("file;size\na;1\n", &["--csv", "--header"]).expect(2).expect_stderr(&["separated by semicolons"]);
     assert_eq!(wrong.stdout, "");
     let sources = ["-k", "--header", ":", "echo", "{b}-{a}", "--header", ":", ":::", "a", "1", "2", ":::", "b", "x"];
     assert_eq!(run_pool("", &sources).expect(0).stdout, "x-1 --header :\nx-2 --header :\n");
     assert_eq!(run_pool("a\n", &["echo", "--header", ":"]).expect(0).stdout, "--header : a\n");
+}
+
+#[test]
+fn empty_row_is_not_a_job() {
+    let list = "a,b\r\n,\r\n\"\",\"\"\r\n\"\"\r\n , \r\nc,d\r\n";
+    assert_eq!(printed(list, &["--csv"]).expect(0).stdout, "<a><b><c><d>");
+    assert_eq!(printed(format!(",\n{list}"), &["--csv", "--header"]).expect(0).stdout, "<c><d>");
+    assert_eq!(printed("a;b\n;\n", &["--colsep", ";"]).expect(0).stdout, "<a><b>");
+    assert_eq!(printed(",\n", &["--csv", "--keep-blank"]).expect(0).stdout, "<><>");
+}
+
+#[test]
+fn csv_in_another_form_gives_the_same_jobs() {
+    for list in [
+        "name,size\n\"a, b\",1\n",
+        "\u{feff}sep=;\r\nname;size\r\na, b;1\r\n",
+        "name, size\n\"a, b\", \"1\"\n",
+        "name , size\n\"a, b\", 1 \n",
+    ] {
+        let result = run_pool(list, &["--csv", "--header", "printf", "<%s>", "{name}", "{size}"]).expect(0);
+        assert_eq!((&*result.stdout, &*result.stderr), ("<a, b><1>", ""), "{list}");
+    }
+}
+
+#[test]
+fn ambiguous_csv_is_rejected_with_its_cause() {
+    let dir = tempfile::tempdir().unwrap();
+    let (numbered, named) = (&["echo", "{1}"][..], &["--header", "echo", "{New name}"][..]);
+    for (list, command, code, cause) in [
+        ("a;1,5\nb;2\n", numbered, 6, "line 1 seems to be separated by semicolons (add --colsep ';'"),
+        ("Report\na\t1\n", numbered, 6, "line 2 seems to be separated by tabs"),
+        ("a,1\rb,2\r", numbered, 6, "a carriage return alone"),
+        ("Report,\n\nNew name,b\nx,y\n", named, 2, "line 1 looks like a title"),
+        ("Report,\nname,b\nx,y\n", &["--header", "echo", "{1}"], 2, "line 1 looks like a title"),
+        ("New Name,b\nx,y\n", named, 2, "no column {New name}, but it has {New Name}"),
+        ("a,b\nx,y\n", named, 2, "no column {New name}, only {a} {b}"),
+        ("New name,b\nx,y\nNew name,b\n", named, 6, "line 3 repeats the header"),
+        ("New name,b\nx,y\nz\n", named, 6, "1 in line 3, but 2 in the header"),
+        ("dir,b\nx,y\n", &["echo", "build/{dir}"], 6, "add --header"),
+    ] {
+        fs::write(dir.path().join("list"), list).unwrap();
+        let result = run_pool_in(dir.path(), "", &[&["--csv", "-a", "list"], command].concat());
+        assert_eq!(result.expect(code).expect_stderr(&[cause]).stdout, "", "{list}");
+    }
+    assert_eq!(printed("a;b\n", &["--csv", "--colsep", ","]).expect(0).stdout, "<a;b>");
+    assert_eq!(run_pool("name,\na,b\n", &["--csv", "--header", "echo", "{name}"]).expect(0).stdout, "a\n");
+}
+
+#[test]
+fn doubtful_row_runs_with_one_warning() {
+    for (list, arguments, warning) in [
+        ("a\n\nb\n\nc\n", &["-n2", "true"][..], "line 2 is blank and is skipped"),
+        ("Report,\na,b\n", &["--csv", "true"], "line 1 looks like a title"),
+        ("a,b\nc, d\ne, f\n", &["--csv", "true"], "line 2 has blanks around a value"),
+        ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 ('c ') has an empty column 2"),
+    ] {
+        assert_eq!(run_pool(list, arguments).expect(0).expect_stderr(&[warning]).stderr.lines().count(), 1, "{list}");
+    }
+    assert_eq!(run_pool("a\nb\n\n", &["-n2", "true"]).expect(0).stderr, "");
 }

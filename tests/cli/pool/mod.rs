@@ -13,13 +13,17 @@ use crate::common::{ProcessResult, eventually, run_with, worker_pool};
 
 mod basics;
 mod ending;
+mod gnu;
+mod injection;
 mod inputs;
 mod joblog;
 mod limits;
 mod lists;
 mod order;
 mod output;
+mod pipe;
 mod remote;
+mod results;
 mod shell;
 mod signals;
 pub(crate) mod terminal;

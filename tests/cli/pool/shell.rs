@@ -87,3 +87,76 @@ fn exported_bash_function_can_be_run_as_command() {
     command.args(["-c", script, env!("CARGO_BIN_EXE_worker-pool")]);
     assert_eq!(run(command).expect(0).stdout, "<x><a $b><C d><e>");
 }
+
+#[test]
+fn positional_parameters_keep_their_meaning() {
+    for (script, wanted) in [
+        ("say() { echo \"{} $1 ${1}\"; }; say done; echo $1 $#", "job done done\njob 1\n"),
+        ("shift; echo {} $#; set -- x; echo {} $1", "job 0\njob x\n"),
+        ("sh -c \"echo {}\"; echo \"$@\"", "job\njob\n"),
+    ] {
+        assert_eq!(run_pool("job", &["--shell", script]).expect(0).stdout, wanted, "{script}");
+    }
+    let exported = run_pool("job", &["--shell=bash", "f() { echo build/{}; }; export -f f; bash -c f"]).expect(1);
+    assert_eq!(exported.stdout, "");
+}
+
+#[test]
+fn placeholder_that_the_shell_would_not_replace_is_rejected() {
+    for (script, cause) in [
+        (r"echo \{}", r"follows \ or $"),
+        ("echo \"${}\"", r"follows \ or $"),
+        ("echo $1\n", "an appended job"),
+        ("cat <<E\n$1\nE", "an appended job"),
+    ] {
+        run_pool("true", &["--shell", script]).expect(2).expect_stderr(&[cause]);
+    }
+    assert_eq!(run_pool("", &["--shell", r"echo \${} \${1}", ":::", "5"]).expect(0).stdout, "$5 $5\n");
+    run_pool("a", &["-X", "--shell", "echo \"a b{}\""]).expect(2).expect_stderr(&["-X cannot repeat"]);
+}
+
+#[test]
+fn value_for_an_unknown_shell_must_be_plain() {
+    let script = "s=sh; $s <<E\necho {}\nE";
+    assert_eq!(run_pool("", &["--shell", script, ":::", "a/b.c"]).expect(0).stdout, "a/b.c\n");
+    let refused = run_pool("", &["--shell", script, ":::", "a", "b c"]).expect(6);
+    assert_eq!(refused.expect_stderr(&["job 2 ('b c')", "another shell"]).stdout, "");
+}
+
+#[test]
+fn syntax_of_bash_is_reported_only_if_sh_lacks_it() {
+    let with_sh = |shell: &str, arguments: &[&str]| {
+        let dir = tempfile::tempdir().unwrap();
+        std::os::unix::fs::symlink(shell, dir.path().join("sh")).unwrap();
+        let mut command = pool(arguments);
+        command.env("PATH", format!("{}:/usr/bin:/bin", dir.path().display())).current_dir(dir.path());
+        run(command)
+    };
+    if !Path::new("/bin/dash").exists() {
+        return crate::common::skip("dash");
+    }
+    let both = "false {} &> log";
+    with_sh("/bin/dash", &["--shell", both, ":::", "a"]).expect(2).expect_stderr(&["uses &>", "--shell=bash"]);
+    with_sh("/bin/dash", &["--shell", ":::", "true", "true &> log"]).expect(6).expect_stderr(&["job 2", "uses &>"]);
+    with_sh("/bin/dash", &["--shell=bash", both, ":::", "a"]).expect(1).expect_stderr(&["exit code 1"]);
+    with_sh("/bin/dash", &["--shell=sh", both, ":::", "a"]).expect(0);
+    with_sh("/bin/bash", &["--shell", both, ":::", "a"]).expect(1).expect_stderr(&["exit code 1"]);
+    let warned = with_sh("/bin/dash", &["--shell", "echo {x,y} {}", ":::", "a"]).expect(0);
+    assert_eq!(warned.expect_stderr(&["uses {a,b}"]).stdout, "{x,y} a\n");
+    run_pool("a", &["--shell=fish", "echo"]).expect(2).expect_stderr(&["a POSIX shell"]);
+}
+
+#[test]
+fn operator_without_a_shell_is_text_and_gets_a_warning() {
+    assert_eq!(
+        run_pool("a", &["echo", "{}", "|", "wc"]).expect(0).expect_stderr(&["'|': use --shell"]).stdout,
+        "a | wc\n"
+    );
+    assert_eq!(run_pool("a", &["--", "echo", "{}", "|", "wc"]).expect(0).stderr, "");
+}
+
+#[test]
+fn commands_can_be_printed_before_they_run() {
+    assert_eq!(run_pool("a b\n", &["-t", "echo"]).expect(0).stderr, "echo 'a b'\n");
+    assert_eq!(run_pool("a b\n", &["-v", "echo"]).expect(0).expect_stderr(&["echo 'a b'\n"]).stdout, "a b\n");
+}

@@ -6,13 +6,13 @@ use crate::common::run;
 #[test]
 fn invalid_arguments_are_rejected_with_hint() {
     run_pool("a", &[]).expect(2).expect_stderr(&["there is no command", "worker-pool -- wc -l"]);
-    for bad in ["0", "0%", "many", "5000"] {
+    for bad in ["0%", "many", "5000"] {
         run_pool("a", &["--workers", bad, "--", "echo"]).expect(2).expect_stderr(&["--workers"]);
     }
-    run_pool("a", &["-j0", "--", "echo"]).expect(2).expect_stderr(&["--workers", "from 1 to 4096"]);
+    run_pool("a", &["-j5000", "--", "echo"]).expect(2).expect_stderr(&["--workers", "from 1 to 4096"]);
     run_pool("a", &["--queue", "0", "--", "echo"]).expect(2).expect_stderr(&["--queue"]);
     run_pool("a", &["--timeout", "0s", "--", "echo"]).expect(2).expect_stderr(&["--timeout", "above zero"]);
-    run_pool("a", &["--timeout", "5", "--", "echo"]).expect(2).expect_stderr(&["--timeout", "5s"]);
+    run_pool("a", &["--timeout", "5%", "--", "echo"]).expect(2).expect_stderr(&["--timeout", "5s"]);
     for wrong in [["--grace", "nope"], ["--backoff", "nope"], ["--timeout", "nope"]] {
         run_pool("a", &[&wrong[..], &["--", "echo"]].concat())
             .expect(2)
@@ -21,7 +21,7 @@ fn invalid_arguments_are_rejected_with_hint() {
     run(pool(&["demo", "--job-time", "5"])).expect(2).expect_stderr(&["--job-time", "'5' is not a duration such as"]);
     run_pool("a", &["--halt", "maybe", "--", "echo"]).expect(2).expect_stderr(&["--halt", "soon"]);
     run_pool("a", &["--halt", "now,success=1", "--", "echo"]).expect(2).expect_stderr(&["--halt", "--first"]);
-    run_pool("a", &["--delay", "0.5", "--", "echo"]).expect(2).expect_stderr(&["--delay", "500ms"]);
+    run_pool("a", &["--delay", "0.5.1", "--", "echo"]).expect(2).expect_stderr(&["--delay", "500ms"]);
     run_pool("a", &["-n", "x", "--", "echo"]).expect(2).expect_stderr(&["--max-args", "'x' is not a number"]);
     for text in [["--tag", "--json"], ["--line-buffer", "--json"], ["--line-buffer", "-k"], ["--tty", "--tag"]] {
         run_pool("a", &[&text[..], &["echo"]].concat()).expect(2).expect_stderr(&[text[0], "cannot be used with"]);
@@ -39,18 +39,14 @@ fn invalid_arguments_are_rejected_with_hint() {
 #[test]
 fn error_suggests_alternative_to_unsupported_option() {
     for (options, hint) in [
-        (&["--jobs", "4"][..], "-j N"),
-        (&["-X"], "-n 1000"),
+        (&["--xargs"][..], "use -m"),
         (&["-i"], "-I REPLACE"),
         (&["-o"], "--tty"),
         (&["-u"], "--line-buffer"),
-        (&["--link"], "--colsep"),
-        (&["-d,"], "with NUL if you use -0"),
         (&["-r"], "without jobs, nothing runs"),
-        (&["--results", "dir"], "--json"),
-        (&["--pipe"], "split the file"),
-        (&["--bar"], "progress bar"),
-        (&["-x"], "options of the command follow its name"),
+        (&["--pipe-part"], "--pipe CMD < FILE"),
+        (&["--load", "2"], "this option of GNU parallel is not supported"),
+        (&["-z"], "options of the command follow its name"),
     ] {
         let result = run_pool("a", &[options, &["echo", "{}"]].concat()).expect(2).expect_stderr(&[hint]);
         assert!(!result.stderr.contains("as a value"), "{}", result.stderr);

@@ -4,6 +4,5 @@ use super::{Page, runs_as_written};
 
 #[test]
 fn worker_pool_manual_matches_real_output() {
-    let varies = &["worker ([0-9]+):"];
-    runs_as_written(&Page { path: "docs/worker-pool.md", varies, ..Page::default() });
+    runs_as_written(&Page { path: "docs/worker-pool.md", ..Page::default() });
 }

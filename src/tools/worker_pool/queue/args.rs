@@ -12,7 +12,7 @@ const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"]
 const REPLICAS_HELP: &str =
     "Keep the queue on N servers of a cluster; this also changes an existing queue [default: 1 for a new queue]";
 /// The options of worker-pool that apply to `submit`.
-const SUBMIT_OPTIONS: [&str; 3] = ["arg_file", "null", "keep_blank"];
+const SUBMIT_OPTIONS: [&str; 4] = ["arg_file", "null", "delimiter", "keep_blank"];
 /// The options of worker-pool that apply to `work`.
 const WORK_OPTIONS: [&str; 13] = [
     "workers", "delay", "timeout", "grace", "retries", "tries", "backoff", "joblog", "colsep", "replace", "tag",
@@ -102,7 +102,7 @@ pub(crate) struct Submit {
 #[command(mut_args = |option| restrict(option, &WORK_OPTIONS))]
 #[command(mut_arg("joblog", |log| log.help("Append a line for each finished job to this log file, in the format of GNU parallel")))]
 #[command(mut_arg("workdir", |dir| dir.help("Start the jobs in this directory")))]
-#[command(mut_arg("shell", |shell| shell.help("Run CMD with sh, where {} is safely quoted")))]
+#[command(mut_arg("shell", |shell| shell.help("Run CMD with sh, or with SHELL, where {} is safely quoted")))]
 pub(crate) struct Work {
     #[command(flatten)]
     pub(super) address: Address,

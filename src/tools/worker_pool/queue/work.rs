@@ -17,7 +17,6 @@ use super::server::Queue;
 use crate::cli::signals::Signals;
 use crate::cli::{Common, Failure, Kind, Output};
 use crate::pool::capture::Spill;
-use crate::pool::joblog::{Joblog, Skip};
 use crate::tools::worker_pool::bar::hidden_bar;
 use crate::tools::worker_pool::control::Control;
 use crate::tools::worker_pool::intake::Intake;
@@ -46,11 +45,7 @@ pub(super) async fn run(
         _ = signals.stop() => return print_empty_summary(output),
         _ = urgent.next() => return print_empty_summary(output),
     };
-    let open_log = |path: &Path| {
-        if path.is_file() { Joblog::resume(path, Skip::Finished).map(|(log, _)| log) } else { Joblog::create(path) }
-    };
-    let joblog = options.joblog.as_deref().map(open_log).transpose();
-    let joblog = joblog.map_err(|error| Failure::local(error.to_string()))?;
+    let (joblog, _) = options.open_joblog(true, output.is_json())?;
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     if let Some(program) = options.program().filter(|program| !args::is_program(program)) {
         return Err(Failure::usage(format!(
@@ -86,6 +81,7 @@ pub(super) async fn run(
         bar: hidden_bar(&intake),
         intake,
         joblog,
+        results: None,
         shows_bar: false,
         interval: Arc::clone(&interval),
         started: Instant::now(),

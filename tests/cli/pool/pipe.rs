@@ -1,0 +1,57 @@
+//! Tests `--pipe`. `gnu` compares the sizes of its blocks with GNU parallel.
+
+use super::*;
+use crate::common::Process;
+
+#[test]
+fn blocks_arrive_whole_and_in_order() {
+    let text = seq(300_000) + &"x".repeat(300_000);
+    assert!(run_pool(&*text, &["-k", "-j4", "--pipe", "--block", "100K", "cat"]).expect(0).stdout == text);
+}
+
+#[test]
+fn job_can_ignore_the_rest_of_its_block() {
+    assert_eq!(run_pool(seq(200_000), &["-k", "--pipe", "-N100000", "head", "-n1"]).expect(0).stdout, "1\n100001\n");
+}
+
+#[test]
+fn retry_gets_the_block_again() {
+    let dir = tempfile::tempdir().unwrap();
+    let arguments = ["--pipe", "--retries", "1", "--backoff", "0", "--shell", "cat; ! mkdir tried"];
+    assert_eq!(run_pool_in(dir.path(), "a\nb\n", &arguments).expect(0).stdout, "a\nb\n");
+}
+
+#[test]
+fn complete_records_run_while_stdin_is_open() {
+    let (mut process, mut stdin) = Process::start_with_stdin(pool(&["--pipe", "-N2", "wc", "-l"]));
+    stdin.write_all(b"a\nb\nc").unwrap();
+    process.out.line_with("2");
+    drop(stdin);
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn memory_does_not_grow_with_the_input() {
+    let (mut process, mut stdin) = Process::start_with_stdin(pool(&["-j2", "--pipe", "--shell", "sleep 0.01"]));
+    let mebibyte = format!("{}\n", "x".repeat(1023)).repeat(1024);
+    (0..128).for_each(|_| stdin.write_all(mebibyte.as_bytes()).unwrap());
+    let status = fs::read_to_string(format!("/proc/{}/status", process.pid())).unwrap();
+    let peak = status.split_once("VmHWM:").unwrap().1.split_whitespace().next().unwrap();
+    assert!(peak.parse::<u32>().unwrap() < 48 << 10, "{peak} KiB");
+    drop(stdin);
+    assert_eq!(process.wait_for_exit().code(), Some(0));
+}
+
+#[test]
+fn options_that_need_values_are_rejected() {
+    for (arguments, cause) in [
+        (&["cat", "{}"][..], "{} has no value"),
+        (&["cat", ":::", "a"], "reads stdin"),
+        (&["--joblog", "/dev/null", "--resume", "cat"], "--resume"),
+        (&["--results", "/dev/null/out", "cat"], "out/{#}"),
+        (&["-N0", "cat"], "at least 1"),
+        (&["--block", "0", "cat"], "--block"),
+    ] {
+        run_pool("a\n", &[&["--pipe"], arguments].concat()).expect(2).expect_stderr(&[cause]);
+    }
+}
