@@ -182,13 +182,14 @@ fn raise_file_limit() {
     }
 }
 
-/// If the tool has a tip for an unknown option, puts that tip into the error. It replaces clap's advice to pass the option as a value.
+/// If the tool has a tip for an unknown option, puts that tip into the error. It replaces clap's own advice.
 fn with_tip<T: Tool>(mut error: clap::Error) -> clap::Error {
     use clap::error::{ContextKind, ContextValue, ErrorKind};
     if let (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) =
         (error.kind(), error.get(ContextKind::InvalidArg))
         && let Some(tip) = T::tip(option)
     {
+        error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
     error
