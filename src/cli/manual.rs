@@ -33,6 +33,11 @@ fn write_pages(command: &Command, dir: &Path) -> io::Result<()> {
     let page = Man::new(described).source(concat!("netbelt ", env!("CARGO_PKG_VERSION")));
     let mut text = Vec::new();
     page.render(&mut text)?;
+    // clap_mangen refers to a page `netbelt-TOOL` for each tool.
+    for tool in command.get_subcommands().filter(|subcommand| is_tool(subcommand)) {
+        let page = format!("{}(1)", tool.get_name().replace('-', r"\-"));
+        text = String::from_utf8_lossy(&text).replace(&format!(r"netbelt\-{page}"), &page).into_bytes();
+    }
     let mut more = Roff::new();
     let notes = command.get_after_long_help().or_else(|| command.get_after_help());
     let notes = notes.map(ToString::to_string).unwrap_or_default();

@@ -53,9 +53,8 @@ fn insecure(text: &str) -> Result<Insecure, String> {
 }
 
 impl KeyFiles {
-    /// Returns the files in `NETBELT_KEY_FILE`, for a command that has no `--key-file`.
-    pub(super) fn from_environment() -> Self {
-        Self { key_file: std::env::var_os("NETBELT_KEY_FILE").into_iter().collect() }
+    pub(super) fn new(paths: &[String]) -> Self {
+        Self { key_file: paths.iter().map(OsString::from).collect() }
     }
 
     /// Makes all connections of this client use the keys, if there are any.
@@ -65,7 +64,7 @@ impl KeyFiles {
     }
 
     /// The variable separates files with commas. An empty variable counts as unset, because compose files often leave variables empty.
-    fn paths(&self) -> impl Iterator<Item = &Path> {
+    pub(super) fn paths(&self) -> impl Iterator<Item = &Path> {
         let is_variable = origin::name("--key-file", "NETBELT_KEY_FILE") != "--key-file";
         let paths = self
             .key_file

@@ -167,6 +167,51 @@ fn failed_up_keeps_files_that_it_did_not_create() {
 }
 
 #[test]
+fn cluster_remembers_its_key() {
+    let place = Place::new("raft");
+    run(place.command(netbelt(), "raft-ctl keygen --out belt.key")).expect(0);
+    place.cluster("up 1 --key-file belt.key").expect(0);
+    for (stop, start) in [("stop n1", "restart n1"), ("down", "up")] {
+        place.cluster(stop).expect(0);
+        place.cluster(start).expect(0);
+        place.ctl("get a").expect(5);
+        place.ctl("set a 1 --key-file belt.key").expect(0);
+    }
+    assert!(place.line("status").contains(" leader "));
+}
+
+#[test]
+fn up_names_the_nodes_of_another_cluster_on_its_ports() {
+    let place = Place::new("raft");
+    place.cluster("up 1").expect(0);
+    let pid = fs::read_to_string(place.dir.path().join(".raft-cluster/n1.pid")).unwrap();
+    place.cluster("up --dir second").expect(6).expect_stderr(&[&format!("`kill {}`", pid.trim())]);
+}
+
+#[test]
+fn wiped_node_joins_after_its_removal() {
+    let place = Place::new("raft");
+    for words in ["up", "stop n1", "wipe n1"] {
+        place.cluster(words).expect(0);
+    }
+    place.cluster("join n1 n2").expect(0).expect_stderr(&["raft-ctl members remove n1"]);
+    for words in ["stop n1", "wipe n1"] {
+        place.cluster(words).expect(0);
+    }
+    place.ctl("members remove n1").expect(0);
+    place.cluster("join n1 n2").expect(0);
+    eventually("n1 leads", || Some(place.ctl("transfer n1")).filter(|result| result.code == Some(0)).ok_or("not yet"));
+}
+
+#[test]
+fn man_page_refers_to_the_pages_of_the_tools() {
+    let share = tempfile::tempdir().unwrap();
+    call(&["--generate", share.path().to_str().unwrap()]).expect(0);
+    let page = fs::read_to_string(share.path().join("man/man1/netbelt.1")).unwrap();
+    assert!(page.contains("\ntcp\\-echo(1)\n") && page.contains("\nnetbelt\\-cluster(1)\n"), "{page}");
+}
+
+#[test]
 fn reused_process_id_is_not_signalled() {
     let place = Place::new("raft");
     place.cluster("up 1").expect(0);

@@ -15,7 +15,8 @@ const EXAMPLES: &str = "Examples:\n  \
     netbelt cluster up                     # three raft-nodes on this machine\n  \
     netbelt raft-ctl set colour green\n  \
     netbelt tcp-echo --help\n\n\
-    A link to netbelt with the name of a tool runs that tool. `netbelt node` runs raft-node, or replica-node if PEERS is set.\n\n\
+    A link to netbelt with the name of a tool runs that tool. `netbelt node` runs raft-node, or replica-node if PEERS is set. \
+    Messages name pages in docs/, which a package installs in /usr/share/doc/netbelt or /usr/local/share/doc/netbelt.\n\n\
     Exit codes: those of the tool; 2 wrong command line";
 
 #[derive(Debug)]

@@ -114,7 +114,7 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
              It has {keys} keys, version {version}, and all entries of the old cluster {cluster} up to {last}.\n{doubt}\
              Lost: all writes after entry {last}, if there were any. Only {names} could have them.\n\
              The old content of {} is in {}.\n\
-             Next: start {id} as usual, and let the others join with empty directories: raft-node --id {} --join {at}",
+             Next: start {id} as usual, and let the others join with empty directories: raft-node --id {} --listen HOST:PORT --join {at}",
             dir.display(),
             kept.display(),
             others.keys().next().map_or("n2", NodeId::as_str),

@@ -5,9 +5,10 @@ use std::path::PathBuf;
 use clap::{Subcommand, ValueEnum};
 
 use crate::cli::args;
+use crate::tools::key_options::KeyFiles;
 
-/// Run a cluster on this machine, and kill or disconnect its nodes
 #[derive(Debug, clap::Args)]
+#[command(about = "Run a cluster on this machine, and kill or disconnect its nodes", mut_arg("key_file", |option| option.global(true)))]
 #[command(after_help = "Examples:\n  \
     netbelt cluster up 5\n  \
     export RAFT_NODES=$(netbelt cluster nodes)\n  \
@@ -17,11 +18,11 @@ use crate::cli::args;
     netbelt cluster --kind replica up -- --rule vote\n  \
     netbelt cluster --kind replica down\n\n\
     The nodes are called n1 to nN. Each has a data directory and a log file in --dir. RAFT_FLAGS has more options for each start of a \
-    raft-node. With NETBELT_KEY_FILE, the cluster uses that key.\n\n\
+    raft-node. The cluster remembers the --key-file of `up`.\n\n\
     Exit codes: 0 done, 1 the cluster or node is not in the required state, 2 wrong command line,\n\
     3 no leader or no answer, 5 rejected, 6 a node cannot start")]
 pub(in crate::tools::netbelt) struct Options {
-    /// The kind of nodes [default: raft, or that of the only cluster here]
+    /// The kind of nodes [default: raft, or that of the running cluster]
     #[arg(long, global = true, value_enum)]
     pub(super) kind: Option<NodeKind>,
     /// Directory of the cluster [default: RAFT_DIR or .raft-cluster; REPLICA_DIR or .replica-cluster]
@@ -30,6 +31,8 @@ pub(in crate::tools::netbelt) struct Options {
     /// Take the nodes from this directory, such as those of another version
     #[arg(long, global = true, env = "NETBELT_BIN", value_name = "DIR", hide_env_values = true)]
     pub(super) bin: Option<std::ffi::OsString>,
+    #[command(flatten)]
+    pub(super) keys: KeyFiles,
     #[command(subcommand)]
     pub(super) action: Action,
 }
@@ -97,7 +100,7 @@ pub(super) enum Action {
     Heal,
     /// Delete the data of stopped nodes
     Wipe(Targets),
-    /// Start a raft-node without data, and let it join the cluster
+    /// Replace a raft-node that has lost its data: after `wipe ID` and `raft-ctl members remove ID`
     Join {
         /// The node to start
         id: String,

@@ -3,6 +3,7 @@
 //! ```text
 //! cluster                       the number of nodes, the port of n1 and optionally the kind, as in "3 7001 raft"
 //! options                       options for all nodes, as a JSON array or as plain words
+//! keys                          the paths of the key files, as a JSON array
 //! n1/ n1.log n1.pid n1.ready    the data directory, log, process ID and ready file of each node
 //! ```
 
@@ -14,6 +15,9 @@ use clap::ValueEnum;
 
 use super::args::{self, NodeKind};
 use crate::cli::{Failure, Kind};
+
+pub(super) const OPTIONS: &str = "options";
+pub(super) const KEYS: &str = "keys";
 
 /// A node, by its number from 1.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -67,19 +71,6 @@ impl Cluster {
             .map_err(cannot("write", &path))
     }
 
-    pub(super) fn options(&self) -> Result<Vec<String>, Failure> {
-        let path = self.dir.join("options");
-        match read(&path)?.unwrap_or_default() {
-            json if json.starts_with('[') => serde_json::from_str(&json).map_err(|_| damaged(&path)),
-            words => Ok(words.split_whitespace().map(str::to_owned).collect()),
-        }
-    }
-
-    pub(super) fn save_options(&self, options: &[String]) -> Result<(), Failure> {
-        let path = self.dir.join("options");
-        fs::write(&path, format!("{}\n", serde_json::json!(options))).map_err(cannot("write", &path))
-    }
-
     pub(super) fn nodes(&self) -> impl Iterator<Item = Node> + use<> {
         (1..=self.size).map(Node)
     }
@@ -102,6 +93,20 @@ impl Cluster {
     pub(super) fn file(&self, node: Node, extension: &str) -> PathBuf {
         self.dir.join(node.to_string()).with_extension(extension)
     }
+}
+
+/// Returns the list in the file `name` of a cluster's directory. A missing file is an empty list.
+pub(super) fn read_list(dir: &Path, name: &str) -> Result<Vec<String>, Failure> {
+    let path = dir.join(name);
+    match read(&path)?.unwrap_or_default() {
+        json if json.starts_with('[') => serde_json::from_str(&json).map_err(|_| damaged(&path)),
+        words => Ok(words.split_whitespace().map(str::to_owned).collect()),
+    }
+}
+
+pub(super) fn write_list(dir: &Path, name: &str, list: &[String]) -> Result<(), Failure> {
+    let path = dir.join(name);
+    fs::write(&path, format!("{}\n", serde_json::json!(list))).map_err(cannot("write", &path))
 }
 
 fn read(path: &Path) -> Result<Option<String>, Failure> {

@@ -19,27 +19,45 @@ use crate::cli::{Failure, Kind, Output};
 use crate::tools::key_options::KeyFiles;
 pub(super) use args::Options;
 use args::{Action, NodeKind, Targets};
-use directory::{Cluster, Node, cannot, names};
-use process::Started;
+use directory::{Cluster, KEYS, Node, cannot, names, read_list};
+use process::{Launcher, Started};
 
 const LEADER: &str = "leader";
 
-pub(super) async fn run(Options { kind, dir, bin, action }: Options, output: &Output) -> Result<(), Failure> {
-    let exists = |kind: &NodeKind| !matches!(action, Action::Up(_)) && kind.default_dir().exists();
-    let likely =
-        kind.or_else(|| [NodeKind::Raft, NodeKind::Replica].into_iter().find(exists)).unwrap_or(NodeKind::Raft);
+pub(super) async fn run(Options { kind, dir, bin, keys, action }: Options, output: &Output) -> Result<(), Failure> {
+    let likely = kind.unwrap_or_else(|| if matches!(action, Action::Up(_)) { NodeKind::Raft } else { kind_in_use() });
     let (kind, dir) = dir.map_or_else(|| (Some(likely), likely.default_dir()), |dir| (kind, dir));
-    let bin = bin.as_ref().filter(|bin| !bin.is_empty()).map(Path::new);
-    KeyFiles::from_environment().install()?;
+    let keys = key_paths(&keys, &dir)?;
+    KeyFiles::new(&keys).install()?;
+    let launcher = Launcher { bin: bin.as_ref().filter(|bin| !bin.is_empty()).map(Path::new), keys: &keys };
     if let Action::Up(up) = &action {
-        return up::run(kind, &dir, bin, up, output).await;
+        return up::run(kind, &dir, launcher, up, output).await;
     }
     let cluster = Cluster::load(kind, &dir)?
         .ok_or_else(|| no(format!("no cluster in {}. Start one with {}", dir.display(), likely.up())))?;
-    interruptible(act(&cluster, bin, action, output)).await
+    interruptible(act(&cluster, launcher, action, output)).await
 }
 
-async fn act(cluster: &Cluster, bin: Option<&Path>, action: Action, output: &Output) -> Result<(), Failure> {
+/// Returns the kind of the default cluster that runs, or else of the one that exists. Raft has priority.
+fn kind_in_use() -> NodeKind {
+    let rank = |kind: &NodeKind| {
+        let cluster = Cluster::load(Some(*kind), &kind.default_dir()).ok().flatten();
+        cluster.map(|cluster| cluster.nodes().any(|node| process::find(&cluster, node).is_some()))
+    };
+    if rank(&NodeKind::Replica) > rank(&NodeKind::Raft) { NodeKind::Replica } else { NodeKind::Raft }
+}
+
+/// Returns the given key files, or else those that the cluster remembers, so that a node never restarts without its key.
+fn key_paths(given: &KeyFiles, dir: &Path) -> Result<Vec<String>, Failure> {
+    let absolute = |path: &Path| {
+        let text = std::path::absolute(path).ok().and_then(|path| path.into_os_string().into_string().ok());
+        text.ok_or_else(|| Failure::usage(format!("the path of the key file {} is not UTF-8", path.display())))
+    };
+    let paths: Vec<_> = given.paths().map(absolute).collect::<Result<_, _>>()?;
+    if paths.is_empty() { read_list(dir, KEYS) } else { Ok(paths) }
+}
+
+async fn act(cluster: &Cluster, launcher: Launcher<'_>, action: Action, output: &Output) -> Result<(), Failure> {
     let (nodes, names_leader) = match action.targets() {
         Some(targets) => (select(cluster, targets).await?, targets.ids.iter().any(|id| id == LEADER)),
         None => (cluster.nodes().collect(), false),
@@ -54,21 +72,21 @@ async fn act(cluster: &Cluster, bin: Option<&Path>, action: Action, output: &Out
         Action::Stop(_) => process::end(&running(cluster, &nodes)?, Signal::TERM).await.map(|()| ("stopped", nodes))?,
         Action::Pause(_) => signal(cluster, &nodes, Signal::STOP).map(|()| ("paused", nodes))?,
         Action::Resume(_) => signal(cluster, &nodes, Signal::CONT).map(|()| ("resumed", nodes))?,
-        Action::Restart(_) => start(cluster, bin, &nodes, None).await.map(|()| ("restarted", nodes))?,
+        Action::Restart(_) => start(cluster, launcher, &nodes, None).await.map(|()| ("restarted", nodes))?,
         Action::Wipe(_) => wipe(cluster, &nodes).map(|()| ("wiped", nodes))?,
         Action::Cut(_) if nodes.len() == usize::from(cluster.size) => {
             return Err(no("these are all the nodes. Name the nodes on one side of the cut".to_owned()));
         }
         Action::Cut(_) => requests::cut(cluster, &nodes).await.map(|()| ("cut", nodes))?,
         Action::Heal => requests::cut(cluster, &[]).await.map(|()| ("healed", nodes))?,
-        Action::Join { id, at } => ("joined", vec![join(cluster, bin, &id, &at).await?]),
+        Action::Join { id, at } => ("joined", vec![join(cluster, launcher, &id, &at).await?]),
         Action::Leader => {
             let leaders = names(&requests::leaders(cluster).await?);
             let first = leaders.first().ok_or_else(|| Failure::new(Kind::NoLeader, "there is no leader"))?;
             return output.result(&json!({ "leader": first, "leaders": leaders }), || leaders.join(" "));
         }
         Action::Nodes => return output.result(&json!({ "addrs": cluster.addrs() }), || cluster.addrs().join(",")),
-        Action::Status => return Err(exec_status(cluster, output)),
+        Action::Status => return Err(exec_status(cluster, launcher, output)),
     };
     if output.is_json() || names_leader {
         let nodes = names(&nodes);
@@ -113,10 +131,10 @@ fn signal(cluster: &Cluster, nodes: &[Node], signal: Signal) -> Result<(), Failu
     running(cluster, nodes)?.into_iter().try_for_each(|pid| process::signal(pid, signal))
 }
 
-async fn start(cluster: &Cluster, bin: Option<&Path>, nodes: &[Node], join: Option<Node>) -> Result<(), Failure> {
+async fn start(cluster: &Cluster, launcher: Launcher<'_>, nodes: &[Node], join: Option<Node>) -> Result<(), Failure> {
     require_stopped(cluster, nodes)?;
     for node in nodes {
-        Started::new(cluster, bin, *node, join)?.wait_until_ready(cluster).await?;
+        Started::new(cluster, launcher, *node, join)?.wait_until_ready(cluster).await?;
     }
     Ok(())
 }
@@ -129,7 +147,7 @@ fn wipe(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
     })
 }
 
-async fn join(cluster: &Cluster, bin: Option<&Path>, id: &str, at: &str) -> Result<Node, Failure> {
+async fn join(cluster: &Cluster, launcher: Launcher<'_>, id: &str, at: &str) -> Result<Node, Failure> {
     let (node, member) = (cluster.node(id)?, cluster.node(at)?);
     if cluster.kind != NodeKind::Raft {
         return Err(Failure::usage("only a raft-node can join. Use `restart`"));
@@ -141,18 +159,21 @@ async fn join(cluster: &Cluster, bin: Option<&Path>, id: &str, at: &str) -> Resu
     if data.exists() {
         return Err(no(format!("{node} has data in {}. Use `restart`, or `wipe` it first", data.display())));
     }
-    start(cluster, bin, &[node], Some(member)).await.map(|()| node)
+    if requests::is_member(cluster, member, node).await {
+        tracing::warn!("{node} is still a member, so the others reject it. Run `raft-ctl members remove {node}`");
+    }
+    start(cluster, launcher, &[node], Some(member)).await.map(|()| node)
 }
 
 /// Replaces this process with the tool that prints the table. Returns only after a failure.
-fn exec_status(cluster: &Cluster, output: &Output) -> Failure {
+fn exec_status(cluster: &Cluster, launcher: Launcher<'_>, output: &Output) -> Failure {
     let (tool, addrs) = match cluster.kind {
         NodeKind::Raft => ("raft-ctl", vec!["--nodes".to_owned(), cluster.addrs().join(",")]),
         NodeKind::Replica => ("replica-node", cluster.addrs()),
     };
-    match process::tool(None, tool) {
+    match (Launcher { bin: None, ..launcher }).command(tool, &["status"]) {
         Ok(mut command) => {
-            let error = command.arg("status").args(addrs).args(output.is_json().then_some("--json")).exec();
+            let error = command.args(addrs).args(output.is_json().then_some("--json")).exec();
             cannot("run", Path::new(tool))(error)
         }
         Err(failure) => failure,

@@ -11,7 +11,7 @@ use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
 use super::args::NodeKind;
-use super::directory::{Cluster, Node, cannot};
+use super::directory::{Cluster, Node, OPTIONS, cannot, read_list};
 use crate::cli::Failure;
 
 pub(super) const POLL: Duration = Duration::from_millis(20);
@@ -23,15 +23,26 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 const NODE_VARIABLES: [&str; 9] =
     ["NODE_ID", "LISTEN", "PORT", "PEER_IDS", "PEERS", "JOIN", "ADVERTISE", "DATA_DIR", "NOTIFY_SOCKET"];
 
-/// Returns a command that runs `tool` from the directory `bin`, or else from this executable.
-pub(super) fn tool(bin: Option<&Path>, tool: &str) -> Result<Command, Failure> {
-    if let Some(bin) = bin {
-        return Ok(Command::new(bin.join(tool)));
+/// How to run the tools for a cluster.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Launcher<'a> {
+    /// The directory of the tools, or `None` for this executable.
+    pub(super) bin: Option<&'a Path>,
+    /// Absolute paths of the key files.
+    pub(super) keys: &'a [String],
+}
+
+impl Launcher<'_> {
+    /// Returns a command that runs `tool` with `words`, and with the keys.
+    pub(super) fn command(self, tool: &str, words: &[&str]) -> Result<Command, Failure> {
+        let mut command = match self.bin {
+            Some(bin) => Command::new(bin.join(tool)),
+            None => Command::new(env::current_exe().map_err(cannot("find", Path::new("netbelt")))?),
+        };
+        command.args(self.bin.is_none().then_some(tool)).args(words);
+        command.args(self.keys.iter().flat_map(|path| ["--key-file", path]));
+        Ok(command)
     }
-    let this = env::current_exe().map_err(|error| Failure::local(format!("cannot find this program: {error}")))?;
-    let mut command = Command::new(this);
-    command.arg(tool);
-    Ok(command)
 }
 
 /// A node that this process has started.
@@ -45,8 +56,13 @@ pub(super) struct Started {
 
 impl Started {
     /// Starts `node`. With `join`, the node joins through that member instead of founding the cluster.
-    pub(super) fn new(cluster: &Cluster, bin: Option<&Path>, node: Node, join: Option<Node>) -> Result<Self, Failure> {
-        let mut command = tool(bin, cluster.kind.tool())?;
+    pub(super) fn new(
+        cluster: &Cluster,
+        launcher: Launcher<'_>,
+        node: Node,
+        join: Option<Node>,
+    ) -> Result<Self, Failure> {
+        let mut command = launcher.command(cluster.kind.tool(), &[])?;
         let [ready, log, pid] = ["ready", "log", "pid"].map(|extension| cluster.file(node, extension));
         command.args(["--id", &node.to_string(), "--listen", &cluster.addr(node), "--cut"]);
         command.arg("--data-dir").arg(cluster.file(node, "")).arg("--ready-file").arg(&ready);
@@ -57,7 +73,7 @@ impl Started {
                 command.args(peers.flat_map(|peer| ["--peer".to_owned(), format!("{peer}={}", cluster.addr(peer))]))
             }
         };
-        command.args(cluster.options()?);
+        command.args(read_list(&cluster.dir, OPTIONS)?);
         if cluster.kind == NodeKind::Raft {
             command.args(env::var("RAFT_FLAGS").unwrap_or_default().split_whitespace());
         }
@@ -103,6 +119,11 @@ impl Started {
         let lines: Vec<_> = log.lines().filter(|line| !line.is_empty()).collect();
         // A usage error begins with its cause, and any other failure ends with it.
         let cause = lines.iter().find(|line| line.starts_with("error: ")).or(lines.last()).unwrap_or(&"no message");
+        let others = of_other_cluster(cluster);
+        if !others.is_empty() {
+            let what = format!("{} {what}: another cluster has its ports", self.node);
+            return Failure::local(format!("{what}. Run `down` in its directory, or `kill {}`", others.join(" ")));
+        }
         // The node suggests its own option, which the cluster sets.
         let cause = cause.replace("with --listen", "with `netbelt cluster up --port`, for a new cluster");
         Failure::local(format!("{} {what}: {cause}", self.node))
@@ -113,8 +134,24 @@ impl Started {
 pub(super) fn find(cluster: &Cluster, node: Node) -> Option<Pid> {
     let pid = fs::read_to_string(cluster.file(node, "pid")).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?;
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
+    Pid::from_raw(pid).filter(|_| is_node(&line, cluster, node))
+}
+
+/// Returns the IDs of the nodes that another `netbelt cluster` has started on the addresses of `cluster`.
+fn of_other_cluster(cluster: &Cluster) -> Vec<String> {
+    let network = |pid: &str| fs::read_link(format!("/proc/{pid}/ns/net")).ok();
+    let is_other = |pid: &String| {
+        let line = fs::read(format!("/proc/{pid}/cmdline")).unwrap_or_default();
+        let is_own = |node| find(cluster, node).is_some_and(|own| own.as_raw_pid().to_string() == *pid);
+        cluster.nodes().any(|node| is_node(&line, cluster, node) && !is_own(node)) && network(pid) == network("self")
+    };
+    let processes = fs::read_dir("/proc").into_iter().flatten().flatten();
+    processes.filter_map(|entry| entry.file_name().into_string().ok()).filter(is_other).collect()
+}
+
+fn is_node(command_line: &[u8], cluster: &Cluster, node: Node) -> bool {
     let words = format!("\0--id\0{node}\0--listen\0{}\0", cluster.addr(node));
-    memchr::memmem::find(&line, words.as_bytes()).and(Pid::from_raw(pid))
+    memchr::memmem::find(command_line, words.as_bytes()).is_some()
 }
 
 pub(super) fn signal(pid: Pid, signal: Signal) -> Result<(), Failure> {

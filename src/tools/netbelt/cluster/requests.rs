@@ -85,6 +85,14 @@ pub(super) async fn cut(cluster: &Cluster, side: &[Node]) -> Result<(), Failure>
     result
 }
 
+/// Returns true if `member` reports that `node` is a member, too.
+pub(super) async fn is_member(cluster: &Cluster, member: Node, node: Node) -> bool {
+    let Ok((_, status)) = ask(cluster, member, Method::GET, "/status", None, STATUS_TIMEOUT).await else {
+        return false;
+    };
+    status["members"].as_array().into_iter().flatten().any(|known| known["id"] == node.to_string())
+}
+
 async fn ask(
     cluster: &Cluster,
     node: Node,
@@ -98,8 +106,9 @@ async fn ask(
         let body = body.map(|body| Bytes::from(body.to_string())).unwrap_or_default();
         Client::connect(&addr, cluster.kind.tool()).await?.ask(method, path, body, &[], timeout).await
     };
-    let wrong_key =
-        || Failure::new(Kind::Peer, format!("{node} rejects this client. Set NETBELT_KEY_FILE as at its start"));
+    let wrong_key = || {
+        Failure::new(Kind::Peer, format!("{node} rejects this client. Pass its key to `netbelt cluster --key-file`"))
+    };
     match tokio::time::timeout(timeout, request).await {
         Ok(Ok(response)) if response.status == StatusCode::UNAUTHORIZED => Err(wrong_key()),
         Ok(Ok(response)) => Ok((response.status, serde_json::from_slice(&response.body).unwrap_or_default())),

@@ -9,8 +9,8 @@ use rustix::process::Signal;
 use serde_json::json;
 
 use super::args::{NodeKind, Up};
-use super::directory::{Cluster, Node, cannot, names};
-use super::process::{self, Started};
+use super::directory::{Cluster, KEYS, Node, OPTIONS, cannot, names, read_list, write_list};
+use super::process::{self, Launcher, Started};
 use super::requests;
 use crate::cli::signals::interruptible;
 use crate::cli::{self, Failure, Kind, Output, args, stdio};
@@ -18,13 +18,13 @@ use crate::cli::{self, Failure, Kind, Output, args, stdio};
 pub(super) async fn run(
     kind: Option<NodeKind>,
     dir: &Path,
-    bin: Option<&Path>,
+    launcher: Launcher<'_>,
     up: &Up,
     output: &Output,
 ) -> Result<(), Failure> {
     let is_new = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let new_dirs: Vec<_> = dir.ancestors().take_while(is_new).collect();
-    let started = start_or_undo(kind, dir, bin, up).await;
+    let started = start_or_undo(kind, dir, launcher, up).await;
     if started.is_err() {
         new_dirs.into_iter().for_each(|dir| drop(fs::remove_dir(dir)));
     }
@@ -42,7 +42,7 @@ pub(super) async fn run(
 async fn start_or_undo(
     kind: Option<NodeKind>,
     dir: &Path,
-    bin: Option<&Path>,
+    launcher: Launcher<'_>,
     up: &Up,
 ) -> Result<(Cluster, Vec<Node>), Failure> {
     let lock = fs::create_dir_all(dir).and_then(|()| File::open(dir)).map_err(cannot("create", dir))?;
@@ -50,7 +50,7 @@ async fn start_or_undo(
         return Err(Failure::new(Kind::No, format!("another `up` is starting the cluster in {}", dir.display())));
     }
     let (cluster, new_files) = choose(kind, dir, up)?;
-    let old_options = cluster.options()?;
+    let old_options = read_list(dir, OPTIONS)?;
     let changes_options = cli::arguments().any(|word| word == "--") && up.options != old_options;
     if changes_options && cluster.nodes().any(|node| process::find(&cluster, node).is_some()) {
         return Err(Failure::new(Kind::No, "the options of running nodes cannot change. Run `down` first"));
@@ -59,21 +59,26 @@ async fn start_or_undo(
     let start = async {
         cluster.save()?;
         if changes_options {
-            cluster.save_options(&up.options)?;
+            write_list(dir, OPTIONS, &up.options)?;
         }
         for node in cluster.nodes().filter(|node| process::find(&cluster, *node).is_none()) {
-            started.push(Started::new(&cluster, bin, node, None)?);
+            started.push(Started::new(&cluster, launcher, node, None)?);
         }
         for node in &started {
             node.wait_until_ready(&cluster).await?;
         }
-        requests::wait_for_leaders(&cluster, || started.iter().try_for_each(|node| node.check(&cluster))).await
+        let check = || started.iter().try_for_each(|node| node.check(&cluster));
+        let leaders = requests::wait_for_leaders(&cluster, check).await?;
+        if !launcher.keys.is_empty() {
+            write_list(dir, KEYS, launcher.keys)?;
+        }
+        Ok(leaders)
     };
     let leaders = interruptible(start).await;
     if leaders.is_err() {
         process::end(&started.iter().map(Started::pid).collect::<Vec<_>>(), Signal::TERM).await?;
         if changes_options {
-            let _ = cluster.save_options(&old_options); // the first failure is the one to report
+            let _ = write_list(dir, OPTIONS, &old_options); // the first failure is the one to report
         }
         for path in new_files {
             let _ = fs::remove_file(&path).or_else(|_| fs::remove_dir_all(&path)); // it may not have been created yet
@@ -104,7 +109,7 @@ fn choose(kind: Option<NodeKind>, dir: &Path, up: &Up) -> Result<(Cluster, Vec<P
         Failure::usage(format!("the first of {size} ports must be from 1 to {}", u16::MAX - (size - 1)))
     })?;
     let of_nodes = cluster.nodes().flat_map(|node| ["", "log", "pid", "ready"].map(|end| cluster.file(node, end)));
-    let files = of_nodes.chain(["cluster", "options"].map(|name| dir.join(name)));
+    let files = of_nodes.chain(["cluster", OPTIONS].map(|name| dir.join(name)));
     let new_files = files.filter(|path| path.symlink_metadata().is_err()).collect();
     Ok((cluster, new_files))
 }

@@ -126,8 +126,10 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
         }
     };
     let (from, to) = (place(options.from, false)?, place(options.to, true)?);
-    let window = window::window(&timeline, from, to)
-        .ok_or_else(|| Failure::usage("nothing to draw: --from must be before --to"))?;
+    let has_range = options.from.is_some() || options.to.is_some();
+    let why = if has_range { "--from must be before --to" } else { "the trace has no steps" };
+    let window =
+        window::window(&timeline, from, to).ok_or_else(|| Failure::usage(format!("nothing to draw: {why}")))?;
     let title = options.title.as_deref();
     if options.html {
         let page = page::page(&window, title, options.theme).map_err(|error| Failure::local(error.to_string()))?;
