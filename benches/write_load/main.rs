@@ -6,6 +6,8 @@
 //!
 //! Each client has its own connection, except with `etcd-shared`, where all clients share one.
 
+#![expect(clippy::disallowed_methods, reason = "a benchmark reads the real clock")]
+
 mod grpc;
 mod text;
 
