@@ -23,9 +23,9 @@ use crate::pool::inputs::Input;
 use crate::pool::process::{self, Cancel, Extras, Limits, Running, Streams};
 use crate::pool::template::Template;
 
-use super::ending::{AttemptResult, JobError, LACKS_PROGRAM, Status};
+use super::ending::{AttemptResult, JobError, LACKS_PROGRAM, MAX_SUSPECTS, Status};
 use super::halt::Halt;
-use super::remote::hosts::{Hosts, Slot, Verdict};
+use super::remote::hosts::{Hosts, Slot};
 use super::remote::link::Link;
 use super::workers::{Throttle, WorkersFile};
 
@@ -250,7 +250,8 @@ impl Work {
 
     /// Runs `command` once, and records in `finished` which host ran it. Returns `None` if the pool stops first.
     ///
-    /// If a host cannot start the command, the next host tries it. The attempt fails only if no host can.
+    /// If a host cannot start the command, the next host tries it. So it does after the exit code 126 or 127 from a host that has had no
+    /// success. The attempt fails if no host is left to try.
     async fn attempt(
         &self,
         command: &[OsString],
@@ -274,8 +275,9 @@ impl Work {
             }
             let (at, ending) = self.attempt_on(link, command, extras, streams, finished).await?;
             let Some(slot) = slot else { return Some((at, ending)) };
-            self.judge_host(&slot, &ending);
-            if !(ending.is_unstarted() && slot.has_alternative(&mut unable)) {
+            self.judge_hosts(&slot, &ending, &unable);
+            let may_be_host = ending.is_unstarted() || ending.lacks_program() && !slot.has_succeeded();
+            if !(may_be_host && slot.has_alternative(&mut unable)) {
                 finished.host = Some(Arc::clone(&slot.host));
                 return Some((at, ending));
             }
@@ -298,18 +300,23 @@ impl Work {
         Some(((now(), Instant::now()), link.run(finished.number, finished.worker, command, printed).await))
     }
 
-    /// Stops using a host that cannot run the program of the jobs, because its quick failures would use up the list.
-    fn judge_host(&self, slot: &Slot<'_>, ending: &AttemptResult) {
-        let verdict = match ending {
-            _ if ending.status == Status::Lost => return,
-            _ if !ending.is_unstarted() && !ending.lacks_program() => Verdict::Works,
-            _ if self.template.lets_job_choose_program() => return,
-            _ if ending.is_unstarted() => Verdict::Broken,
-            _ => Verdict::Suspect,
+    /// Stops using a host that cannot run the program of the jobs. The exit codes 126 and 127 of the hosts in `unable` count against them
+    /// only if the job has then succeeded elsewhere.
+    fn judge_hosts(&self, slot: &Slot<'_>, ending: &AttemptResult, unable: &[usize]) {
+        let blame = |index, weight, why: &str| {
+            if !self.template.lets_job_choose_program()
+                && let Some(host) = slot.hosts.blame(index, weight)
+            {
+                self.print_notice(&format!("{host}: {}; the other hosts get the jobs", harmless(why)));
+            }
         };
-        if slot.judge(verdict) {
-            let why = ending.error.as_ref().map_or_else(|| LACKS_PROGRAM.to_owned(), ToString::to_string);
-            self.print_notice(&format!("{}: {}; the other hosts get the jobs", slot.host, harmless(&why)));
+        if ending.status == Status::Ok {
+            slot.note_success();
+            for index in unable {
+                blame(*index, 1, LACKS_PROGRAM);
+            }
+        } else if let Some(error) = ending.error.as_ref().filter(|_| ending.is_unstarted()) {
+            blame(slot.index, MAX_SUSPECTS, &error.to_string());
         }
     }
 

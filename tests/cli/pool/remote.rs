@@ -224,9 +224,17 @@ fn host_without_the_program_leaves_the_jobs_to_others() {
     let (jobs, _) = jobs_and_summary(&direct.expect_stderr(&["a: cannot run step: command not found"]));
     assert!(jobs.len() == 12 && jobs.iter().all(|job| job["host"] == "b" && job["attempts"] == 1), "{jobs:?}");
 
-    // A script may have had an effect before it missed the program, so these jobs fail.
-    let script = run_with(farm.pool(&["-S", "a/1,b/1", "--json", "--shell", "step {}"]), seq(20)).expect(1);
-    assert!(jobs_and_summary(&script).1["failed"].as_u64() <= Some(3), "{script:?}");
+    for command in [&["--shell", "step {}"][..], &["nice", "step"]] {
+        let wrapped = run_with(farm.pool(&[&["-S", "a/8,b/2", "--json"], command].concat()), seq(20)).expect(0);
+        let (jobs, _) = jobs_and_summary(&wrapped.expect_stderr(&["a: 3 jobs in a row exited with 126 or 127"]));
+        assert!(jobs.len() == 20 && jobs.iter().all(|job| job["host"] == "b" && job["attempts"] == 1), "{jobs:?}");
+    }
+    // A job that fails everywhere runs at most once on each host, and counts against none.
+    let script = "echo {} $WHERE >>tried; [ {} -gt 6 ] || exit 127";
+    let mixed = run_with(farm.pool(&["-S", "a/1,b/1", "--json", "--shell", script]), seq(10)).expect(1);
+    assert!(jobs_and_summary(&mixed).1["failed"] == 6 && !mixed.stderr.contains("other hosts"), "{mixed:?}");
+    let tried = fs::read_to_string(farm.path("tried")).unwrap();
+    assert_eq!(tried.lines().count(), tried.lines().collect::<BTreeSet<_>>().len());
 
     let chosen = farm.run(&["-S", "a/1,b/1", "--json", "{}", ":::", "step", "nowhere", "step", "true"]).expect(1);
     let exits: Vec<_> = jobs_and_summary(&chosen).0.iter().map(|job| job["exit"].clone()).collect();
@@ -249,6 +257,21 @@ fn host_file_and_variables_reach_the_job_despite_remote_command() {
     for (text, message) in [("# none\n", "names no host"), ("a\nssh -p 22 b\n", "hosts, line 2")] {
         fs::write(farm.path("hosts"), text).unwrap();
         farm.run(&["--sshloginfile", "hosts", "true"]).expect(2).expect_stderr(&[message]);
+    }
+}
+
+#[test]
+fn tilde_in_workdir_is_the_home_on_the_host() {
+    let dir = tempfile::tempdir().unwrap();
+    let home = dir.path().canonicalize().unwrap().join("home");
+    fs::create_dir_all(home.join("sub")).unwrap();
+    let ssh = format!("#!/bin/sh\n[ \"$1\" = -G ] || HOME={} exec \"$AGENT\" --remote\n", home.display());
+    write_script(&dir.path().join("ssh"), &ssh);
+    for (workdir, expected) in [("~", home.clone()), ("~/sub", home.join("sub"))] {
+        let mut command = pool(&["-S", "web", "--wd", workdir, "realpath", ":::", "."]);
+        command.current_dir(&dir).env("AGENT", env!("CARGO_BIN_EXE_worker-pool"));
+        command.env("PATH", format!("{}:/usr/bin:/bin", dir.path().display()));
+        assert_eq!(run(command).expect(0).stdout, format!("{}\n", expected.display()));
     }
 }
 

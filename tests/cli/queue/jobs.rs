@@ -5,7 +5,7 @@ use std::fs;
 use serde_json::json;
 
 use super::pool;
-use super::server::Nats;
+use super::server::{Nats, numbers};
 use crate::common::{eventually, run, run_with};
 
 #[test]
@@ -66,6 +66,40 @@ fn long_output_stays_in_a_file_at_the_worker() {
         assert_eq!(fs::metadata(job["stdout_file"].as_str().unwrap()).unwrap().len(), bytes);
         assert!(job["host"].is_string() && job["stdout_truncated"] == true && job["stdout_bytes"] == bytes);
     }
+}
+
+#[test]
+fn long_output_is_printed_whole_or_reported() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("300000\n2\n");
+    let _worker = nats.worker(&["-j", "1", "seq"]);
+    let (jobs, _) = nats.results(0);
+    let (file, whole) = (jobs[0]["stdout_file"].as_str().unwrap(), numbers(300_000));
+    assert!(nats.run("results", &[]).expect(0).stdout == whole.clone() + "1\n2\n");
+    let expect_excerpt = || {
+        let printed = nats.run("results", &[]).expect(6).expect_stderr(&["the output of 1 job is incomplete"]);
+        assert_eq!(printed.stdout, numbers(1040) + "1\n2\n");
+    };
+    for other in [whole.replace('1', "x"), numbers(2000)] {
+        fs::write(file, other).unwrap();
+        expect_excerpt();
+    }
+    fs::remove_file(file).unwrap();
+    expect_excerpt();
+    fs::write(nats.path("other"), whole).unwrap();
+    std::os::unix::fs::symlink(nats.path("other"), file).unwrap();
+    expect_excerpt();
+}
+
+#[test]
+fn quoted_column_gets_one_warning() {
+    let Some(nats) = Nats::start() else { return };
+    nats.submit("\"a,b\",2\nc,\"d\"\n");
+    let mut worker = nats.worker(&["--colsep", ",", "echo"]);
+    nats.results(0);
+    worker.signal("TERM");
+    worker.wait_for_exit();
+    assert_eq!(worker.err.text().matches("does not read CSV").count(), 1);
 }
 
 #[test]

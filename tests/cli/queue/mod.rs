@@ -51,6 +51,9 @@ fn options_without_effect_and_bad_urls_are_rejected() {
     run(pool(&["work", "nats://127.0.0.1:1/q", "--keep-order", "echo"])).expect(2).expect_stderr(&["--keep-order"]);
     run(pool(&["submit", "nats://127.0.0.1:1/q", "--timeout", "1s"])).expect(2).expect_stderr(&["--timeout"]);
     run(pool(&["-j", "2", "work", "nats://127.0.0.1:1/q", "echo"])).expect(2).expect_stderr(&["follow its URL"]);
+    for (subcommand, option) in [("work", "--csv"), ("submit", "--csv"), ("submit", "--header"), ("submit", "-C,")] {
+        run(pool(&[subcommand, "nats://127.0.0.1:1/q", option])).expect(2).expect_stderr(&["no CSV", "--colsep"]);
+    }
     let invalid = run(pool(&["dead", "nats://ada:secret@127.0.0.1:1"])).expect(2).expect_stderr(&["it names no queue"]);
     assert!(!invalid.stderr.contains("secret"));
 }

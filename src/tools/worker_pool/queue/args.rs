@@ -6,6 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Arg;
 
 use super::url::{self, QueueUrl, UrlParser};
+use crate::cli::Failure;
 use crate::tools::worker_pool::options::Options;
 
 const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"];
@@ -46,7 +47,8 @@ pub(crate) enum Command {
     #[command(after_help = "Examples:\n  \
         worker-pool results nats://127.0.0.1/resize --follow\n  \
         worker-pool results nats://127.0.0.1/resize --run monday --json | jq 'select(.status == \"failed\")'\n\n\
-        Exit codes: 0 no job has failed so far, 1 a job failed, or the run is unknown or cancelled, 3 no server or no JetStream, 5 login or permission refused")]
+        Exit codes: 0 no job has failed so far, 1 a job failed, or the run is unknown or cancelled, 3 no server or no JetStream, \
+        5 login or permission refused, 6 a long output cannot be read on this machine")]
     Results(Results),
     /// List the runs of a NATS queue, with the latest last
     ///
@@ -145,11 +147,31 @@ pub(crate) struct Dead {
     pub(super) again: bool,
 }
 
+impl Command {
+    /// Rejects the options for tables that `restrict` lets pass, with advice that clap cannot give.
+    pub(super) fn reject_csv(&self) -> Result<(), Failure> {
+        let is_table = match self {
+            Self::Submit(Submit { options, .. }) => options.csv || options.header || options.colsep.is_some(),
+            Self::Work(Work { options, .. }) => options.csv || options.header,
+            Self::Results(_) | Self::Runs(_) | Self::Cancel(_) | Self::Dead(_) => false,
+        };
+        if is_table {
+            return Err(Failure::usage(
+                "a queue takes plain lines, and no CSV or header. Submit one line for each job with tabs between its columns, and split it \
+                 with worker-pool work URL --colsep '\\t'",
+            ));
+        }
+        Ok(())
+    }
+}
+
 /// Hides and rejects an option of worker-pool that is not in `allowed`, because it would have no effect.
 fn restrict(option: Arg, allowed: &[&str]) -> Arg {
     let id = option.get_id().as_str();
     if allowed.contains(&id) || ["url", "creds", "replicas", "run", "command"].contains(&id) {
         option
+    } else if ["csv", "header", "colsep"].contains(&id) {
+        option.hide(true)
     } else {
         option.hide(true).conflicts_with("url")
     }

@@ -4,7 +4,7 @@
 //! failed job as dead, store the result, and acknowledge the job. If the worker dies before the last step, the job is delivered again.
 
 use std::pin::pin;
-use std::sync::atomic::{AtomicBool, AtomicU32, Ordering};
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 use std::time::Duration;
 
@@ -12,19 +12,22 @@ use async_nats::jetstream::consumer::PullConsumer;
 use async_nats::jetstream::{AckKind, Message};
 use futures_util::StreamExt;
 use regex::bytes::Regex;
-use serde_json::{Value, json};
+use serde_json::json;
+use tokio::runtime::Handle;
+use tokio::sync::Semaphore;
 use tokio::time::{sleep, timeout};
 
 use super::connection::{RETRY_PAUSE, TIMEOUT};
 use super::error::Error;
 use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, RETURN, Record, START};
-use super::result::{self, EXCERPT_BYTES};
+use super::result::{self, EXCERPT_BYTES, Outcome};
 use super::scan::for_each_record;
 use super::server::{ACK_TIME, Queue, Stream};
+use super::suspects::Suspects;
 use crate::cli::Failure;
 use crate::pool::inputs::Input;
 use crate::pool::list::split_columns;
-use crate::tools::worker_pool::ending::{JobError, LACKS_PROGRAM, MAX_SUSPECTS, Status};
+use crate::tools::worker_pool::ending::{JobError, Status};
 use crate::tools::worker_pool::job::{Finished, Job, Work};
 use crate::tools::worker_pool::text::describe;
 
@@ -38,8 +41,10 @@ const LAST_DELIVERY: Duration = Duration::from_millis(200);
 const RETURN_TIMEOUT: Duration = Duration::from_secs(2);
 /// In a shutdown, a job can get its signal this much earlier than its worker.
 const SIGNAL_DELAY: Duration = Duration::from_secs(1);
-/// Time for which held results wait for the end of the next job. All waits together stay below `ACK_TIME`.
-const HOLD_TIME: Duration = Duration::from_secs(5);
+/// Time for which a job that has exited with 126 or 127 stays behind the other jobs.
+const SUSPECT_DELAY: Duration = Duration::from_secs(2);
+/// Maximum number of failures that wait to be stored.
+const MAX_UNSETTLED: u32 = 256;
 /// A job is dead if this many workers have started it without finishing it, because the job may be what kills its workers.
 const MAX_STARTS: u32 = 3;
 
@@ -53,10 +58,12 @@ pub(super) struct Worker {
     is_disconnected: AtomicBool,
     /// The first error that has stopped this worker.
     failure: OnceLock<Failure>,
-    /// Number of consecutive jobs that have exited with 126 or 127.
-    suspects: AtomicU32,
-    /// The results of those jobs. They wait a few seconds, until the next jobs show whether the worker is at fault.
-    held: Mutex<Vec<(Delivery, Outcome)>>,
+    has_warned_of_quotes: AtomicBool,
+    suspects: Mutex<Suspects>,
+    /// Each failure that waits to be stored holds a permit.
+    unsettled: Arc<Semaphore>,
+    /// Stores those failures. Unlike the threads of the slots, it outlives the pool.
+    runtime: Handle,
 }
 
 #[derive(Clone)]
@@ -71,12 +78,6 @@ struct Delivery {
     generation: u64,
 }
 
-struct Outcome {
-    result: Value,
-    /// The description of the last attempt, unless it succeeded.
-    failure: Option<String>,
-}
-
 impl Worker {
     pub(super) fn new(mut queue: Queue, consumer: PullConsumer, work: Arc<Work>, columns: Option<Regex>) -> Self {
         queue.connection.is_patient = false;
@@ -85,17 +86,19 @@ impl Worker {
             consumer,
             work,
             columns,
-            host: std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned(),
+            host: result::this_host(),
             is_disconnected: AtomicBool::new(false),
             failure: OnceLock::new(),
-            suspects: AtomicU32::new(0),
-            held: Mutex::default(),
+            has_warned_of_quotes: AtomicBool::new(false),
+            suspects: Mutex::new(Suspects::new()),
+            unsettled: Arc::new(Semaphore::new(MAX_UNSETTLED as usize)),
+            runtime: Handle::current(),
         }
     }
 
-    /// Returns the held jobs to the queue. Fails if an error has stopped the worker.
+    /// Waits until the last failures are stored or returned. Fails if an error has stopped the worker.
     pub(super) async fn close(&self) -> Result<(), Failure> {
-        self.release_held().await;
+        let _ = timeout(2 * RETURN_TIMEOUT, self.unsettled.acquire_many(MAX_UNSETTLED)).await; // else they return after `ACK_TIME`
         self.failure.get().map_or(Ok(()), |failure| Err(Failure::new(failure.kind, failure.message.clone())))
     }
 
@@ -108,30 +111,40 @@ impl Worker {
                 let _ = delivery.message.ack_with(AckKind::Progress).await; // if the signals are lost, the job is delivered again
             }
         };
-        let mut handle = pin!(async {
-            tokio::select! {
-                finished = self.handle(slot, &delivery) => finished,
-                never = report_progress => never,
-            }
-        });
-        if self.held().is_empty() {
-            return handle.await;
-        }
-        match timeout(HOLD_TIME, &mut handle).await {
-            Ok(finished) => finished,
-            Err(_) => tokio::join!(handle, self.release_held()).0,
-        }
+        self.suspects().note_start();
+        let finished = tokio::select! {
+            finished = self.handle(slot, &delivery) => finished,
+            never = report_progress => never,
+        };
+        self.suspects().note_end();
+        finished
     }
 
+    /// Returns the next job that has to run. Stops the pool if the worker is broken.
     async fn next_delivery(&self) -> Option<Delivery> {
         while !self.work.stop.is_cancelled() {
+            let why_broken = self.suspects().why_broken();
+            if let Some(why) = why_broken {
+                self.stop_as_broken(&why);
+                break;
+            }
             match self.retry_until_stop(LAST_DELIVERY, || self.request_job()).await? {
                 Some(delivery) if self.work.stop.is_cancelled() => self.give_back(&delivery).await,
+                Some(delivery) if self.suspects().contains(&delivery.job) => self.handle_suspect(&delivery).await,
                 Some(delivery) => return Some(delivery),
-                None => self.release_held().await,
+                None => {}
             }
         }
         None
+    }
+
+    /// Stores the failure of a suspect if this worker has had a success. Otherwise, returns the job so that other jobs come first.
+    async fn handle_suspect(&self, delivery: &Delivery) {
+        let failure = self.suspects().take_failure(&delivery.job);
+        match failure {
+            Some(outcome) => self.finish(delivery, &outcome).await,
+            None => drop(timeout(RETURN_TIMEOUT, self.acknowledge(delivery, AckKind::Nak(Some(SUSPECT_DELAY)))).await),
+        }
     }
 
     /// Returns `None` if no job arrives during the lifetime of the request.
@@ -151,7 +164,7 @@ impl Worker {
         Ok(Some(Delivery { job: QueuedJob::of(&message, sequence), message, sequence, count, generation }))
     }
 
-    async fn handle(&self, slot: usize, delivery: &Delivery) -> Option<Finished> {
+    async fn handle(self: &Arc<Self>, slot: usize, delivery: &Delivery) -> Option<Finished> {
         let job = &delivery.job;
         let max_starts = u64::from(MAX_STARTS.max(self.work.retries.saturating_add(1)));
         // A delivery does not always lead to a start, so the records decide. Reading them is slow, but rarely necessary.
@@ -189,7 +202,7 @@ impl Worker {
         }
     }
 
-    /// Returns the number of starts after which a worker has neither stored a result nor returned the job in a shutdown.
+    /// Returns the number of starts after which a worker has neither stored a result nor returned the job.
     async fn count_starts(&self, job: &QueuedJob) -> Result<u64, Error> {
         let mut counts = [0_u64; 2];
         for (kind, count) in [START, RETURN].into_iter().zip(&mut counts) {
@@ -207,6 +220,14 @@ impl Worker {
                 let columns = split_columns(separator, &job.line);
                 if columns.len() > 1 && columns.iter().all(Vec::is_empty) {
                     return None;
+                }
+                let is_quoted = columns.iter().any(|column| column.starts_with(b"\""));
+                if is_quoted && !self.has_warned_of_quotes.swap(true, Ordering::Relaxed) {
+                    self.work.print_notice(&format!(
+                        "job {}: a column begins with a double quote, but --colsep does not read CSV: it keeps quotes, and splits inside \
+                         them. Separate the columns with tabs instead",
+                        job.id()
+                    ));
                 }
                 Input::Values(columns)
             }
@@ -229,12 +250,11 @@ impl Worker {
     }
 
     /// Stores the result of a job that has run, or returns the job if this worker could not finish it.
-    async fn conclude(&self, delivery: &Delivery, finished: &mut Finished) {
+    async fn conclude(self: &Arc<Self>, delivery: &Delivery, finished: &mut Finished) {
         let had_retries_left = (1..=self.work.retries).contains(&finished.attempts);
         let outcome = match finished.ending.status {
             Status::Cancelled => None,
             _ if matches!(finished.ending.error, Some(JobError::Output(_))) => None,
-            _ if finished.ending.lacks_program() && !had_retries_left => self.outcome(finished),
             Status::Failed | Status::Timeout if had_retries_left || self.is_part_of_shutdown(finished).await => {
                 finished.ending.status = Status::Cancelled;
                 self.record_return(&delivery.job).await;
@@ -242,35 +262,44 @@ impl Worker {
             }
             Status::Ok | Status::Failed | Status::Timeout | Status::Lost => self.outcome(finished),
         };
-        match outcome {
-            None => self.leave_unfinished(delivery).await,
-            Some(outcome) if finished.ending.lacks_program() => {
-                let _ = delivery.message.ack_with(AckKind::Progress).await; // restarts `ACK_TIME`
-                self.held().push((delivery.clone(), outcome));
-                if self.suspects.fetch_add(1, Ordering::Relaxed) + 1 >= MAX_SUSPECTS {
-                    self.stop_as_broken(LACKS_PROGRAM);
-                }
-                if self.work.stop.is_cancelled() {
-                    self.release_held().await;
-                }
-            }
-            Some(outcome) => {
-                self.suspects.store(0, Ordering::Relaxed);
-                self.finish(delivery, &outcome).await;
-                self.release_held().await;
-            }
+        let Some(outcome) = outcome else { return self.leave_unfinished(delivery).await };
+        self.suspects().has_succeeded |= finished.ending.status == Status::Ok;
+        if finished.ending.lacks_program() && !self.suspects().has_succeeded {
+            let id = delivery.job.id();
+            self.work.print_notice(&format!("job {id} stays in the queue, because no job has succeeded here yet"));
+            self.suspects().add(delivery.job.clone(), outcome);
+            self.record_return(&delivery.job).await;
+            self.handle_suspect(delivery).await;
+        } else if finished.ending.status == Status::Failed && finished.attempts > 0 {
+            self.settle_later(delivery.clone(), outcome, finished.took.min(SIGNAL_DELAY / 4)).await;
+        } else {
+            self.finish(delivery, &outcome).await;
         }
     }
 
     /// Returns true if the job has failed while the worker is being stopped. systemd signals all processes of a service.
-    async fn is_part_of_shutdown(&self, Finished { ending, attempts, took, .. }: &Finished) -> bool {
+    async fn is_part_of_shutdown(&self, Finished { ending, attempts, .. }: &Finished) -> bool {
         if ending.status != Status::Failed || *attempts == 0 {
             return false;
         }
-        // A shell reports SIGHUP, SIGINT and SIGTERM as 128 plus the signal. A program that handles them can exit with any code.
+        // A shell reports SIGHUP, SIGINT and SIGTERM as 128 plus the signal. The slot waits, because a new job would miss the signal.
         let is_signalled = matches!(ending.signal.or(ending.exit.map(|exit| exit - 128)), Some(1 | 2 | 15));
-        let delay = if is_signalled { SIGNAL_DELAY } else { (*took).min(SIGNAL_DELAY / 4) };
-        timeout(delay, self.work.stop.cancelled()).await.is_ok()
+        self.work.stop.is_cancelled() || is_signalled && timeout(SIGNAL_DELAY, self.work.stop.cancelled()).await.is_ok()
+    }
+
+    /// Frees the slot, and stores a failure after `delay`. Returns the job if the worker is stopped before, because a program that handles
+    /// the signal of a shutdown can exit with any code.
+    async fn settle_later(self: &Arc<Self>, delivery: Delivery, outcome: Outcome, delay: Duration) {
+        let (permit, worker) = (Arc::clone(&self.unsettled).acquire_owned().await, Arc::clone(self));
+        self.runtime.spawn(async move {
+            if timeout(delay, worker.work.stop.cancelled()).await.is_ok() {
+                worker.record_return(&delivery.job).await;
+                worker.leave_unfinished(&delivery).await;
+            } else {
+                worker.finish(&delivery, &outcome).await;
+            }
+            drop(permit);
+        });
     }
 
     /// Stops the pool if the output cannot be kept.
@@ -311,20 +340,8 @@ impl Worker {
         self.retry(|| self.acknowledge(delivery, kind)).await;
     }
 
-    /// Stores the held jobs as failed. If the worker is stopping, returns them to the queue instead.
-    async fn release_held(&self) {
-        let held = std::mem::take(&mut *self.held());
-        for (delivery, outcome) in held {
-            if self.work.stop.is_cancelled() {
-                self.leave_unfinished(&delivery).await;
-            } else {
-                self.finish(&delivery, &outcome).await;
-            }
-        }
-    }
-
-    fn held(&self) -> MutexGuard<'_, Vec<(Delivery, Outcome)>> {
-        self.held.lock().unwrap_or_else(PoisonError::into_inner)
+    fn suspects(&self) -> MutexGuard<'_, Suspects> {
+        self.suspects.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     async fn leave_unfinished(&self, delivery: &Delivery) {

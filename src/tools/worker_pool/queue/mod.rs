@@ -6,6 +6,7 @@
 //! - `room` checks the server's limits, and `repair` its state after a power cut.
 //! - `submit`, `work`, `results`, `runs` and `dead` implement the subcommands.
 //! - `delivery` takes one job from its delivery to its acknowledgement, and `result` builds its result.
+//! - `suspects` tells a broken worker from failing jobs, and `long_output` finds the file that a result names.
 
 mod args;
 #[cfg(feature = "nats")]
@@ -16,6 +17,8 @@ mod dead;
 mod delivery;
 #[cfg(feature = "nats")]
 mod error;
+#[cfg(feature = "nats")]
+mod long_output;
 #[cfg(feature = "nats")]
 mod outcomes;
 #[cfg(feature = "nats")]
@@ -36,6 +39,8 @@ mod scan;
 mod server;
 #[cfg(feature = "nats")]
 mod submit;
+#[cfg(feature = "nats")]
+mod suspects;
 mod url;
 #[cfg(feature = "nats")]
 mod work;
@@ -46,6 +51,7 @@ use crate::cli::{Common, Failure, Output};
 
 #[cfg(feature = "nats")]
 pub(super) async fn run(command: &Command, common: &Common, output: &Output) -> Result<(), Failure> {
+    command.reject_csv()?;
     match command {
         Command::Submit(args) => submit::run(args, output).await,
         Command::Work(args) => work::run(args, common, output).await,
@@ -57,7 +63,8 @@ pub(super) async fn run(command: &Command, common: &Common, output: &Output) -> 
 }
 
 #[cfg(not(feature = "nats"))]
-pub(super) async fn run(_: &Command, _: &Common, _: &Output) -> Result<(), Failure> {
+pub(super) async fn run(command: &Command, _: &Common, _: &Output) -> Result<(), Failure> {
+    command.reject_csv()?;
     Err(Failure::usage(
         "this build has no support for NATS queues. Install it from a checkout of netbelt with: cargo install --path . --features nats",
     ))

@@ -23,7 +23,7 @@ const FAILURE: &str = "Worker-Pool-Failure";
 pub(super) const START: &str = "start";
 pub(super) const RESULT: &str = "result";
 pub(super) const AGAIN: &str = "again";
-/// A worker has returned the job in a shutdown.
+/// A worker has returned the job in a shutdown, or because the worker may be broken.
 pub(super) const RETURN: &str = "return";
 /// The last token of the subject of the record of `cancel`, which is about a whole run.
 pub(super) const CANCEL: &str = "cancel";

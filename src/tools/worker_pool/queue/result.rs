@@ -13,6 +13,17 @@ const HEADER_BYTES: usize = 1024;
 /// Bytes of output that a result contains if the whole output is too long for a message.
 pub(super) const EXCERPT_BYTES: usize = 4096;
 
+/// What a worker stores about a job.
+pub(super) struct Outcome {
+    pub(super) result: Value,
+    /// The description of the last attempt, unless it succeeded.
+    pub(super) failure: Option<String>,
+}
+
+pub(super) fn this_host() -> String {
+    std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default().trim().to_owned()
+}
+
 /// Returns the event of a job that has run. If it is longer than `max_bytes`, the output stays in files on this host.
 pub(super) fn of_finished(
     finished: &mut Finished,

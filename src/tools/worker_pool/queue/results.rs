@@ -1,7 +1,7 @@
 //! `worker-pool results`: prints the first result of each job of a run, and names the jobs that ran more than once.
 
 use std::collections::BTreeMap;
-use std::io::Write;
+use std::io::{self, Write};
 
 use async_nats::jetstream::Message;
 use base64::Engine;
@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use super::args::Results;
 use super::connection::RETRY_PAUSE;
 use super::error::Error;
+use super::long_output;
 use super::records::{AGAIN, RESULT, Record, Run, START};
 use super::scan::Scan;
 use super::server::{Queue, Stream};
@@ -36,6 +37,8 @@ struct Report<'a> {
     is_cancelled: bool,
     jobs: BTreeMap<u64, JobState>,
     tally: Tally,
+    /// Number of jobs whose stdout was printed only in part.
+    incomplete: u64,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -76,6 +79,7 @@ pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<
         is_cancelled: false,
         jobs: BTreeMap::new(),
         tally: Tally::new(false),
+        incomplete: 0,
     };
     let signal = tokio::select! {
         result = report.read(args) => result.map(|()| None)?,
@@ -184,13 +188,29 @@ impl Report<'_> {
     }
 
     /// Prints the output of a job as the pool does.
-    fn print_text(&self, result: &Value) -> Result<(), Failure> {
-        self.output.bytes(&bytes_of(result, "stdout"))?;
-        let _ = stdio::stderr().write_all(&bytes_of(result, "stderr")); // a failure of stderr cannot be reported
+    fn print_text(&mut self, result: &Value) -> Result<(), Failure> {
         let host = result["host"].as_str().map(|host| format!(" on {host}")).unwrap_or_default();
         let job = format!("job {} ({}){host}", result["job"], shorten(&bytes_of(result, "input")));
         for stream in ["stdout", "stderr"] {
-            if let Some(file) = result[format!("{stream}_file")].as_str() {
+            let mut text = bytes_of(result, stream);
+            let mut whole = long_output::open(result, stream, &text);
+            let missing = result[format!("{stream}_file")].as_str().filter(|_| whole.is_none());
+            if missing.is_some()
+                && let Some(newline) = text.iter().rposition(|byte| *byte == b'\n')
+            {
+                text.truncate(newline + 1);
+            }
+            let mut write = |to: &mut dyn Write| match &mut whole {
+                Some(file) => io::copy(file, to).map(drop),
+                None => to.write_all(&text),
+            };
+            if stream == "stdout" {
+                self.output.write_with(|to| write(to))?;
+                self.incomplete += u64::from(missing.is_some());
+            } else {
+                let _ = write(&mut stdio::stderr()); // a failure of stderr cannot be reported
+            }
+            if let Some(file) = missing {
                 self.notice(&format!(
                     "{job}: only the start of its {stream} is shown, and the whole is in {file} there"
                 ));
@@ -253,6 +273,10 @@ impl Report<'_> {
                 ))
             }
             None if has_failed => Err(Failure::new(Kind::No, text)),
+            None if self.incomplete > 0 => Err(Failure::local(format!(
+                "the output of {} is incomplete, because its file cannot be read on this machine",
+                counted(self.incomplete, "job")
+            ))),
             None => Ok(()),
         }
     }

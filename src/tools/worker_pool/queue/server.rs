@@ -67,11 +67,13 @@ pub(super) struct Queue {
     pub(super) connection: Connection,
     /// Number of replicas of a stream that this process creates.
     replicas: u8,
+    /// True if `create` has not found the queue.
+    pub(super) is_new: bool,
 }
 
 impl Queue {
     pub(super) async fn connect(address: &Address) -> Result<Self, Failure> {
-        Ok(Self { url: address.url.clone(), connection: Connection::open(address).await?, replicas: 1 })
+        Ok(Self { url: address.url.clone(), connection: Connection::open(address).await?, replicas: 1, is_new: false })
     }
 
     /// Connects, and creates the streams that do not exist. With `replicas`, also changes the existing streams to that number.
@@ -80,8 +82,8 @@ impl Queue {
         if queue.replicas > 1 && !queue.connection.is_cluster() {
             return Err(Failure::usage(format!("{} is not in a cluster. Remove --replicas", queue.url.server)));
         }
-        queue.create_streams(replicas.is_some()).await.map_err(|error| queue.failure(&error))?;
-        Ok(queue)
+        let is_new = queue.create_streams(replicas.is_some()).await.map_err(|error| queue.failure(&error))?;
+        Ok(Self { is_new, ..queue })
     }
 
     pub(super) fn failure(&self, error: &Error) -> Failure {
@@ -96,8 +98,8 @@ impl Queue {
         self.connection.client().server_info().max_payload
     }
 
-    /// An existing stream keeps its other settings, which an operator may have changed.
-    async fn create_streams(&self, sets_replicas: bool) -> Result<(), Error> {
+    /// Returns true if it has created a stream. An existing stream keeps its other settings, which an operator may have changed.
+    async fn create_streams(&self, sets_replicas: bool) -> Result<bool, Error> {
         let stream = |stream, subjects: &[&str]| stream::Config {
             name: self.stream_name(stream),
             subjects: subjects.iter().map(|rest| self.subject(rest)).collect(),
@@ -106,6 +108,7 @@ impl Queue {
             ..stream::Config::default()
         };
         let jobs = stream(Stream::Jobs, &["jobs.*"]);
+        let mut is_new = false;
         for config in [
             stream::Config { retention: RetentionPolicy::WorkQueue, duplicate_window: DUPLICATE_WINDOW, ..jobs },
             stream::Config { max_age: RESULTS_AGE, ..stream(Stream::Results, &["runs.*.*", "results.*.*"]) },
@@ -116,7 +119,7 @@ impl Queue {
                 Err(error) if error.has_code(ErrorCode::STREAM_NOT_FOUND) => {
                     match self.request(&format!("STREAM.CREATE.{name}"), &json!(config)).await {
                         Err(error) if error.has_code(ErrorCode::STREAM_NAME_EXIST) => {} // another process was faster
-                        created => drop(created?),
+                        created => is_new = created.map(|_| true)?,
                     }
                 }
                 Ok(mut info) if sets_replicas && info["config"]["num_replicas"] != self.replicas => {
@@ -126,7 +129,7 @@ impl Queue {
                 info => drop(info?),
             }
         }
-        Ok(())
+        Ok(is_new)
     }
 
     pub(super) async fn info(&self, stream: Stream) -> Result<Value, Error> {

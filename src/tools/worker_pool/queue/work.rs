@@ -55,13 +55,16 @@ pub(super) async fn run(
     }
     let is_executable = |path: &Path| path.is_file() && access(path, Access::EXEC_OK).is_ok();
     if let Some(program) = options.program().filter(|program| !args::has_program(program, is_executable)) {
-        return Err(Failure::usage(format!("cannot run {}: it is not executable. Use chmod +x", program.display())));
+        return Err(Failure::local(format!("cannot run {}: it is not executable. Use chmod +x", program.display())));
     }
     let pause = PauseSignals::new()?;
 
     let work = run::work(options, template, workers_file, OutputMode::Collected, common, output)?;
     let work = Arc::new(Work { limits: options.limits(Spill::Named), ..work }); // a result names the file of a long output
     work.spawn_state.one_started.cancel(); // all slots wait for jobs from the start
+    if queue.is_new {
+        work.print_notice(&format!("created the queue {}, which did not exist", address.url));
+    }
     let has_multiple_values = columns.is_some();
     let worker = Arc::new(Worker::new(queue, consumer, Arc::clone(&work), columns));
     let on_slot = Arc::clone(&worker);

@@ -7,6 +7,7 @@ use std::ffi::{OsStr, OsString};
 use std::io::{BufRead, Read, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::os::unix::fs::FileExt;
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -111,8 +112,9 @@ impl Agent {
     }
 
     fn set_up(&mut self, setup: &Setup) -> Result<(), Failure> {
-        if let Some(dir) = setup.workdir_base64.as_ref().map(|dir| OsStr::from_bytes(&dir.0)) {
-            std::env::set_current_dir(dir)
+        if let Some(dir) = setup.workdir_base64.as_ref().map(|dir| Path::new(OsStr::from_bytes(&dir.0))) {
+            let in_home = dir.strip_prefix("~").ok().and_then(|rest| Some(std::env::home_dir()?.join(rest)));
+            std::env::set_current_dir(in_home.as_deref().unwrap_or(dir))
                 .map_err(|error| Failure::local(format!("--workdir {}: {error}", dir.display())))?;
         }
         let text = |bytes: &Base64| OsString::from_vec(bytes.0.clone());

@@ -60,7 +60,7 @@ impl RemoteArgs {
             jobs,
             bring: self.bring,
             is_live,
-            workdir,
+            workdir: workdir.map(keep_tilde),
             variables,
             limits,
         })
@@ -79,6 +79,12 @@ impl RemoteArgs {
         }
         Ok(self.logins.get_or_init(|| logins))
     }
+}
+
+/// Turns the absolute form of `~` or `~/DIR` back, so that each host can expand it. A directory that is really called `~` stays.
+fn keep_tilde(dir: PathBuf) -> PathBuf {
+    let tilde = std::path::absolute("~").ok().filter(|tilde| !tilde.exists());
+    tilde.and_then(|tilde| Some(Path::new("~").join(dir.strip_prefix(tilde).ok()?))).unwrap_or(dir)
 }
 
 fn read_hosts(path: &Path) -> Result<Vec<Login>, Failure> {

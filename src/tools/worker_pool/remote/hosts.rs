@@ -72,20 +72,11 @@ struct Host {
     running: usize,
     state: State,
     was_lost: bool,
-    /// Number of consecutive jobs whose program was missing. From `MAX_SUSPECTS` on, the host gets jobs only if no other host is left.
+    has_succeeded: bool,
+    /// The weight of all blame since the last success. From `MAX_SUSPECTS` on, the host gets jobs only if no other host is left.
     suspects: u32,
     /// True once the pool has reported that the host cannot run the jobs.
     is_reported: bool,
-}
-
-/// The evidence that one attempt gives about its host.
-#[derive(Clone, Copy, Debug)]
-pub(crate) enum Verdict {
-    Works,
-    /// A shell on the host could not run a program. The cause can also be the job.
-    Suspect,
-    /// The host could not start the program that all jobs need.
-    Broken,
 }
 
 #[derive(Debug)]
@@ -99,8 +90,8 @@ enum State {
 /// A reservation for one job on a host. Dropping it frees the slot.
 #[derive(Debug)]
 pub(crate) struct Slot<'a> {
-    hosts: &'a Hosts,
-    index: usize,
+    pub(crate) hosts: &'a Hosts,
+    pub(crate) index: usize,
     pub(crate) host: Arc<str>,
     /// `None` for this machine.
     pub(crate) link: Option<Link>,
@@ -133,7 +124,16 @@ pub(crate) async fn connect(
         let (state, slots) =
             if login.is_local() { (State::Local, options.slots(login, processors())) } else { (State::Down, 0) };
         let (name, was_lost) = (login.name.as_str().into(), !login.is_local());
-        all.push(Host { name, slots, running: 0, state, was_lost, suspects: 0, is_reported: false });
+        all.push(Host {
+            name,
+            slots,
+            running: 0,
+            state,
+            was_lost,
+            has_succeeded: false,
+            suspects: 0,
+            is_reported: false,
+        });
         if !login.is_local() {
             let attempt = options.clone().connect(login.clone(), binary.clone(), gates.clone());
             attempts.spawn_local(async move { (index, attempt.await) });
@@ -244,6 +244,23 @@ impl Hosts {
         }
     }
 
+    /// Notes that a host could not run the program of a job. Returns its name if it stops getting jobs for the first time.
+    pub(crate) fn blame(&self, index: usize, weight: u32) -> Option<Arc<str>> {
+        let mut dropped = None;
+        self.all.send_if_modified(|all| {
+            all[index].suspects = all[index].suspects.saturating_add(weight);
+            if !all.iter().any(Host::is_usable) {
+                all.iter_mut().for_each(|host| host.suspects = 0); // the jobs fail everywhere, so no host is worse than another
+            }
+            let host = &mut all[index];
+            if host.suspects >= MAX_SUSPECTS && !std::mem::replace(&mut host.is_reported, true) {
+                dropped = Some(Arc::clone(&host.name));
+            }
+            false // dropping the slot of the job wakes the waiting jobs
+        });
+        dropped
+    }
+
     fn change(&self, index: usize, change: impl FnOnce(&mut Host)) {
         self.all.send_modify(|all| change(&mut all[index]));
     }
@@ -287,26 +304,15 @@ impl Slot<'_> {
         able(&self.hosts.all.borrow(), unable).next().is_some()
     }
 
-    /// Records the verdict. Returns true if the host stops getting jobs for the first time.
-    pub(crate) fn judge(&self, verdict: Verdict) -> bool {
-        let mut is_news = false;
+    pub(crate) fn has_succeeded(&self) -> bool {
+        self.hosts.all.borrow()[self.index].has_succeeded
+    }
+
+    pub(crate) fn note_success(&self) {
         self.hosts.all.send_if_modified(|all| {
-            let host = &mut all[self.index];
-            host.suspects = match verdict {
-                Verdict::Works => 0,
-                Verdict::Suspect => host.suspects.saturating_add(1),
-                Verdict::Broken => MAX_SUSPECTS,
-            };
-            if host.suspects >= MAX_SUSPECTS {
-                if all.iter().any(Host::is_usable) {
-                    is_news = !std::mem::replace(&mut all[self.index].is_reported, true);
-                } else {
-                    all.iter_mut().for_each(|host| host.suspects = 0); // the jobs fail everywhere, so no host is worse than another
-                }
-            }
+            (all[self.index].has_succeeded, all[self.index].suspects) = (true, 0);
             false // dropping the slot wakes the waiting jobs
         });
-        is_news
     }
 }
 
