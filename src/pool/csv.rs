@@ -32,7 +32,7 @@ impl Csv {
             self.trims = followers.reduce(|all, is_blank| all && is_blank);
         }
         line.push(b'\n');
-        let trims = self.trims == Some(true);
+        let trims = self.trims();
         let (mut rest, mut unquoted) = (&line[..], vec![0; line.len() + 1]);
         loop {
             if trims && !self.is_open && fields.len() > 1 {
@@ -60,6 +60,10 @@ impl Csv {
                 }
             }
         }
+    }
+
+    pub(super) fn trims(&self) -> bool {
+        self.trims == Some(true)
     }
 
     /// Returns true once, after the first unquoted field with a blank at one of its ends.

@@ -264,6 +264,12 @@ impl Inputs {
         (self.layout.lines == 1).then(|| self.position.map(|before| before.saturating_add(1)))
     }
 
+    /// Returns `values` with the blanks after commas that were removed, if there were any. Older job logs have this form.
+    pub(crate) fn untrimmed(&self, values: &[Vec<u8>]) -> Option<Values> {
+        let padded = |(nth, value): (usize, &Vec<u8>)| [&b" "[..nth.min(1)], value].concat();
+        self.first.as_ref().is_some_and(Rows::trims).then(|| values.iter().enumerate().map(padded).collect())
+    }
+
     /// Returns a `Count`, which computes the total number of jobs. Call this only once: a second `Count` reports the total as unknown.
     pub fn counter(&mut self) -> Count {
         let is_unknown = std::mem::replace(&mut self.is_counted, true) || self.layout.lines == usize::MAX;

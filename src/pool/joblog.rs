@@ -70,6 +70,8 @@ pub struct Seen {
 struct RunCounts {
     ok: u64,
     failed: u64,
+    /// True if a job of this run has this command.
+    is_matched: bool,
 }
 
 /// The reason why a job log cannot be used. The file is left unchanged.
@@ -211,7 +213,11 @@ impl Seen {
 
     /// Returns true if `command` already ran and should be skipped. A command that was logged N times is skipped at most N times.
     pub fn take(&mut self, command: &str) -> bool {
-        match self.remaining.get_mut(&key(command.as_bytes())) {
+        let mut left = self.remaining.get_mut(&key(command.as_bytes()));
+        if let Some(left) = &mut left {
+            left.is_matched = true;
+        }
+        match left {
             Some(left) if left.ok > 0 => left.ok -= 1,
             Some(left) if left.failed > 0 => {
                 left.failed -= 1;
@@ -220,6 +226,16 @@ impl Seen {
             Some(_) | None => return false,
         }
         true
+    }
+
+    /// Returns true if the log has `command`, whatever its outcome was.
+    pub(crate) fn contains(&self, command: &str) -> bool {
+        self.remaining.contains_key(&key(command.as_bytes()))
+    }
+
+    /// Returns the number of logged commands that were never passed to [`Seen::take`].
+    pub(crate) fn unmatched(&self) -> usize {
+        self.remaining.values().filter(|counts| !counts.is_matched).count()
     }
 
     pub(crate) const fn is_torn(&self) -> bool {
@@ -282,10 +298,9 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
                 seen.remaining.entry(key(entry.command)).or_default().ok += 1;
             }
-            Ok(entry) if skip == Skip::Finished => {
-                seen.remaining.entry(key(entry.command)).or_default().failed += 1;
+            Ok(entry) => {
+                seen.remaining.entry(key(entry.command)).or_default().failed += u64::from(skip == Skip::Finished);
             }
-            Ok(_) => {}
             Err(_) if is_header(text) || number > 1 && text.trim_ascii().is_empty() => {}
             Err(_) if number == 1 => return wrong(why_no_header(text)),
             Err(what) => return wrong(what),

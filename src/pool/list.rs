@@ -68,6 +68,7 @@ pub(super) struct Rows {
     title: Option<usize>,
     /// A row that was read ahead.
     pending: Option<Vec<Vec<u8>>>,
+    has_warned_of_quotes: bool,
     pub(super) warnings: Vec<String>,
 }
 
@@ -97,6 +98,7 @@ impl Rows {
             count: 0,
             title: None,
             pending: None,
+            has_warned_of_quotes: false,
             warnings: Vec::new(),
         }
     }
@@ -115,6 +117,11 @@ impl Rows {
             self.pending = self.next_values()?;
         }
         Ok(self.title.filter(|_| self.pending.as_deref().is_some_and(|next| filled(next) > 1)))
+    }
+
+    /// Returns true if the blank after each delimiter of CSV is removed.
+    pub(super) fn trims(&self) -> bool {
+        self.csv.as_ref().is_some_and(Csv::trims)
     }
 
     fn next_values(&mut self) -> io::Result<Option<Vec<Vec<u8>>>> {
@@ -163,6 +170,14 @@ impl Rows {
         };
         if self.skips_blank && filled(&values) == 0 {
             return Ok(Some(Row::Empty));
+        }
+        if self.columns.is_some()
+            && values.iter().any(|value| value.starts_with(b"\""))
+            && !std::mem::replace(&mut self.has_warned_of_quotes, true)
+        {
+            self.warnings.push(format!(
+                "line {first_line} has a column in quotes, which the command gets, too (--csv removes them)"
+            ));
         }
         self.count += 1;
         if self.count == 1 && self.is_text && filled(&values) == 1 && !values[0].is_empty() {

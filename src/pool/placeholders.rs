@@ -39,29 +39,46 @@ struct Parser<'a> {
     /// True if the command has `{0}`, as a format string of Python has.
     has_format_string: bool,
     has_regex_tool: bool,
+    /// True if the command has a program whose language uses braces.
+    has_interpreter: bool,
+    has_git: bool,
+    /// The first braces that were taken for text, although they may be meant as a placeholder.
+    unsure: Option<String>,
     /// The first `{N}` that was taken for text, although N is just one above the number of values.
     doubtful: Option<String>,
 }
 
+pub(super) struct Parsed {
+    pub(super) words: Vec<Vec<Piece>>,
+    /// Braces that stay text, although they may be meant as a placeholder.
+    pub(super) unsure: Option<String>,
+}
+
 impl Syntax {
     pub(crate) fn has_placeholder(&self, word: &[u8]) -> Result<bool, Refusal> {
-        Ok(self.parse(&[word], false)?.iter().flatten().any(|piece| !matches!(piece, Piece::Text(_))))
+        Ok(self.parse(&[word], false)?.words.iter().flatten().any(|piece| !matches!(piece, Piece::Text(_))))
     }
 
     /// Splits each word. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
-    pub(super) fn parse(&self, words: &[&[u8]], is_script: bool) -> Result<Vec<Vec<Piece>>, Refusal> {
+    pub(super) fn parse(&self, words: &[&[u8]], is_script: bool) -> Result<Parsed, Refusal> {
         let line = words.join(&b' ');
         if let Some(expression) = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")) {
             return Err(Refusal::Perl(lossy(expression)));
         }
-        let is_regex_tool = |word: &[u8]| {
-            word.ends_with(b"grep") || word.ends_with(b"awk") || matches!(word, b"sed" | b"perl" | b"rg" | b"-regex")
-        };
+        if self.is_strict && has_braces_of_find(&line) {
+            return Err(Refusal::Find);
+        }
+        let names: Vec<_> = line.split(|byte| b" \t\n|;&(/'\"`".contains(byte)).collect();
+        let has = |tools: &str| names.iter().any(|name| tools.split(' ').any(|tool| tool.as_bytes() == *name));
+        let has_awk = names.iter().any(|name| name.ends_with(b"awk"));
         let mut parser = Parser {
             syntax: self,
             is_script,
             has_format_string: line.windows(3).any(|three| three == b"{0}"),
-            has_regex_tool: line.split(|byte| b" \t\n|;&(/".contains(byte)).any(is_regex_tool),
+            has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
+            has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
+            has_git: has("git"),
+            unsure: None,
             doubtful: None,
         };
         let words = words.iter().map(|word| parser.pieces(word)).collect::<Result<Vec<_>, _>>()?;
@@ -69,7 +86,7 @@ impl Syntax {
             Some(text) if words.iter().flatten().any(|piece| matches!(piece, Piece::Nth(..))) => {
                 Err(Refusal::NoSuchValue { text, values: self.values })
             }
-            Some(_) | None => Ok(words),
+            Some(_) | None => Ok(Parsed { words, unsure: parser.unsure }),
         }
     }
 }
@@ -120,7 +137,7 @@ impl Parser<'_> {
             (None, _) => match (Part::named(inside), numbered(inside)) {
                 (Some(part), _) => Some(Piece::Each(part)),
                 (None, Some((number, part))) => self.numbered(before, inside, number, part)?,
-                (None, None) => return self.check_name(inside).map(|()| None),
+                (None, None) => return self.check_name(before, inside).map(|()| None),
             },
         };
         Ok(piece.map(|piece| (end + 2, piece)))
@@ -132,27 +149,43 @@ impl Parser<'_> {
         if number == 0 || is_bare && ends_with_character_class(before) {
             return Ok(None);
         }
-        // For example `${1}`, `(ab){2}`, `HEAD@{1}` or `x^{-1}`.
-        let may_be_text = !is_strict || is_bare && (b"$])@^\\".contains(&last) || self.has_format_string);
-        if number.unsigned_abs() <= values {
-            return Ok((!may_be_text || number > 0 && !is_plain_line).then_some(Piece::Nth(number, part)));
-        }
         let text = format!("{{{}}}", lossy(inside));
-        let may_be_repetition = is_bare
-            && number > 1
-            && !before.is_empty()
-            && (last.is_ascii_alphanumeric() || last == b'.' || self.has_regex_tool);
-        if !may_be_text && !may_be_repetition {
-            return Err(Refusal::NoSuchValue { text, values });
+        let is_text = !is_strict
+            || is_bare
+                && match last {
+                    b'$' | b'\\' => true,
+                    b'@' if self.has_git && !before.ends_with(b"git@") => true,
+                    b']' | b')' if self.has_regex_tool => true,
+                    _ => self.has_format_string,
+                };
+        // For example `(ab){2}`, `x^{-1}` or `{"a":{1}}`.
+        let may_be_text = is_bare && (b"])^".contains(&last) || before.ends_with(b"\":"));
+        let follows_atom = is_bare && number > 0 && (last.is_ascii_alphanumeric() || last == b'.');
+        if number.unsigned_abs() <= values {
+            let is_doubted = is_text || may_be_text || follows_atom && self.has_regex_tool;
+            if !is_doubted || number > 0 && !is_plain_line {
+                return Ok(Some(Piece::Nth(number, part)));
+            }
+        } else if !is_text && !may_be_text {
+            let is_in_regex = is_bare && self.has_regex_tool && !before.is_empty();
+            if number < 2 || !follows_atom && !is_in_regex {
+                return Err(Refusal::NoSuchValue { text, values });
+            }
+            if number.unsigned_abs() == values + 1 {
+                self.doubtful.get_or_insert_with(|| text.clone());
+            }
+            if is_in_regex && !b" /".contains(&last) {
+                return Ok(None);
+            }
         }
-        if !may_be_text && number.unsigned_abs() == values + 1 {
-            self.doubtful.get_or_insert(text);
+        if !is_text {
+            self.unsure.get_or_insert(text);
         }
         Ok(None)
     }
 
     /// Fails if the list has a header, and `inside` looks like the name of a column.
-    fn check_name(&self, inside: &[u8]) -> Result<(), Refusal> {
+    fn check_name(&mut self, before: &[u8], inside: &[u8]) -> Result<(), Refusal> {
         let names = &self.syntax.names;
         let simplified =
             |name: &[u8]| lossy(name).to_lowercase().replace(|c: char| c.is_whitespace() || "_-".contains(c), "");
@@ -160,8 +193,20 @@ impl Parser<'_> {
         let is_similar =
             |name: &&Vec<u8>| !name.is_empty() && [&stem, &simplified(inside)].contains(&&simplified(name));
         let similar = names.iter().find(is_similar).filter(|_| !inside.starts_with(b" "));
-        if names.is_empty() || similar.is_none() && !is_name(inside) {
+        if names.is_empty() {
             return Ok(());
+        }
+        if similar.is_none() && !is_name(inside) {
+            let text = lossy(inside);
+            let has_words = text.starts_with(char::is_alphanumeric) && text.contains(char::is_alphabetic);
+            if !has_words || self.has_interpreter || before.ends_with(b"$") {
+                return Ok(());
+            }
+            let is_list = !text.contains(' ') && (text.contains(',') || text.contains(".."));
+            if is_list || text.contains(['"', '=', ';', '{', '+']) {
+                self.unsure.get_or_insert_with(|| format!("{{{text}}}"));
+                return Ok(());
+            }
         }
         let known = names.iter().map(|name| format!("{{{}}}", lossy(name))).collect::<Vec<_>>().join(" ");
         Err(match similar {
@@ -212,6 +257,17 @@ fn ends_with_character_class(text: &[u8]) -> bool {
     }
 }
 
+/// Returns true if `line` has a `{}` in the command of find's `-exec`.
+fn has_braces_of_find(line: &[u8]) -> bool {
+    let words = line.split(|byte| b" \t\n'\"\\(`|&".contains(byte));
+    let mut is_in_action = false;
+    words.skip_while(|word| !word.ends_with(b"find")).any(|word| {
+        is_in_action =
+            matches!(word, b"-exec" | b"-execdir" | b"-ok" | b"-okdir") || is_in_action && !word.starts_with(b";");
+        is_in_action && word.windows(2).any(|pair| pair == b"{}")
+    })
+}
+
 /// Finds GNU parallel's `{= .. =}` or `{2= .. =}`.
 fn perl_expression(line: &[u8]) -> Option<&[u8]> {
     let end = line.windows(2).rposition(|pair| pair == b"=}")?;
@@ -235,7 +291,7 @@ mod tests {
         let names = names.iter().map(|name| name.as_bytes().to_vec()).collect();
         let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
         let words: Vec<_> = command.split('~').map(str::as_bytes).collect();
-        Ok(syntax.parse(&words, false)?.iter().flatten().filter(|piece| !matches!(piece, Piece::Text(_))).count())
+        Ok(syntax.parse(&words, false)?.words.iter().flatten().filter(|piece| !matches!(piece, Piece::Text(_))).count())
     }
 
     #[test]
@@ -247,7 +303,9 @@ mod tests {
                 assert_eq!(count(command, values, names), Ok(0), "{command}");
             }
         }
-        for command in "${1}|a{3}|^.{80}|(ab){2}|sed~s/ {2}//|HEAD@{1}|@{-1}|'{0} {1} {2}'.format|{name}".split('|') {
+        for command in
+            "${1}|a{3}|^.{80}|(ab){2}|sed~s/ {2}//|git~HEAD@{1}|git~@{-1}|'{0} {1} {2}'.format|{name}".split('|')
+        {
             assert_eq!(count(command, 1, &[]), Ok(0), "{command}");
         }
     }

@@ -6,7 +6,9 @@ pub enum Error {
     #[error("no command")]
     NoCommand,
     /// A placeholder is inside single quotes, where the shell expands nothing.
-    #[error("{{}} is in single quotes, where the shell does not replace it: remove the quotes, or use double quotes")]
+    #[error(
+        "{{}} is in single quotes, where the shell does not replace it: put it outside them, as in 'a'{{}}'b', or use awk -v name={{}}"
+    )]
     SingleQuotes,
     /// The job contains a NUL byte, which an argument cannot contain.
     #[error("the job contains a NUL byte, which is not possible in an argument (use -0 if the jobs end with NUL)")]
@@ -51,9 +53,12 @@ pub(crate) enum Refusal {
     #[error("the script is nested too deeply to find its placeholders: move it to a file")]
     TooDeep,
     #[error(
-        "the script has no {{}}, and an appended job must not choose the program or spoil a here-document: write {{}} where the job belongs"
+        "the script has no {{}}, and an appended job must not choose the program, or land in a comment or a here-document: write {{}} \
+         where the job belongs"
     )]
     CannotAppend,
+    #[error("{{}} after find's -exec can mean the job or the file that was found: add -I @@, and write @@ for the job")]
+    Find,
     #[error(
         "-X cannot repeat a word of the script that has blanks in quotes: put the placeholder into a word of its own, or use -m"
     )]
@@ -63,8 +68,8 @@ pub(crate) enum Refusal {
     #[error("the command uses {{{number}}}, but the job has {}", count(*values))]
     Missing { number: isize, values: usize },
     #[error(
-        "the value has special characters, which cannot be quoted safely here. If the script passes it to another shell, name that shell \
-         beside the here-document, as in sh <<END, and keep the placeholder out of $(..) and ${{..}}"
+        "the value has special characters, which cannot be quoted safely here. Pass it to another shell as an argument (sh FILE {{}}) or in \
+         a here-document (sh <<END), and keep the placeholder out of $(..) and ${{..}}"
     )]
     NeedsQuoting,
 }

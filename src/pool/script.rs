@@ -44,7 +44,7 @@ impl Script {
         let mut placed = Vec::new();
         for piece in pieces {
             let usage = if let Piece::Text(_) = piece { None } else { usages.next() };
-            let usage = usage.unwrap_or(Usage { context: Context::Word, guards: Vec::new() });
+            let usage = usage.unwrap_or(Usage { context: Context::Word, guards: Vec::new(), word: None });
             match (&piece, usage.context) {
                 (Piece::Each(_) | Piece::Nth(..), Context::SingleQuotes) => return Err(Error::SingleQuotes.into()),
                 (Piece::Each(_) | Piece::Nth(..), Context::QuotedDocument) => return Err(Error::QuotedDocument.into()),
@@ -59,6 +59,12 @@ impl Script {
 
     pub(super) fn pieces(&self) -> impl Iterator<Item = &Piece> {
         self.sections.iter().flat_map(|section| &section.pieces).map(|(piece, _)| piece)
+    }
+
+    /// Returns the placeholders that are not a whole argument.
+    pub(super) fn embedded(&self) -> impl Iterator<Item = &Piece> {
+        let pieces = self.sections.iter().flat_map(|section| &section.pieces);
+        pieces.filter(|(_, usage)| matches!(usage.word, None | Some(0))).map(|(piece, _)| piece)
     }
 
     /// Returns true if the script accepts only some values.
@@ -217,6 +223,9 @@ impl Writer<'_> {
 
     /// Writes a reference to a part of the value with index `nth`, or to an empty value.
     fn reference(&mut self, nth: Option<usize>, part: Part, usage: &Usage) -> Result<(), Refusal> {
+        if nth.is_none() && self.filling.drops_missing && usage.context == Context::Word {
+            return Ok(());
+        }
         let job = self.filling.job;
         let original = nth.map_or(&[][..], |nth| part.of(&job[nth]));
         let mut value = original.to_vec();

@@ -13,6 +13,8 @@ pub(super) struct Substitution<'a> {
     pub(super) job: &'a [Vec<u8>],
     pub(super) number: String,
     pub(super) worker: &'a [u8],
+    /// True if a word vanishes that is only a placeholder without a value.
+    pub(super) drops_missing: bool,
 }
 
 impl Substitution<'_> {

@@ -4,11 +4,11 @@ use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 
 use super::parts::Part;
-use super::placeholders::{self, Piece, Syntax};
+use super::placeholders::{self, Parsed, Piece, Syntax};
 pub use super::refusal::Error;
 use super::refusal::Refusal;
 use super::script::{Script, Style, marked};
-use super::shell::{self, Context, choice};
+use super::shell::{self, Context, Usage, choice};
 use super::substitution::{Substitution, index};
 
 /// Space for the text that is repeated with each value. Linux allows 2 MiB for all arguments and the environment.
@@ -21,6 +21,9 @@ const MAX_REPEATED_BYTES: usize = 1 << 20;
 pub struct Template {
     form: Form,
     passing: Passing,
+    unsure: Option<String>,
+    /// True if a job can lack the value for a placeholder that is a whole argument.
+    allows_short_jobs: bool,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -99,11 +102,13 @@ impl Template {
         let appends = |words: &[Vec<Piece>]| {
             passing != Passing::Nothing && words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)))
         };
+        let mut unsure = None;
         let form = match shell {
             Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
             _ if words.is_empty() => return Err(Error::NoCommand.into()),
             Some(shell) => {
-                let script = syntax.parse(&[&words.join(&b' ')], true)?;
+                let script;
+                Parsed { words: script, unsure } = syntax.parse(&[&words.join(&b' ')], true)?;
                 let mut pieces = script.concat();
                 if appends(&script) {
                     pieces.extend([Piece::Text(b" ".to_vec()), Piece::Each(Part::Whole)]);
@@ -112,18 +117,40 @@ impl Template {
                 Form::Script(shell.to_owned(), Script::new(pieces, passing == Passing::RepeatedWord)?)
             }
             None => {
-                let mut words = syntax.parse(&words, false)?;
+                let parsed = syntax.parse(&words, false)?;
+                unsure = parsed.unsure;
+                let mut words = parsed.words;
                 words.extend(appends(&words).then(|| vec![Piece::Each(Part::Whole)]));
                 Form::Words(words)
             }
         };
-        let template = Self { form, passing };
+        let template = Self { form, passing, unsure, allows_short_jobs: false };
         if passing == Passing::Nothing
             && template.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
         {
             return Err(Refusal::NoValues);
         }
         Ok(template)
+    }
+
+    /// Accepts a job with too few values, such as the last batch of `-n`, if only whole arguments vanish.
+    pub(crate) const fn allow_short_jobs(&mut self) {
+        self.allows_short_jobs = true;
+    }
+
+    /// Returns braces that stay text, although they may be meant as a placeholder.
+    pub(crate) fn unsure(&self) -> Option<&str> {
+        self.unsure.as_deref()
+    }
+
+    /// Returns the number of a placeholder such as `{2}` for which the job has no value.
+    pub(crate) fn missing_value(&self, job: &[Vec<u8>]) -> Option<isize> {
+        first_missing(self.pieces(), job)
+    }
+
+    /// Returns true if the command depends on the values of the job.
+    pub(crate) fn uses_values(&self) -> bool {
+        self.is_script() || self.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
     }
 
     fn pieces(&self) -> impl Iterator<Item = &Piece> {
@@ -204,9 +231,12 @@ impl Template {
     pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
         match &self.form {
             Form::Words(_) => None,
-            Form::Script(_, script) => {
-                Some(script.inlined(&Substitution { job, number: number.to_string(), worker: b"{%}" }))
-            }
+            Form::Script(_, script) => Some(script.inlined(&Substitution {
+                job,
+                number: number.to_string(),
+                worker: b"{%}",
+                drops_missing: false,
+            })),
             Form::Jobs(_) => String::from_utf8(job.join(&b' ')).ok(),
         }
     }
@@ -218,7 +248,15 @@ impl Template {
 
     /// Like [`Template::command`], but also fails if the job has no value for a placeholder.
     pub(crate) fn build(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Refusal> {
-        match self.numbers().find(|number| index(*number, job.len()).is_none()) {
+        let missing = match &self.form {
+            Form::Words(words) if self.allows_short_jobs => {
+                let embedded = words.iter().enumerate().filter(|(nth, word)| *nth == 0 || word.len() > 1);
+                first_missing(embedded.flat_map(|(_, word)| word), job)
+            }
+            Form::Script(_, script) if self.allows_short_jobs => first_missing(script.embedded(), job),
+            _ => self.missing_value(job),
+        };
+        match missing {
             Some(number) => Err(Refusal::Missing { number, values: job.len() }),
             None => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
         }
@@ -232,7 +270,8 @@ impl Template {
     /// Returns each form of [`Template::identity`] that a release has written to job logs.
     pub(crate) fn identities(&self, job: &[Vec<u8>], number: u64) -> impl Iterator<Item = Vec<OsString>> {
         let styles = [Style::Current, Style::Positional, Style::Quoted];
-        let styles = styles.into_iter().take(if matches!(self.form, Form::Script(..)) { styles.len() } else { 1 });
+        let differ = matches!(self.form, Form::Script(..)) || self.missing_value(job).is_some();
+        let styles = styles.into_iter().take(if differ { styles.len() } else { 1 });
         styles.filter_map(move |style| self.fill(job, number, b"{%}", style).ok())
     }
 
@@ -240,7 +279,8 @@ impl Template {
         if job.iter().any(|value| value.contains(&0)) {
             return Err(Error::Nul.into());
         }
-        let filling = Substitution { job, number: number.to_string(), worker };
+        let drops_missing = self.allows_short_jobs && style == Style::Current;
+        let filling = Substitution { job, number: number.to_string(), worker, drops_missing };
         Ok(match &self.form {
             Form::Words(words) => {
                 words.iter().flat_map(|word| filling.words(word, self.passing)).map(OsString::from_vec).collect()
@@ -253,13 +293,21 @@ impl Template {
     }
 }
 
-/// Fails if the placeholder that was appended to `script` is on a line of its own, or spoils the delimiter of a here-document.
+/// Fails if the placeholder that was appended to `script` is a program, is in a comment, or spoils the delimiter of a here-document.
 fn check_appended(script: &[u8]) -> Result<(), Refusal> {
-    let context = shell::analyse(script).and_then(|analysis| Some(analysis.usages.last()?.context));
-    let last_line =
-        memchr::memrchr(b'\n', script).filter(|end| !script[..*end].ends_with(b"\\")).map(|end| &script[end..]);
-    let is_alone = last_line.is_some_and(|line| line.trim_ascii().len() == 1);
-    if is_alone || context == Some(Context::Document) { Err(Refusal::CannotAppend) } else { Ok(()) }
+    match shell::analyse(script).and_then(|mut analysis| analysis.usages.pop()) {
+        Some(Usage { word: Some(0), .. } | Usage { context: Context::Document | Context::Comment, .. }) => {
+            Err(Refusal::CannotAppend)
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn first_missing<'a>(mut pieces: impl Iterator<Item = &'a Piece>, job: &[Vec<u8>]) -> Option<isize> {
+    pieces.find_map(|piece| match piece {
+        Piece::Nth(number, _) if index(*number, job.len()).is_none() => Some(*number),
+        _ => None,
+    })
 }
 
 fn has_each(word: &[Piece]) -> bool {
@@ -270,6 +318,9 @@ impl Substitution<'_> {
     /// Returns the arguments that `word` becomes.
     fn words(&self, word: &[Piece], passing: Passing) -> Vec<Vec<u8>> {
         let filled = |each| word.iter().map(|piece| self.piece(piece, each)).collect::<Vec<_>>().concat();
+        if self.drops_missing && matches!(word, [Piece::Nth(number, _)] if self.index(*number).is_none()) {
+            return Vec::new();
+        }
         if !has_each(word) {
             return vec![filled(b"")];
         }

@@ -23,7 +23,7 @@ pub(crate) fn in_words(words: &[Vec<u8>]) -> bool {
         let place = Place { context: Context::Word, has_odd_quoting: false };
         script.places.extend(text.iter().filter(|byte| **byte == PLACEHOLDER).map(|_| place));
         let places = start..script.places.len();
-        command.words.push(Word { text: text.clone(), direct: places.clone().collect(), places, variables: 0..0 });
+        command.words.push(Word { text: text.clone(), direct: places.clone().collect(), places, ..Word::default() });
     }
     script.commands.push(command);
     chooses(&script, 0)

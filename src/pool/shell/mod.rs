@@ -1,6 +1,7 @@
 //! Determines how each placeholder of a shell script must be passed, so that it stays the job's text.
 //!
 //! - `scan` splits a script into commands, and `programs` recognises the commands that run code;
+//! - `indirect` follows text through pipes, files and variables;
 //! - `choice` detects scripts in which a job chooses the program;
 //! - `bashism` lists syntax that `sh` may lack.
 //!
@@ -10,6 +11,7 @@ use std::collections::BTreeMap;
 
 mod bashism;
 pub(crate) mod choice;
+mod indirect;
 mod programs;
 mod scan;
 
@@ -18,7 +20,7 @@ pub(crate) use programs::is_shell;
 pub(crate) use scan::{Context, PLACEHOLDER};
 
 use programs::{Code, MAX_LEVELS, Reader, code, reader, scan_words, unwrapped};
-use scan::{Command, Place, Script, Word, scan};
+use scan::{Command, EXPANSION, Place, Script, Word, scan};
 
 /// How a script uses one placeholder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -26,6 +28,8 @@ pub(crate) struct Usage {
     pub(crate) context: Context,
     /// Applied to the value in order, so the innermost shell comes first.
     pub(crate) guards: Vec<Guard>,
+    /// The position of the word in its command, if the placeholder is a whole word. The program has position 0.
+    pub(crate) word: Option<usize>,
 }
 
 /// A conversion or a check of a value that a shell will parse.
@@ -98,9 +102,25 @@ pub(crate) fn analyse(text: &[u8]) -> Option<Analysis> {
         })
     };
     let changes_parameters = !script.functions.is_empty() || script.commands.iter().any(may_change);
-    let usages =
-        script.places.iter().zip(guards(&script, 0)).map(|(place, guards)| Usage { context: place.context, guards });
-    (!script.is_too_deep).then(|| Analysis { usages: usages.collect(), changes_parameters })
+    let usages = script.places.iter().zip(guards(&script, 0));
+    let mut usages: Vec<_> =
+        usages.map(|(place, guards)| Usage { context: place.context, guards, word: None }).collect();
+    for command in &script.commands {
+        for (nth, word) in command.words.iter().enumerate() {
+            if let ([PLACEHOLDER], [at]) = (&word.text[..], &word.direct[..]) {
+                usages[*at].word = Some(command.assignments.len() + nth);
+            }
+        }
+    }
+    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters })
+}
+
+/// Returns true if `script` passes a placeholder to `echo`.
+pub(crate) fn echoes_value(script: &[u8]) -> bool {
+    scan(script).commands.iter().any(|command| match &command.words[..] {
+        [program, arguments @ ..] => program.text == b"echo" && arguments.iter().any(|word| !word.direct.is_empty()),
+        [] => false,
+    })
 }
 
 /// Returns true if a placeholder in this context is quoted again if its word is code. An unquoted one stays code, as in GNU parallel.
@@ -121,13 +141,10 @@ fn guards(script: &Script, level: usize) -> Vec<Vec<Guard>> {
             }
         }
         let program = unwrapped(&command.words).first().map(Word::name);
-        match code(&command.words) {
-            Code::Words(words) if program != Some(b"eval") => guard_code(script, words, level, &mut guards),
-            _ if reader == Reader::Shell && command.is_echo() => {
-                let sentences = command.words.iter().filter(|word| word.text.contains(&b' '));
-                sentences.flat_map(|word| &word.direct).for_each(|at| guards[*at].push(Guard::Plain));
-            }
-            Code::Words(_) | Code::None | Code::Stdin | Code::Unknown | Code::File(_) => {}
+        if let Code::Words(words) = code(&command.words)
+            && program != Some(b"eval")
+        {
+            guard_code(script, words, level, &mut guards);
         }
         let is_comparison = |word: &Word| matches!(&word.text[..], b"-eq" | b"-ne" | b"-lt" | b"-le" | b"-gt" | b"-ge");
         let numbers: Vec<_> = match program {
@@ -140,6 +157,11 @@ fn guards(script: &Script, level: usize) -> Vec<Vec<Guard>> {
         };
         numbers.iter().flat_map(|word| &word.direct).for_each(|at| guards[*at].insert(0, Guard::Number));
     }
+    for at in indirect::places(script) {
+        if guards[at].first() != Some(&Guard::Plain) {
+            guards[at].insert(0, Guard::Plain);
+        }
+    }
     guards
 }
 
@@ -150,10 +172,12 @@ fn guard_code(script: &Script, words: &[Word], level: usize, all: &mut [Vec<Guar
     let mut inner_guards = if is_known { guards(&inner, level + 1) } else { Vec::new() };
     let programs = inner.commands.iter().filter_map(|command| unwrapped(&command.words).first());
     let programs: Vec<_> = programs.filter(|word| word.text == [PLACEHOLDER]).map(|word| word.direct[0]).collect();
-    for (nth, &at) in words.iter().flat_map(|word| &word.direct).enumerate() {
+    let places = words.iter().flat_map(|word| word.direct.iter().map(move |at| (*at, word.text.contains(&b' '))));
+    for (nth, (at, is_in_sentence)) in places.enumerate() {
         let context = script.places[at].context;
+        let is_quoted = is_requoted(context) || context == Context::Word && is_in_sentence;
         // In `sh -c "{}"`, the job is meant to be code.
-        if !is_requoted(context) || context == Context::DoubleQuotes && programs.contains(&nth) {
+        if !is_quoted || matches!(context, Context::DoubleQuotes | Context::Word) && programs.contains(&nth) {
             continue;
         }
         match inner_guards.get_mut(nth) {
@@ -181,7 +205,13 @@ fn input_readers(script: &Script) -> Vec<Reader> {
         [program, ..] if script.functions.contains(&program.text) => true,
         _ => command.is_compound,
     };
-    let unfed = pipelines.values().filter(|stages| stages.iter().all(|(_, command, _)| command.inputs.is_empty()));
+    let is_fed = |command: &Command| {
+        !command.inputs.is_empty()
+            || command.is_echo()
+                && !command.is_compound
+                && command.words.iter().all(|word| !word.text.contains(&EXPANSION))
+    };
+    let unfed = pipelines.values().filter(|stages| !stages.iter().any(|(_, command, _)| is_fed(command)));
     let unfed = unfed.flatten().map(|(.., reader)| *reader).max().unwrap_or(Reader::Data);
     let mut readers = vec![Reader::Data; script.commands.len()];
     for stages in pipelines.values() {
@@ -192,7 +222,9 @@ fn input_readers(script: &Script) -> Vec<Reader> {
             let copies =
                 command.is_echo() || command.words.first().is_some_and(|word| matches!(word.name(), b"cat" | b"tee"));
             later = (*own).max(if copies { later } else { later.min(Reader::Unknown) });
-            readers[*at] = later;
+            let is_script = command.inputs.iter().any(|input| input.text.starts_with(b"#!"))
+                || !command.inputs.is_empty() && indirect::is_saved_and_run(script, *at);
+            readers[*at] = if is_script { later.max(Reader::Unknown) } else { later };
         }
     }
     readers

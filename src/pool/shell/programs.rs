@@ -63,7 +63,7 @@ impl Word {
     }
 
     /// Returns true if this is a cluster of short options that contains `letter`.
-    fn has_flag(&self, letter: u8) -> bool {
+    pub(super) fn has_flag(&self, letter: u8) -> bool {
         self.is_option() && !self.text.starts_with(b"--") && self.text.contains(&letter)
     }
 }
@@ -113,6 +113,13 @@ pub(super) fn code(words: &[Word]) -> Code<'_> {
         return Code::Words(&inner[..1]);
     }
     let [program, arguments @ ..] = inner else { return Code::None };
+    // `env -S` splits a word into a command, by rules of its own.
+    let splits = |word: &Word| word.text.starts_with(b"-S") || word.text.starts_with(b"--split-string");
+    if program.name() == b"env" && arguments.iter().any(splits)
+        || program.text.contains(&b' ') && wrappers.last().is_some_and(splits)
+    {
+        return Code::Unknown;
+    }
     match program.name() {
         name if is_shell(name) => of_shell(arguments),
         name if is_in(&SCHEDULERS, name) => Code::Stdin,
@@ -121,7 +128,7 @@ pub(super) fn code(words: &[Word]) -> Code<'_> {
         b"eval" => Code::Words(arguments),
         b"trap" => Code::Words(arguments.iter().find(|word| word.text != b"--").map_or(&[], std::slice::from_ref)),
         b"." | b"source" => arguments.first().map_or(Code::None, of_file),
-        b"su" | b"runuser" | b"sg" | b"newgrp" => {
+        b"su" | b"runuser" | b"sg" | b"newgrp" | b"script" => {
             let option = arguments.iter().position(|word| word.has_flag(b'c') || word.text == b"--command");
             match (option, arguments.iter().position(|word| word.text == b"--")) {
                 (Some(at), _) => Code::Words(arguments.get(at + 1..at + 2).unwrap_or_default()),
@@ -139,8 +146,12 @@ pub(super) fn code(words: &[Word]) -> Code<'_> {
             match arguments.iter().position(|word| is_shell(word.name()) || word.name() == b"ssh") {
                 Some(at) if arguments[at].name() == b"ssh" && is_launcher => of_ssh(&arguments[at + 1..]),
                 Some(at) if is_launcher => of_shell(&arguments[at + 1..]),
-                Some(at) if !matches!(of_shell(&arguments[at + 1..]), Code::File(_)) => Code::Unknown,
                 Some(at) if arguments[at].name() == b"ssh" => Code::Unknown,
+                Some(at) => match of_shell(&arguments[at + 1..]) {
+                    script @ Code::Words(_) => script,
+                    Code::File(_) if !program.is_dynamic() => Code::None,
+                    _ => Code::Unknown,
+                },
                 _ if program.is_dynamic() => Code::Unknown,
                 _ if is_launcher && arguments.last().is_some_and(|last| last.text == b"shell") => Code::Unknown,
                 _ => Code::None,
@@ -154,7 +165,8 @@ fn of_shell(arguments: &[Word]) -> Code<'_> {
     while let Some(option) = arguments.get(at).filter(|word| word.is_option() || word.text == b"-") {
         has_script |= option.has_flag(b'c');
         reads_stdin |= option.has_flag(b's');
-        at += 1 + usize::from(option.has_flag(b'o') || option.has_flag(b'O'));
+        let names_file = matches!(&option.text[..], b"--rcfile" | b"--init-file");
+        at += 1 + usize::from(names_file || option.has_flag(b'o') || option.has_flag(b'O'));
     }
     match arguments.get(at) {
         Some(script) if has_script => Code::Words(std::slice::from_ref(script)),

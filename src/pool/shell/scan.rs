@@ -49,6 +49,8 @@ pub(super) struct Word {
     pub(super) places: Range<usize>,
     /// The word's range of [`Script::variables`].
     pub(super) variables: Range<usize>,
+    /// True for `<(..)` and `>(..)`.
+    pub(super) is_process: bool,
 }
 
 #[derive(Debug, Default)]
@@ -57,6 +59,10 @@ pub(super) struct Command {
     pub(super) words: Vec<Word>,
     /// Here-documents and here-strings.
     pub(super) inputs: Vec<Word>,
+    /// The files after `<`.
+    pub(super) sources: Vec<Word>,
+    /// The files after `>` and `>>`.
+    pub(super) targets: Vec<Word>,
     /// The commands of a pipeline have the same number.
     pub(super) pipeline: usize,
     /// True at the start and the end of a compound command, whose streams belong to the commands inside.
@@ -227,7 +233,7 @@ impl<'a> Scanner<'a> {
     }
 
     fn redirection(&mut self, command: usize) {
-        let operators = [&b"<<<"[..], b"<<-", b"<<", b"<&", b"<>", b">>", b">&", b">|"];
+        let operators = [&b"<<<"[..], b"<<-", b"<<", b"<&", b"<>", b">>", b">&", b">|", b"<"];
         let operator = operators.into_iter().find(|operator| self.rest.starts_with(operator)).unwrap_or(b">");
         self.skip(operator.len());
         self.skip(self.rest.iter().take_while(|byte| b" \t".contains(byte)).count());
@@ -253,6 +259,8 @@ impl<'a> Scanner<'a> {
             {
                 self.script.bashisms.push(Bashism::RedirectToFile);
             }
+            b"<" => self.script.commands[command].sources.push(word),
+            b">" | b">>" | b">|" => self.script.commands[command].targets.push(word),
             _ => {}
         }
     }
@@ -289,6 +297,7 @@ impl<'a> Scanner<'a> {
                 [b'<' | b'>', b'(', ..] => {
                     self.script.bashisms.push(Bashism::ProcessSubstitution);
                     self.skip(2);
+                    word.is_process = true;
                     word.text.push(EXPANSION);
                     self.nested(|scanner| scanner.list(true));
                 }

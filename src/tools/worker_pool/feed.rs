@@ -1,17 +1,20 @@
 //! Turns a list or the blocks of `--pipe` into jobs: checks each job, numbers it, and skips it if the job log contains it.
 
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::io::Stdin;
 use std::mem;
 use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
+use std::path::{Path, PathBuf};
 
 use crate::cli::stdio::Blocking;
 use crate::pool::blocks::Blocks;
 use crate::pool::inputs::{Count, Input, Inputs};
 use crate::pool::joblog::Seen;
-use crate::pool::quote;
+use crate::pool::shell::Bashism;
 use crate::pool::template::Template;
+use crate::pool::{files, quote};
 
 use super::job::Job;
 use super::shell_check::ShellCheck;
@@ -35,8 +38,11 @@ struct List {
     inputs: Inputs,
     rules: Rules,
     seen: Option<Seen>,
-    /// Index into [`Inputs::older_numbers`], if the job log has such numbers. New jobs continue them, so that no `{#}` is used twice.
-    numbering: Option<usize>,
+    /// The ways to number jobs that agree with the job log so far: 0 is the current one, and 1 and 2 are [`Inputs::older_numbers`]. All
+    /// jobs use the first of them, so that no `{#}` is used twice.
+    numberings: Vec<usize>,
+    has_new_jobs: bool,
+    has_warned_of_missing_value: bool,
     has_warned_of_empty_value: bool,
 }
 
@@ -45,6 +51,8 @@ pub(super) struct Rules {
     pub(super) template: Template,
     /// The name of `--results`, if it has placeholders.
     pub(super) name: Option<Template>,
+    /// Hashes of the first [`MAX_PREVIEW`] names that `name` has given.
+    pub(super) used_names: BTreeSet<[u8; 16]>,
     /// Set if each job is a script for `sh`.
     pub(super) scripts: Option<ShellCheck>,
     /// The command, if the list has columns and `--header` is not set.
@@ -52,6 +60,8 @@ pub(super) struct Rules {
     pub(super) has_columns: bool,
     /// Whether to warn about a value that ends with a carriage return. Set to false after the first warning.
     pub(super) warns_of_returns: bool,
+    /// Likewise for a backslash, if the script passes a value to the `echo` of `sh`.
+    pub(super) warns_of_backslashes: bool,
 }
 
 pub(super) enum Next {
@@ -62,7 +72,8 @@ pub(super) enum Next {
 impl Feed {
     /// Fails if the list can be read twice, and one of its jobs breaks the rules.
     pub(super) fn of_list(inputs: Inputs, mut rules: Rules, warn: &dyn Fn(&str)) -> Result<Self, String> {
-        let can_fail = rules.has_columns || rules.scripts.is_some() || rules.template.can_refuse();
+        let can_fail =
+            rules.has_columns || rules.scripts.is_some() || rules.name.is_some() || rules.template.can_refuse();
         let mut checked = 0;
         for (number, input) in (1..).zip(inputs.preview().filter(|_| can_fail).into_iter().flatten()) {
             if let Input::Values(values) = input.map_err(|error| error.to_string())? {
@@ -73,7 +84,18 @@ impl Feed {
                 break;
             }
         }
-        let list = List { inputs, rules, seen: None, numbering: None, has_warned_of_empty_value: false };
+        rules.used_names.clear();
+        // Without values, a logged command fits the job of each numbering.
+        let numberings = if rules.template.uses_values() { vec![0, 1, 2] } else { vec![0] };
+        let list = List {
+            inputs,
+            rules,
+            seen: None,
+            numberings,
+            has_new_jobs: false,
+            has_warned_of_missing_value: false,
+            has_warned_of_empty_value: false,
+        };
         Ok(Self { source: Source::List(Box::new(list)), count: 0 })
     }
 
@@ -118,6 +140,9 @@ impl Feed {
             Source::List(list) => {
                 let input = list.inputs.next();
                 list.inputs.take_warnings().iter().for_each(|warning| warn(warning));
+                if input.is_none() {
+                    list.warn_of_unmatched(warn);
+                }
                 Some(input?.map_err(|error| error.to_string()).and_then(|input| list.job(input, number, warn)))
             }
             Source::Blocks(blocks) => {
@@ -135,34 +160,61 @@ impl Feed {
 
 impl List {
     fn job(&mut self, input: Input, count: u64, warn: &dyn Fn(&str)) -> Result<Next, String> {
-        let older = self.inputs.older_numbers();
-        let number = older.zip(self.numbering).map_or(count, |(older, way)| older[way].max(count));
+        let [without_blanks, with_blanks] = self.inputs.older_numbers().unwrap_or([count; 2]);
+        let numbers = [count, without_blanks.max(count), with_blanks.max(count)];
+        if let Input::Values(values) = &input {
+            self.choose_numbering(values, numbers);
+        }
+        let number = numbers[self.numberings[0]];
         if let Input::Values(values) = &input {
             self.rules.check(values, number, warn)?;
-            if self.is_logged(values, count, older) {
+            if let Some(seen) = &mut self.seen
+                && has_form(&self.rules.template, &self.inputs, values, number, |command| seen.take(command))
+            {
                 return Ok(Next::Skip);
             }
             self.warn_of_values(values, number, warn);
         }
+        self.has_new_jobs = true;
         Ok(Next::Run(Job { number, input, run: None, stdin: None }))
     }
 
-    /// Returns true if the job log contains this job's command, as any release of `worker-pool` or GNU parallel has written it.
-    fn is_logged(&mut self, values: &[Vec<u8>], count: u64, older: Option<[u64; 2]>) -> bool {
-        let (Some(seen), template) = (&mut self.seen, &self.rules.template) else { return false };
-        let mut take = |number| {
-            template.identities(values, number).any(|command| seen.take(&quote::line(&command)))
-                || template.inlined(values, number).is_some_and(|script| seen.take(&script))
+    /// If the job log has this job under some of its `numbers`, rules out the other numberings.
+    fn choose_numbering(&mut self, values: &[Vec<u8>], numbers: [u64; 3]) {
+        let Some(seen) = self.seen.as_ref().filter(|_| numbers != [numbers[0]; 3]) else { return };
+        let is_logged = |way: &usize| {
+            has_form(&self.rules.template, &self.inputs, values, numbers[*way], |command| seen.contains(command))
         };
-        if take(count) {
-            return true;
+        let logged: Vec<_> = self.numberings.iter().copied().filter(is_logged).collect();
+        if !logged.is_empty() {
+            self.numberings = logged;
         }
-        let way = older.and_then(|older| older.into_iter().position(|number| number != count && take(number)));
-        self.numbering = self.numbering.max(way);
-        way.is_some()
+    }
+
+    fn warn_of_unmatched(&self, warn: &dyn Fn(&str)) {
+        if let Some(unmatched @ 1..) = self.seen.as_ref().filter(|_| self.has_new_jobs).map(Seen::unmatched) {
+            warn(&format!(
+                "no job matches {unmatched} of the commands in the job log: if the command, the batches or {{#}} have changed, finished \
+                 jobs run again"
+            ));
+        }
     }
 
     fn warn_of_values(&mut self, values: &[Vec<u8>], number: u64, warn: &dyn Fn(&str)) {
+        if let Some(missing) = self.rules.template.missing_value(values)
+            && !mem::replace(&mut self.has_warned_of_missing_value, true)
+        {
+            warn(&format!("job {number} has no value for {{{missing}}}, so this argument is left out"));
+        }
+        if self.rules.warns_of_backslashes && values.iter().any(|value| value.contains(&b'\\')) {
+            self.rules.warns_of_backslashes = false;
+            // An `echo` without `-e` always interprets backslashes.
+            if !files::opening(|| Bashism::EchoEscapes.works_in_sh()) {
+                warn(&format!(
+                    r"job {number} has a backslash, which the echo of sh interprets: use printf '%s\n', or --shell=bash"
+                ));
+            }
+        }
         if self.rules.warns_of_returns && values.iter().any(|value| value.ends_with(b"\r")) {
             self.rules.warns_of_returns = false;
             warn(&format!(
@@ -178,6 +230,21 @@ impl List {
             ));
         }
     }
+}
+
+/// Returns true if `accepts` is true for the job's command, as any release of `worker-pool` or GNU parallel has logged it.
+fn has_form(
+    template: &Template,
+    inputs: &Inputs,
+    values: &[Vec<u8>],
+    number: u64,
+    mut accepts: impl FnMut(&str) -> bool,
+) -> bool {
+    let mut has = |values: &[Vec<u8>]| {
+        template.identities(values, number).any(|command| accepts(&quote::line(&command)))
+            || template.inlined(values, number).is_some_and(|script| accepts(&script))
+    };
+    has(values) || inputs.untrimmed(values).is_some_and(|values| has(&values))
 }
 
 impl Rules {
@@ -197,6 +264,18 @@ impl Rules {
         }
         for template in self.name.iter().chain([&self.template]).filter(|template| template.can_refuse()) {
             template.check(values).map_err(|refusal| refused(refusal.to_string()))?;
+        }
+        if let Some(Ok(words)) = self.name.as_ref().map(|name| name.identity(values, number)) {
+            let name: PathBuf = Path::new(&words.join(" ".as_ref())).components().collect();
+            let mut hash = [0; 16];
+            hash.copy_from_slice(&blake3::hash(name.as_os_str().as_bytes()).as_bytes()[..16]);
+            if self.used_names.contains(&hash) {
+                let name = name.display();
+                return Err(refused(format!(
+                    "--results would overwrite {name} of an earlier job: add {{#}} to the name"
+                )));
+            }
+            self.used_names.extend((self.used_names.len() < MAX_PREVIEW).then_some(hash));
         }
         self.scripts.as_mut().map_or(Ok(()), |scripts| scripts.check(&values.join(&b' '), warn).map_err(refused))
     }

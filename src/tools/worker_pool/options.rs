@@ -264,6 +264,9 @@ impl Options {
 
     /// Opens the `--workdir` directory, unless all jobs run on remote hosts.
     pub(super) fn open_workdir(&self) -> Result<Option<OwnedFd>, Failure> {
+        if self.workdir.as_deref().is_some_and(|dir| dir == Path::new("...") && !dir.is_dir()) {
+            return Err(Failure::usage("--workdir ... of GNU parallel is not supported: name a directory"));
+        }
         let is_local = self.on_hosts.has_local_jobs()?;
         let dir = self.workdir.as_deref().filter(|_| is_local);
         let open = |dir: &Path| rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
@@ -314,8 +317,7 @@ impl Options {
 }
 
 fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
-    let is_special = dir == Path::new("...") || dir.as_os_str().as_bytes().contains(&b'{');
-    let hint =
-        if is_special { " (placeholders and ... are not supported here: use cd in a --shell script)" } else { "" };
+    let is_special = dir.as_os_str().as_bytes().contains(&b'{');
+    let hint = if is_special { " (placeholders are not supported here: use cd in a --shell script)" } else { "" };
     Failure::local(format!("--workdir {}: {error}{hint}", dir.display()))
 }

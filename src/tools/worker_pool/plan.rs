@@ -1,5 +1,6 @@
 //! Turns the options into a command template and a source of jobs.
 
+use std::collections::BTreeSet;
 use std::ffi::{OsStr, OsString};
 use std::io;
 use std::num::NonZeroUsize;
@@ -14,12 +15,13 @@ use crate::pool::inputs::{Error as InputError, Inputs, Layout, Source};
 use crate::pool::list::{Dialect, Format};
 use crate::pool::placeholders::Syntax;
 use crate::pool::refusal::Refusal;
+use crate::pool::shell::echoes_value;
 use crate::pool::template::{Error, Passing, Template};
 
 use super::feed::{Feed, Rules};
 use super::options::Options;
 use super::result_files::ResultFiles;
-use super::shell_check::{ShellCheck, warn_of_shell_syntax};
+use super::shell_check::{ShellCheck, warn_of_shell_name, warn_of_shell_syntax};
 
 const DEFAULT_BLOCK: NonZeroUsize = NonZeroUsize::new(1 << 20).unwrap();
 
@@ -69,16 +71,22 @@ impl Options {
             reject_title(&mut inputs, command)?;
             template = self.template(command, &syntax)?;
         }
+        if lines > 1 && !has_columns {
+            template.allow_short_jobs();
+        }
         inputs.limit_values(template.max_values());
         let row_width = if has_columns { usize::MAX } else { sources.len().max(1) };
         let results = self.result_files(&syntax, (lines != usize::MAX).then_some(row_width))?;
         let rules = Rules {
             template: template.clone(),
             name: results.as_ref().and_then(ResultFiles::template).cloned(),
+            used_names: BTreeSet::new(),
             scripts: self.check_script(&template, warn)?.filter(|_| command.is_empty()),
             headless_command: (has_columns && !self.header).then(|| command.join(" ".as_ref())),
             has_columns,
             warns_of_returns,
+            warns_of_backslashes: self.shell == Some(None)
+                && template.script_text().is_some_and(|script| echoes_value(&script)),
         };
         Ok(Plan {
             feed: Feed::of_list(inputs, rules, warn).map_err(Failure::local)?,
@@ -154,6 +162,9 @@ impl Options {
         let syntax = if columns.is_some() { self.syntax(usize::MAX, false) } else { self.syntax(1, true) };
         let template = self.template(&self.command, &syntax)?;
         if template.lets_job_choose_program() {
+            if self.program().is_some_and(|program| program.as_bytes().contains(&b' ')) {
+                return Err(Failure::usage("the command is one word with blanks: use --shell, or remove the quotes"));
+            }
             return Err(Failure::usage(
                 "a job from a queue must not choose the program, or be code for eval or another shell. Name a program, and pass {} as \
                  its argument",
@@ -225,8 +236,14 @@ impl Options {
         })
     }
 
-    /// Checks the script for syntax of bash, unless the user has chosen the shell. Returns the checker for further scripts.
+    /// Warns of likely mistakes in the command, and checks a script for `sh` for syntax of bash. Returns the checker for further scripts.
     fn check_script(&self, template: &Template, warn: &dyn Fn(&str)) -> Result<Option<ShellCheck>, Failure> {
+        if let Some(text) = template.unsure() {
+            warn(&format!("{text} is passed as text, and not as a placeholder"));
+        }
+        if self.shell == Some(None) {
+            warn_of_shell_name(&self.command, warn);
+        }
         let mut checker = (self.shell == Some(None)).then(|| ShellCheck::new(self.on_hosts.is_used()));
         if let (Some(checker), Some(script)) = (&mut checker, template.script_text()) {
             checker.check(&script, warn).map_err(Failure::usage)?;

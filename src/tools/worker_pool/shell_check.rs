@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
 
 use crate::pool::files;
 use crate::pool::functions::Functions;
@@ -44,6 +45,18 @@ impl ShellCheck {
             }
         }
         Ok(())
+    }
+}
+
+/// Warns about `--shell bash 'echo {}'`, where `bash` is a part of the script and looks for a file named `echo`.
+pub(super) fn warn_of_shell_name(command: &[OsString], warn: &dyn Fn(&str)) {
+    let [shell, next, ..] = command else { return };
+    let file = next.to_str().and_then(|next| next.split_whitespace().next()).unwrap_or_default();
+    let is_command = file.starts_with(|first: char| first.is_ascii_alphabetic() || first == '[')
+        && !file.contains(['.', '/', '{'])
+        && !Path::new(file).exists();
+    if is_shell(shell.as_bytes()) && is_command {
+        warn(&format!("{0} is a part of the script: to choose the shell, write --shell={0}", shell.display()));
     }
 }
 

@@ -74,10 +74,11 @@ fn compare(entry: &str, program: &str, home: &Path) -> (Outcome, Option<String>)
     let theirs = (!is_refused || verdict != "refused").then(|| effect(line, ["parallel", "", ""], home).0);
     let page = include_str!("../../../docs/worker-pool.md");
     let (_, differences) = page.split_once("## Coming from").unwrap();
+    let is_pinned = line.ends_with(&format!(" # {} {:?}", result.code.unwrap_or(-1), result.stdout));
     let outcome = match () {
         () if is_refused => Outcome::Refused,
         () if theirs.as_ref() == Some(&ours) => Outcome::Same,
-        () if verdict == "listed" && differences.contains(text) => Outcome::Listed,
+        () if verdict == "listed" && differences.contains(text) && is_pinned => Outcome::Listed,
         () if !ours.2 => Outcome::Obscure,
         () => Outcome::Silent,
     };

@@ -115,3 +115,50 @@ fn random_job_stays_whole_and_never_runs() {
         }
     });
 }
+
+#[test]
+fn text_that_reaches_a_shell_indirectly_is_whole_or_refused() {
+    for script in [
+        "cat >s.sh <<E\n@\nE\nsh s.sh",
+        "cat >s.sh <<E\n@\nE\nchmod +x s.sh; ./s.sh",
+        "cat <<E | tee s.sh >/dev/null\n@\nE\n. ./s.sh",
+        "f=s.sh; { cat <<E\n@\nE\n} >$f; sh <$f",
+        "cat >s.sh <<E\n#!/bin/sh\n@\nE\nls s.sh | xargs sh",
+        "echo \"@\" >s.sh; sh -c 'sh s.sh'",
+        "x=$(cat <<E\n@\nE\n); sh -c \"$x\"",
+        "x=$(cat <<E\n@\nE\n); echo \"$x\" | sh",
+        "eval \"$(cat <<E\n@\nE\n)\"",
+        "bash --rcfile /dev/null <<E\n@\nE",
+        "env -S \"sh -s\" <<E\n@\nE",
+        "bash <(cat <<E\n@\nE\n)",
+        "sh < <(echo @)",
+        "find . -maxdepth 0 -exec sh -c \"@\" \\;",
+        "echo @ | sh",
+        "{ echo @; } | sed s/^// | sh",
+        "bash <<< \"printf [%s] \"{1}",
+        "script -qc \"@\" /dev/null",
+    ] {
+        if script.starts_with("script") && Command::new("script").arg("--version").output().is_err() {
+            return crate::common::skip("bsdutils");
+        }
+        let (script, dir) = (script.replace('@', "printf [%s] {1}"), tempfile::tempdir().unwrap());
+        let go = |job| run_pool_in(dir.path(), "", &["--shell=bash", &script, ":::", job]);
+        assert_eq!(go("plain").expect(0).stdout, "[plain]", "{script}");
+        let (job, result) = ("a  b; touch ran", go("a  b; touch ran"));
+        let is_refused = result.code == Some(6) && result.stderr.contains("cannot be quoted safely");
+        assert_eq!(result.stdout, if is_refused { String::new() } else { format!("[{job}]") }, "{script}");
+        assert!(!dir.path().join("ran").exists(), "{script}");
+    }
+}
+
+#[test]
+fn data_beside_a_shell_is_not_refused() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::write(dir.path().join("show"), "cat \"$1\"").unwrap();
+    for script in
+        ["echo true | sh; cat <<E\n{}\nE", "cat >data <<E\n{}\nE\nsh show data", "echo {}; cat /dev/null | sh"]
+    {
+        assert_eq!(run_pool_in(dir.path(), "a  b", &["--shell", script]).expect(0).stdout, "a  b\n", "{script}");
+    }
+    assert_eq!(run_pool("echo a b", &["--shell", "echo {} | sh"]).expect(0).stdout, "a b\n");
+}

@@ -202,3 +202,30 @@ fn non_utf8_arguments_are_accepted() {
     assert_eq!(jobs[0]["inputs_base64"], serde_json::json!(["YSD/", "Yg=="]), "{}", jobs[0]);
     assert!(jobs[0].get("inputs").is_none());
 }
+
+#[test]
+fn number_in_braces_is_replaced_or_text_with_a_warning() {
+    for (arguments, wanted, warns) in [
+        (&["echo", "user@{1}"][..], "user@a\n", false),
+        (&["echo", "git", "git@{1}:x"], "git git@a:x\n", false),
+        (&["-C,", "echo", "{1}@{-1}"], "a@a\n", false),
+        (&["echo", "git", "HEAD@{1}"], "git HEAD@{1} a\n", false),
+        (&["echo", "grep", "a{3}"], "grep a{3} a\n", false),
+        (&["--shell", "echo {} | grep -E \"^a{1}$\""], "a\n", true),
+        (&["echo", r#"{"a":{1}}"#], "{\"a\":{1}} a\n", true),
+        (&["echo", "x{2}.txt", ":::", "a"], "x{2}.txt a\n", true),
+        (&["echo", "{2}", "backup{4}", ":::", "a", ":::", "b"], "b backup{4}\n", true),
+    ] {
+        let result = run_pool("a\n", arguments).expect(0);
+        assert_eq!((&*result.stdout, result.stderr.contains("is passed as text")), (wanted, warns), "{arguments:?}");
+    }
+}
+
+#[test]
+fn short_last_batch_drops_whole_arguments() {
+    for command in [&["printf", "<%s>", "{1}", "{2}"][..], &["--shell", "printf '<%s>' {1} {2}"]] {
+        let result = run_pool("", &[&["-k", "-N2"], command, &[":::", "1", "2", "3"]].concat()).expect(0);
+        assert_eq!(result.expect_stderr(&["job 2 has no value for {2}"]).stdout, "<1><2><3>");
+    }
+    run_pool("1\n", &["-N2", "--shell", "echo build/{2}"]).expect(6).expect_stderr(&["uses {2}"]);
+}

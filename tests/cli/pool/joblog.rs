@@ -328,3 +328,28 @@ fn log_can_be_appended_to_or_printed() {
     run_pool_in(dir.path(), "a\n", &["--joblog", "-", "--resume", "echo"]).expect(2).expect_stderr(&["name a file"]);
     assert_eq!(fs::read_dir(dir.path()).unwrap().count(), 1);
 }
+
+#[test]
+fn failed_job_is_not_mistaken_for_a_job_of_an_older_numbering() {
+    for command in [&["test", "{#}", "!=", "2"][..], &["test", "{#}{}", "!=", "2b"]] {
+        let dir = tempfile::tempdir().unwrap();
+        let arguments = [&["-j1", "--json", "--joblog", "log", "--resume-failed"], command].concat();
+        let go = || jobs_and_summary(&run_pool_in(dir.path(), "a\n\nb\nb\n", &arguments).expect(1)).0;
+        assert_eq!(go().len(), 3);
+        assert_eq!(go().iter().map(|job| job["job"].as_u64()).collect::<Vec<_>>(), [Some(2)]);
+    }
+}
+
+#[test]
+fn log_with_untrimmed_csv_is_recognised() {
+    assert_eq!(resumed(&["echo a ' b'"], "a, b\nc, d\n", &["--csv", "echo", "{1}", "{2}"]), "c d\n");
+}
+
+#[test]
+fn resumed_run_warns_if_logged_commands_match_no_job() {
+    let dir = tempfile::tempdir().unwrap();
+    let go = |jobs| run_pool_in(dir.path(), jobs, &["-N2", "--joblog", "log", "--resume", "echo"]).expect(0).stderr;
+    assert_eq!(go("a\nb\n"), "");
+    assert!(!go("a\nb\nc\nd\n").contains("no job matches"));
+    assert!(go("new\na\nb\nc\nd\n").contains("no job matches 2 of the commands"));
+}

@@ -110,6 +110,10 @@ fn ambiguous_csv_is_rejected_with_its_cause() {
         ("Report,\nname,b\nx,y\n", &["--header", "echo", "{1}"], 2, "line 1 looks like a title"),
         ("New Name,b\nx,y\n", named, 2, "no column {New name}, but it has {New Name}"),
         ("a,b\nx,y\n", named, 2, "no column {New name}, only {a} {b}"),
+        ("a,b\nx,y\n", &["--header", "echo", "{Size(MB)}"], 2, "no column {Size(MB)}"),
+        ("a,b\nx,y\n", &["--header", "echo", "{for sale}"], 2, "no column {for sale}"),
+        ("a,b\nx,y\n", &["--header", "echo", "{New, name}"], 2, "no column {New, name}"),
+        ("a,b\nx,y\n", &["--header", "echo", "{a:b}"], 2, "no column {a:b}"),
         ("New name,b\nx,y\nNew name,b\n", named, 6, "line 3 repeats the header"),
         ("New name,b\nx,y\nz\n", named, 6, "1 in line 3, but 2 in the header"),
         ("dir,b\nx,y\n", &["echo", "build/{dir}"], 6, "add --header"),
@@ -126,6 +130,7 @@ fn ambiguous_csv_is_rejected_with_its_cause() {
 fn doubtful_row_runs_with_one_warning() {
     for (list, arguments, warning) in [
         ("a\n\nb\n\nc\n", &["-n2", "true"][..], "line 2 is blank and is skipped"),
+        ("\"a\",b\n\"c\",d\n", &["-C,", "true"], "line 1 has a column in quotes"),
         ("Report,\na,b\n", &["--csv", "true"], "line 1 looks like a title"),
         ("a,b\nc, d\ne, f\n", &["--csv", "true"], "line 2 has blanks around a value"),
         ("a,b\nc,\nd,\n", &["--csv", "true", "{2}"], "job 2 ('c ') has an empty column 2"),

@@ -37,3 +37,14 @@ fn job_whose_output_cannot_be_stored_is_not_logged() {
         .expect_stderr(&["file/a"]);
     assert_eq!(fs::read_to_string(dir.path().join("log")).unwrap().lines().count(), 1);
 }
+
+#[test]
+fn two_jobs_cannot_have_the_same_name() {
+    let dir = tempfile::tempdir().unwrap();
+    let go = |name| run_pool_in(dir.path(), "a/x\nb/x\n", &["--results", name, "echo"]);
+    go("r/{/}").expect(6).expect_stderr(&["job 2 (b/x)", "overwrite r/x", "{#}"]);
+    assert_eq!(fs::read(dir.path().join("r/x")).unwrap(), b"a/x\n");
+    for _ in 0..2 {
+        go("r/{#}{/}").expect(0);
+    }
+}

@@ -107,6 +107,12 @@ fn placeholder_that_the_shell_would_not_replace_is_rejected() {
         (r"echo \{}", r"follows \ or $"),
         ("echo \"${}\"", r"follows \ or $"),
         ("echo $1\n", "an appended job"),
+        ("echo hi;", "an appended job"),
+        ("echo hi &", "an appended job"),
+        ("echo hi &&", "an appended job"),
+        ("echo hi |", "an appended job"),
+        ("echo hi # comment", "an appended job"),
+        ("awk '{print $1, \"{}\"}'", "awk -v"),
         ("cat <<E\n$1\nE", "an appended job"),
     ] {
         run_pool("true", &["--shell", script]).expect(2).expect_stderr(&[cause]);
@@ -159,4 +165,34 @@ fn operator_without_a_shell_is_text_and_gets_a_warning() {
 fn commands_can_be_printed_before_they_run() {
     assert_eq!(run_pool("a b\n", &["-t", "echo"]).expect(0).stderr, "echo 'a b'\n");
     assert_eq!(run_pool("a b\n", &["-v", "echo"]).expect(0).expect_stderr(&["echo 'a b'\n"]).stdout, "a b\n");
+}
+
+#[test]
+fn braces_after_exec_of_find_are_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    fs::create_dir(dir.path().join("t")).unwrap();
+    fs::write(dir.path().join("t/a.tmp"), "").unwrap();
+    let go = |arguments: &[&str]| run_pool_in(dir.path(), "t", arguments);
+    for arguments in [
+        &["--shell", r"find {} -name '*.tmp' -exec ls {} \;"][..],
+        &["--shell", r"find {} -execdir ls '{}' +"],
+        &["find", "{}", "-ok", "ls", "{}", ";"],
+    ] {
+        go(arguments).expect(2).expect_stderr(&["-I @@"]);
+    }
+    assert_eq!(go(&["-I@@", "--shell", r"find @@ -name '*.tmp' -exec ls '{}' \;"]).expect(0).stdout, "t/a.tmp\n");
+    assert_eq!(go(&["--shell", r"find {} -exec true \; && echo {}"]).expect(0).stdout, "t\n");
+}
+
+#[test]
+fn pool_warns_once_if_echo_interprets_backslashes() {
+    let interprets = Command::new("sh").args(["-c", r"echo '\t'"]).output().unwrap().stdout == b"\t\n";
+    let warnings = |arguments| run_pool("a\\tb\nc\\td\n", arguments).expect(0).stderr.matches("backslash").count();
+    assert_eq!(warnings(&["--shell", "echo {}"]), usize::from(interprets));
+    assert_eq!(warnings(&["--shell", "printf %s {}"]) + warnings(&["--shell=bash", "echo {}"]), 0);
+}
+
+#[test]
+fn shell_name_after_a_blank_gets_a_hint() {
+    run_pool("a", &["--shell", "bash", "nothing {}"]).expect(1).expect_stderr(&["--shell=bash"]);
 }
