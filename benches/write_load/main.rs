@@ -38,7 +38,7 @@ const TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The client's side of one connection, without I/O.
 trait Protocol {
-    /// Appends a write to `out`, and returns its id. Returns `None` if flow control forbids the write for now.
+    /// Appends a write to `out`, and returns its id. Returns `None` if flow control blocks the write.
     fn request(&mut self, key: &str, value: &str, out: &mut Vec<u8>) -> Result<Option<u32>>;
 
     /// Parses the first message of `input`, and appends any reply to `out`. Returns `None` if the message is incomplete.
