@@ -100,14 +100,18 @@ pub const NAMES: &[&str] = &[
     "merge_winner_by_arrival",
     "plan_parent_after_child",
     // sync-peer: the engine and its disk access.
+    "sync_busy_peer_stays_in_step",
     "sync_deletes_everything_unasked",
     "sync_error_taken_for_absence",
     "sync_hollow_file_published",
     "sync_installed_before_durable",
+    "sync_missing_rules_end_at_once",
     "sync_no_look_after_exchange",
+    "sync_sends_before_rules_arrive",
     "sync_sequence_used_twice",
     "sync_told_before_durable",
     "sync_trusts_the_index_after_a_kill",
+    "sync_unclosed_file_not_read",
     "sync_winner_by_local_clock",
 ];
 

@@ -10,7 +10,7 @@ use netbelt_machines::sim::sweep::sweep;
 use netbelt_sync::sim::storm::{Figures, Storm};
 
 #[test]
-fn peers_converge_without_data_loss_after_random_faults() {
+fn every_seed_converges_without_loss_or_leak() {
     let seeds = std::env::var("NETBELT_SEEDS").map_or(200, |text| text.parse().expect("NETBELT_SEEDS is a number"));
     let mut sum = Figures::default();
     let plan = Plan { nodes: Storm::COUNT, ..Plan::default() };

@@ -349,6 +349,9 @@ pub(super) struct Run {
     /// Confirm mass deletions from before this start, up to N files in total in each directory
     #[arg(long, value_name = "N")]
     pub(super) yes_delete: Option<usize>,
+    /// Never hold back a mass deletion. The files of an unmounted disk still do not count as deleted
+    #[arg(long, conflicts_with = "yes_delete")]
+    pub(super) no_delete_guard: bool,
     /// Also write the ready line to this file, as JSON
     #[arg(long, value_name = "FILE", conflicts_with = "more")]
     pub(super) ready_file: Option<PathBuf>,

@@ -1,10 +1,10 @@
 //! The thread that runs the synchronisation engine. It passes inputs to the engine, and forwards the engine's messages and notifications.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::mpsc::{Receiver, RecvTimeoutError, Sender};
+use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
 use serde_json::json;
@@ -19,9 +19,10 @@ use super::paths::put_path;
 use super::recent_notices::RecentNotices;
 use super::request::{PendingRequest, Request, Response};
 use super::status::SyncStatus;
+use super::watch::RulesSender;
 
-use crate::folder::{Change, Disk, Store};
-use crate::merge::{DeviceId, WallTime};
+use crate::folder::{Change, Disk};
+use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::protocol::Time;
 use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
 use crate::tools::counted;
@@ -35,8 +36,6 @@ const FIRST_CLEAN_DELAY: Duration = Duration::from_secs(600);
 const DAY: Duration = Duration::from_secs(24 * 3600);
 /// Maximum number of inputs that are handled in one batch, in addition to the first input.
 const INPUT_BATCH: usize = 1000;
-/// Interval between full scans while the file watcher does not work.
-const UNWATCHED_SCAN_INTERVAL: Duration = Duration::from_secs(60);
 /// Interval between status updates while the engine is busy.
 const STATUS_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -59,6 +58,8 @@ pub(super) enum Input {
     },
     /// Changes that the file watcher has detected. The second field is the time up to which the watcher has reported all changes.
     Changed(Vec<Change>, WallTime),
+    /// The directories that the watcher cannot watch.
+    Unwatched(BTreeSet<RelPath>),
     /// The send queue of a peer has space again.
     Writable,
     /// A request from a local `sync-peer` command.
@@ -84,7 +85,7 @@ pub(super) fn clock(epoch: Instant) -> Clock {
     Clock { now: Time::after_epoch(epoch.elapsed()), wall: wall_time() }
 }
 
-fn wall_time() -> WallTime {
+pub(super) fn wall_time() -> WallTime {
     let wall = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
     WallTime(i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX))
 }
@@ -96,6 +97,13 @@ pub(super) struct Limits {
     /// Limits for the automatic removal of old versions.
     pub(super) keep: Keep,
     pub(super) copies: Copies,
+    /// Number of deletions from before the start that the user has confirmed.
+    pub(super) yes_delete: Option<usize>,
+    pub(super) has_guard: bool,
+    /// True if a peer will probably connect soon.
+    pub(super) expects_peer: bool,
+    /// True if a peer is in sync only after it has scanned its files.
+    pub(super) verifies_peers: bool,
 }
 
 impl Limits {
@@ -105,6 +113,10 @@ impl Limits {
             queue: rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES)),
             keep,
             copies: Copies::Existing,
+            yes_delete: None,
+            has_guard: true,
+            expects_peer: false,
+            verifies_peers: false,
         }
     }
 }
@@ -112,7 +124,7 @@ impl Limits {
 /// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
 pub(super) fn run(
     home: &Home,
-    mut engine: Engine<Disk>,
+    (mut engine, to_watcher): (Engine<Disk>, RulesSender),
     epoch: Instant,
     limits: Limits,
     inbox: &Receiver<Input>,
@@ -122,6 +134,17 @@ pub(super) fn run(
     let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
     let mut recent = RecentNotices::default();
     let mut scan_began = Some(epoch);
+    let (rules, mut watched_rules) = engine.ignore_rules();
+    to_watcher.send(rules);
+    engine.keep_old_versions(limits.keep);
+    engine.keep_copies(limits.copies);
+    engine.allow_deletes(limits.yes_delete.unwrap_or(0));
+    if !limits.has_guard {
+        engine.turn_guard_off();
+    }
+    if limits.expects_peer {
+        engine.expect_peer();
+    }
     let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
     loop {
@@ -168,6 +191,10 @@ pub(super) fn run(
         let now = (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys()));
         pending_requests.retain_mut(|request| !request.try_respond(now.as_ref().filter(|_| is_idle)));
         if let Some(now) = now {
+            let (rules, version) = engine.ignore_rules();
+            if std::mem::replace(&mut watched_rules, version) != version {
+                to_watcher.send(rules);
+            }
             status_at = Instant::now() + STATUS_INTERVAL;
             on_status(now);
         }
@@ -188,6 +215,9 @@ pub(super) fn run(
                         on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
+                    if limits.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
+                        engine.ask_to_scan(peer);
+                    }
                     reload_trusted(home, &mut engine, &mut outboxes, &on_event); // the list may have changed since the handshake
                 }
                 Input::Left { peer, connection } => {
@@ -221,6 +251,7 @@ pub(super) fn run(
                         }
                     }
                 }
+                Input::Unwatched(directories) => engine.set_unwatched(directories),
                 Input::Writable => {}
                 Input::Request { request, reply_to } => {
                     if matches!(request, Request::Trust) {
@@ -273,42 +304,6 @@ fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a Dev
         is_settled: engine.is_settled(),
         skipped: troubles.chain(doubtful).collect(),
         remaining: engine.left(),
-    }
-}
-
-/// Watches the directory for changes, and blocks the calling thread until the engine stops. If the file watcher does not work, requests
-/// periodic full scans instead.
-pub(super) fn watch(disk: &Disk, to_engine: &Sender<Input>) {
-    let mut last_warning = None;
-    while let Err(error) = watch_until_it_fails(disk, to_engine) {
-        let why = error.to_string();
-        if last_warning.as_ref() != Some(&why) {
-            tracing::warn!("changes are found only once a minute: {why}");
-            last_warning = Some(why);
-        }
-        let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-        if to_engine.send(Input::Changed(all, wall_time())).is_err() {
-            return;
-        }
-        std::thread::park_timeout(UNWATCHED_SCAN_INTERVAL);
-    }
-}
-
-fn watch_until_it_fails(disk: &Disk, to_engine: &Sender<Input>) -> io::Result<()> {
-    let is_ignored = |_: &crate::merge::RelPath| false;
-    Store::make(disk)?; // at the first start, the engine may not have created its storage directory yet
-    let mut watcher = crate::folder::Watcher::new(disk, is_ignored)?;
-    // Request a full scan to find changes from before the watcher started.
-    let all = vec![Change::Rules, Change::Tree(crate::merge::RelPath::root())];
-    let _ = to_engine.send(Input::Changed(all, wall_time()));
-    loop {
-        if let Some(warning) = watcher.warning() {
-            tracing::warn!("{warning}");
-        }
-        watcher.wait()?;
-        let changes: Vec<_> = watcher.changes(disk, is_ignored)?.into_iter().collect();
-        if to_engine.send(Input::Changed(changes, wall_time())).is_err() {
-            return Ok(());
-        }
+        unwatched: engine.unwatched().iter().map(ToString::to_string).collect(),
     }
 }

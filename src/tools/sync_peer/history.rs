@@ -22,7 +22,7 @@ use super::report::unknown_path_error;
 use super::request::{Request, parse_moment};
 use super::synchronise::send_request;
 use crate::cli::{Failure, Kind, Output, escape};
-use crate::folder::{Contents, Disk, IgnoreRules};
+use crate::folder::{Contents, Disk, FileSystem, IgnoreRules};
 use crate::merge::{DeviceId, Entry, Event, EventId, History, Node, RelPath, Rule, Tree, WallTime, Why};
 use crate::tools::counted;
 
@@ -405,10 +405,16 @@ pub(super) fn why(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
     let (rules, _) = Disk::open(dir).and_then(|disk| IgnoreRules::read(&disk)).map_err(read_error(dir))?;
     let tree = history.tree();
-    let is_directory = tree.at(path).is_some_and(|node| node.entry.is_directory());
-    if rules.is_ignored(path, is_directory) {
-        let text = format!("{path} is ignored here by a rule in .syncignore or .sync/ignore");
-        return output.result(&path_event("why", path, json!({ "rule": "ignored" })), || text);
+    let is_on_disk = || {
+        Disk::open(dir).and_then(|disk| disk.stat(path)).is_ok_and(|stat| stat.kind == crate::folder::Kind::Directory)
+    };
+    let is_directory = tree.at(path).map_or_else(is_on_disk, |node| node.entry.is_directory());
+    if let Some((pattern, file)) = rules.why(path, is_directory) {
+        let file = file.to_string_lossy();
+        let text =
+            format!("{path} is ignored here by the rule '{}' in {}", pattern.escape_debug(), file.escape_debug());
+        return output
+            .result(&path_event("why", path, json!({ "rule": "ignored", "pattern": pattern, "file": file })), || text);
     }
     let describe = |id: &EventId| {
         let Some(event) = history.get(id) else { return String::new() };

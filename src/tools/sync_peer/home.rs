@@ -17,6 +17,21 @@ use crate::wire::hex;
 
 /// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;
+/// The local ignore rules of a new directory. An editor's temporary file can hold the text of an ignored file.
+const EDITOR_RULES: &str = "\
+# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
+*~
+.*.sw[a-p]
+.*.swx
+.#*
+\\#*#
+.~lock.*#
+~$*
+.goutputstream-*
+*.kate-swp
+*___jb_tmp___
+*___jb_old___
+";
 
 /// A synchronised directory that `init` has prepared.
 #[derive(Clone)]
@@ -110,6 +125,9 @@ impl Home {
             Folder { format: FORMAT, folder, incarnation: crate::tools::entropy()?, inode: at.ino(), device: at.dev() };
         write_folder(root, &folder)?;
         hide_from_git(root)?;
+        if !is_ready {
+            write(&own.join("ignore"), EDITOR_RULES.as_bytes(), 0o600)?;
+        }
         if let Some(outer) = outer(root) {
             let (root, outer) = (root.display(), outer.display());
             tracing::warn!("{root} is inside the synchronised directory {outer}, so both synchronise its files");

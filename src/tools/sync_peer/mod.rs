@@ -39,6 +39,7 @@ mod synchronise;
 mod top;
 mod trace;
 mod verify;
+mod watch;
 
 pub use args::Args;
 use args::Command;
@@ -305,6 +306,9 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
     let done = answer.map_err(|why| Failure::new(Kind::No, format!("'{path}': {why}")))?;
     for one in done["forgotten"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
+    }
+    for one in done["kept"].as_array().into_iter().flatten() {
+        output.result(one, || format!("{} stays in this directory, because it is ignored", display_path(one)))?;
     }
     for one in done["same"].as_array().into_iter().flatten() {
         output

@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::path::Path;
+use std::time::Duration;
 
 use serde_json::{Value, json};
 
@@ -14,13 +15,17 @@ use super::request::Request;
 use super::synchronise::send_quick_request;
 use super::verify::count_mismatches;
 use crate::cli::{Failure, Kind, Output};
-use crate::folder::{Disk, Inventory};
+use crate::folder::{Disk, IgnoreRules, Inventory};
 use crate::merge::{Entry, Event, History, RelPath};
 use crate::sync::{self, Access};
 use crate::tools::counted;
 
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
+
 pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
+    // After the time limit, the status shows the peers that have not answered as not in sync. Earlier releases reject the request.
+    drop(tokio::time::timeout(VERIFY_TIMEOUT, send_quick_request(&home, &Request::Verify)).await);
     let now = send_quick_request(&home, &Request::Status).await?;
     let (runs, mut now) = (now.is_some(), now.and_then(Result::ok).unwrap_or_default());
     let tree = history.tree();
@@ -32,7 +37,11 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let disk = Disk::open(dir).map_err(cannot)?;
     let log = sync::log_bytes(&disk).map_err(cannot)?;
     if !runs {
-        let (files, bytes) = count_mismatches(&disk, tree).map_err(cannot)?;
+        let (rules, _) = IgnoreRules::read(&disk).unwrap_or_else(|error| {
+            now["skipped"] = json!([path_event("skip", &RelPath::root(), json!({ "why": error.to_string() }))]);
+            Default::default()
+        });
+        let (files, bytes) = count_mismatches(&disk, tree, &rules);
         now["left"] = json!({ "files": files, "bytes": bytes });
     }
     let kept = history_bytes(dir).map_err(cannot)?;
@@ -51,6 +60,7 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let json = json!({
         "event": "status", "folder": home.folder, "id": home.id().to_string(), "files": files, "bytes": bytes, "conflicts": conflicts,
         "log_bytes": log, "history_bytes": kept, "running": runs, "settled": now["settled"], "left": now["left"], "skipped": now["skipped"],
+        "unwatched": now["unwatched"],
         "trusts": trusts.collect::<Vec<_>>(),
     });
     output.result(&json, || {
@@ -80,6 +90,13 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
             (true, (files, bytes)) => {
                 text += &format!("\nstill missing here: {}, {}", counted(files, "file"), counted(bytes, "byte"));
             }
+        }
+        if let Some(all @ [first, ..]) = now["unwatched"].as_array().map(Vec::as_slice) {
+            let others = if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
+            text += &format!(
+                "\nnot watched, but scanned at intervals: {}{others}; raise sysctl fs.inotify.max_user_watches or max_user_instances",
+                first.as_str().unwrap_or_default()
+            );
         }
         for (id, access) in &peers {
             let is = match &now["peers"][id] {

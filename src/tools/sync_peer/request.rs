@@ -22,6 +22,8 @@ use crate::wire::hex;
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Request {
     Status,
+    /// Waits until this directory and the peers that seem to be in sync have scanned what they cannot watch.
+    Verify,
     /// Reloads the list of trusted peers.
     Trust,
     /// Returns the data for `sync-peer top`: the status, the pending downloads, and the notifications with a number above `after`.
@@ -75,6 +77,8 @@ pub(super) struct PendingRequest {
 enum RequestState {
     /// Waits until these peers are in sync.
     Peers(BTreeSet<String>),
+    /// Waits until this directory and its peers have finished their scans.
+    Verifying,
     /// Waits for the directory scan to finish, and then restores `path`.
     ToRestore { path: String, at: Option<String> },
     /// Waits for the directory scan to finish, and then deletes all versions of `path`.
@@ -110,6 +114,13 @@ impl PendingRequest {
         let state = match request {
             Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
             Request::Status => RequestState::Done(Ok(status.json())),
+            Request::Verify if !status.peers.values().any(|is_in_step| *is_in_step) => {
+                RequestState::Done(Ok(Value::Null))
+            }
+            Request::Verify => {
+                engine.verify_steps();
+                RequestState::Verifying
+            }
             Request::Watch { after } => RequestState::Done(Ok(watch_response(engine, status, recent, after))),
             Request::Confirm { files } => {
                 confirm_deletes(engine, files);
@@ -121,6 +132,8 @@ impl PendingRequest {
                     None => engine.scan_all(), // include files that were saved a moment ago
                 }
                 engine.hurry();
+                let asked = status.peers.keys().filter(|peer| peers.is_empty() || peers.contains(peer));
+                asked.filter_map(|peer| peer.parse().ok()).for_each(|peer| engine.ask_to_scan(peer));
                 RequestState::Peers(peers.into_iter().collect())
             }
             Request::Restore { path, at } => {
@@ -148,15 +161,24 @@ impl PendingRequest {
         Self { state, answer: Some(answer) }
     }
 
-    /// Advances a `Restore` or `Forget` request while the engine is idle. Returns true if the engine has new work.
+    pub(super) const fn waits_for_peers(&self) -> bool {
+        matches!(self.state, RequestState::Peers(_))
+    }
+
+    /// Advances a request while the engine is idle. Returns true if the engine has new work.
     pub(super) fn advance(&mut self, engine: &mut Engine<Disk>) -> io::Result<bool> {
+        if matches!(self.state, RequestState::Verifying) && !engine.awaits_answer() {
+            self.state = RequestState::Done(Ok(Value::Null));
+        }
         if let RequestState::Forgetting(paths) = &self.state {
             if engine.has_forgotten(paths) {
                 let all = |event: &str, paths: &[RelPath]| -> Vec<_> {
                     paths.iter().map(|path| path_event(event, path, json!({}))).collect()
                 };
                 let same = all("same", &engine.history().paths_with_forgotten_content(paths));
-                self.state = RequestState::Done(Ok(json!({ "forgotten": all("forget", paths), "same": same })));
+                self.state = RequestState::Done(Ok(
+                    json!({ "forgotten": all("forget", paths), "same": same, "kept": all("kept", &engine.ignored_files(paths)) }),
+                ));
             }
             return Ok(false);
         }
@@ -237,6 +259,7 @@ impl PendingRequest {
                 _ => return false,
             },
             RequestState::Fetching(_)
+            | RequestState::Verifying
             | RequestState::Forgetting(_)
             | RequestState::ToForget { .. }
             | RequestState::ToRestore { .. }

@@ -23,6 +23,8 @@ pub(super) struct SyncStatus {
     pub(super) skipped: Vec<Value>,
     /// Number of files and of bytes that remain to be downloaded.
     pub(super) remaining: (usize, u64),
+    /// Directories that are scanned at intervals, because they cannot be watched.
+    pub(super) unwatched: Vec<String>,
 }
 
 impl SyncStatus {
@@ -42,7 +44,7 @@ impl SyncStatus {
     pub(super) fn json(&self) -> Value {
         json!({
             "peers": self.peers, "lacking": self.blocked, "refused": self.refused, "settled": self.is_settled, "skipped": self.skipped,
-            "ignoring": self.ignoring, "left": { "files": self.remaining.0, "bytes": self.remaining.1 },
+            "ignoring": self.ignoring, "left": { "files": self.remaining.0, "bytes": self.remaining.1 }, "unwatched": self.unwatched,
         })
     }
 }

@@ -25,6 +25,7 @@ use super::progress::Progress;
 use super::rate::RateLimiter;
 use super::request::{Request, Response};
 use super::status::{SyncStatus, fail_if_skipped};
+use super::watch::{RulesReceiver, rules_channel};
 use super::{control, discover};
 use crate::cli::{Failure, Kind, Output, ready};
 use crate::folder::{Disk, is_absent};
@@ -67,7 +68,8 @@ struct Worker {
 }
 
 impl Worker {
-    fn start(home: &Home, limits: Limits, yes_delete: Option<usize>, printer: EventPrinter) -> Result<Self, Failure> {
+    fn start(home: &Home, limits: Limits, printer: EventPrinter) -> Result<(Self, RulesReceiver), Failure> {
+        let (to_watcher, new_rules) = rules_channel().map_err(|error| spawn_error(&error))?;
         let (claim, life) = home.lock_for_engine()?;
         let (to_engine, inbox) = channel();
         let (status_sender, status) = watch::channel(SyncStatus::default());
@@ -81,11 +83,6 @@ impl Worker {
             let result = read.map_err(|error| log_error_message(&home, &error)).and_then(|mut engine| {
                 let _ = open_now.send(()); // the receiver may have been dropped
                 engine.allow(trusted);
-                engine.keep_old_versions(limits.keep);
-                engine.keep_copies(limits.copies);
-                if let Some(files) = yes_delete {
-                    engine.allow_deletes(files);
-                }
                 let status = |now| drop(status_sender.send_replace(now));
                 let on_event = |event: &Event<'_>| {
                     let noted = match event {
@@ -98,13 +95,14 @@ impl Worker {
                     }
                     printer.print(event);
                 };
-                engine::run(&home, engine, epoch, limits, &inbox, on_event, status).map_err(|error| error.to_string())
+                engine::run(&home, (engine, to_watcher), epoch, limits, &inbox, on_event, status)
+                    .map_err(|error| error.to_string())
             });
             printer.summary(epoch.elapsed());
             let _ = ended.send(result); // the `Worker` may have been dropped
         };
         let thread = threads::spawn("engine", work).map_err(|error| spawn_error(&error))?;
-        Ok(Self { dir, to_engine, opened, status, end, thread, claim })
+        Ok((Self { dir, to_engine, opened, status, end, thread, claim }, new_rules))
     }
 
     /// Waits until the engine thread exits unexpectedly, and returns the error.
@@ -140,7 +138,7 @@ pub(super) async fn request_or_run(home: &Home, request: Request, limits: Limits
     if let Some(answer) = send_request(home, &request).await? {
         return Ok(answer);
     }
-    let mut worker = Worker::start(home, limits, None, EventPrinter::warnings_only())?;
+    let (mut worker, _) = Worker::start(home, limits, EventPrinter::warnings_only())?;
     let (reply_to, answer) = oneshot::channel();
     let _ = worker.to_engine.send(Input::Request { request, reply_to });
     let Ok(answer) = answer.await else { return Err(worker.failed().await) };
@@ -250,8 +248,16 @@ async fn synchronise_one(
         let bound = socket2::SockRef::from(&listener).bind_device(Some(interface.as_bytes()));
         bound.map_err(|error| Failure::usage(format!("cannot use --interface {interface}: {error}")))?;
     }
-    let limits = Limits { copies: run.copies.into(), ..Limits::new(run.rate, run.history.into()) };
-    let mut worker = Worker::start(&home, limits, run.yes_delete, printer)?;
+    let can_reach_peers = !run.no_discovery || !run.peer.is_empty() || !home.addrs()?.is_empty();
+    let limits = Limits {
+        copies: run.copies.into(),
+        yes_delete: run.yes_delete,
+        has_guard: !run.no_delete_guard,
+        expects_peer: can_reach_peers && !home.trusted()?.is_empty(),
+        verifies_peers: once.is_some(),
+        ..Limits::new(run.rate, run.history.into())
+    };
+    let (mut worker, new_rules) = Worker::start(&home, limits, printer)?;
     let connections = Arc::new(Connections::new(home.clone(), worker.to_engine.clone(), rates));
     if home.trusted()?.is_empty() {
         let dir = run.dir.display();
@@ -268,7 +274,7 @@ async fn synchronise_one(
     }
     let (watched, to_engine) = (open(&home)?, worker.to_engine.clone());
     let span = Span::current();
-    let watch = move || span.in_scope(|| engine::watch(&watched, &to_engine));
+    let watch = move || span.in_scope(|| super::watch::watch(&watched, &new_rules, &to_engine));
     drop(threads::spawn("watcher", watch).map_err(|error| spawn_error(&error))?);
     if let Err(error) = control::serve(&run.dir, worker.to_engine.clone()) {
         tracing::warn!("other sync-peer commands cannot reach this process: {error}");

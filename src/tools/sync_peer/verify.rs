@@ -19,8 +19,7 @@ const DAMAGED: &str = "it has another content, though its size and time are as t
 
 /// Compares the files in `tree` with the disk, without reading their contents. Returns the number and the total size of the files that are
 /// missing or have a different size or modification time.
-pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64)> {
-    let (rules, _) = IgnoreRules::read(disk)?;
+pub(super) fn count_mismatches(disk: &Disk, tree: &Tree, rules: &IgnoreRules) -> (u64, u64) {
     let (mut files, mut bytes) = (0, 0_u64);
     for (path, node) in tree.iter().filter(|(path, _)| !rules.is_ignored(path, false)) {
         let Entry::File { size, mtime, .. } = node.entry else { continue };
@@ -31,7 +30,7 @@ pub(super) fn count_mismatches(disk: &Disk, tree: &Tree) -> io::Result<(u64, u64
             (files, bytes) = (files + 1, bytes.saturating_add(size));
         }
     }
-    Ok((files, bytes))
+    (files, bytes)
 }
 
 /// Verifies every signature in the event log, and checks that every file has the content that the log records.

@@ -100,6 +100,12 @@ pub trait FileSystem {
     /// keeps them.
     fn set_mode(&self, path: &RelPath, mode: u32) -> io::Result<()>;
 
+    /// Returns false if the file system of `directory` does not store permissions, like exFAT.
+    #[doc(hidden)]
+    fn keeps_modes(&self, _directory: &RelPath) -> bool {
+        true
+    }
+
     /// Sets the modification time of a path, which may be a symbolic link. The file system may round the time.
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()>;
 

@@ -28,6 +28,7 @@ pub use file_hasher::FileHasher;
 pub(crate) use file_system::not_a_file;
 pub use file_system::{FileSystem, Kind, Stat, is_absent};
 pub use ignore::IgnoreRules;
+pub(crate) use ignore::{Level, RuleFile, Unreadable, read_level, remember, remembered};
 pub use inventory::{Inventory, Item};
 pub use manifest::{Difference, MAX_CHUNK, Manifest, content_of};
 pub use store::Store;

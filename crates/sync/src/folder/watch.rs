@@ -20,11 +20,10 @@ use super::ignore::IgnoreRules;
 use super::store;
 use crate::merge::{ContentId, PRIVATE, RelPath};
 
-/// The `inotify` events to watch in user directories. Reads are excluded, because hashing files would overflow the event queue. Writes are
-/// excluded too, so a modified file is reported only when it is closed.
-///
-/// Two kinds of changes therefore need a scan: writes to a file that is never closed, and `touch -m`, which `inotify` treats as a write.
+/// The `inotify` events to watch in user directories. Reads are excluded, because hashing files would overflow the event queue. Writes
+/// through `mmap` cause no event until the file is closed.
 const EVENTS: WatchFlags = WatchFlags::CLOSE_WRITE
+    .union(WatchFlags::MODIFY)
     .union(WatchFlags::CREATE)
     .union(WatchFlags::DELETE)
     .union(WatchFlags::MOVE)
@@ -57,6 +56,8 @@ pub struct Watcher {
     inotify: OwnedFd,
     watches: BTreeMap<RelPath, i32>,
     directories: BTreeMap<i32, RelPath>,
+    /// The tops of the trees for which the system has no watch left.
+    unwatched: BTreeSet<RelPath>,
     is_complete: bool,
     has_warned: bool,
 }
@@ -74,8 +75,8 @@ impl Watcher {
             ),
             error => error.into(),
         })?;
-        let (watches, directories) = (BTreeMap::new(), BTreeMap::new());
-        let mut watcher = Self { inotify, watches, directories, is_complete: true, has_warned: false };
+        let (watches, directories, unwatched) = Default::default();
+        let mut watcher = Self { inotify, watches, directories, unwatched, is_complete: true, has_warned: false };
         watcher.watch(disk, RelPath::root(), &is_ignored)?;
         Ok(watcher)
     }
@@ -89,8 +90,28 @@ impl Watcher {
     pub fn warning(&mut self) -> Option<&'static str> {
         let is_new = !self.is_complete && !std::mem::replace(&mut self.has_warned, true);
         is_new.then_some(
-            "the system cannot watch more directories, so changes in some are found only once an hour: raise sysctl fs.inotify.max_user_watches",
+            "the system cannot watch more directories, so some are scanned at intervals: raise sysctl fs.inotify.max_user_watches",
         )
+    }
+
+    /// Returns the directories that are not watched, with all their descendants, because the system has no watch left.
+    #[doc(hidden)]
+    pub const fn unwatched(&self) -> &BTreeSet<RelPath> {
+        &self.unwatched
+    }
+
+    /// Follows a change of the ignore rules, and tries the unwatched directories again. Returns the trees that were not watched before.
+    #[doc(hidden)]
+    pub fn rewatch(&mut self, disk: &Disk, is_ignored: impl Fn(&RelPath) -> bool) -> io::Result<BTreeSet<Change>> {
+        let ignored: Vec<_> =
+            self.watches.keys().filter(|path| !path.is_private() && is_ignored(path)).cloned().collect();
+        ignored.iter().for_each(|path| self.unwatch(path));
+        let before: BTreeSet<_> = self.watches.keys().cloned().collect();
+        self.unwatched.clear();
+        self.watch(disk, RelPath::root(), &is_ignored)?;
+        let is_new =
+            |path: &&RelPath| !before.contains(*path) && path.parent().is_none_or(|parent| before.contains(&parent));
+        Ok(self.watches.keys().filter(is_new).filter(|path| !path.is_private()).cloned().map(Change::Tree).collect())
     }
 
     /// Blocks until an event is available.
@@ -137,6 +158,9 @@ impl Watcher {
             } else if events.intersects(ReadFlags::CLOSE_WRITE | ReadFlags::MOVED_TO) {
                 changes.insert(Change::Closed(path));
             } else {
+                if events.contains(ReadFlags::MODIFY) {
+                    changes.remove(&Change::Closed(path.clone())); // a program is writing the file again
+                }
                 changes.insert(Change::Path(path));
             }
         }
@@ -156,6 +180,7 @@ impl Watcher {
             changes.insert(Change::Tree(path.clone()));
             last = Some(path);
         }
+        self.is_complete = self.unwatched.is_empty();
         Ok(changes)
     }
 
@@ -209,9 +234,15 @@ impl Watcher {
                     if let Some(before) = self.directories.insert(watch, path.clone()) {
                         self.watches.remove(&before);
                     }
-                    self.watches.insert(path.clone(), watch);
+                    if let Some(replaced) = self.watches.insert(path.clone(), watch) {
+                        self.remove_watch(replaced);
+                    }
                 }
-                Err(Errno::NOSPC) => self.is_complete = false,
+                Err(Errno::NOSPC) => {
+                    // The scan of the root also reads the local rules.
+                    self.unwatched.insert(if path.is_private() { RelPath::root() } else { path });
+                    continue;
+                }
                 Err(error) => return Err(error.into()),
             }
             if path.is_private() {
@@ -232,6 +263,7 @@ impl Watcher {
                 }
             }
         }
+        self.is_complete = self.unwatched.is_empty();
         Ok(())
     }
 
@@ -240,9 +272,14 @@ impl Watcher {
         let below = self.watches.range(path..).take_while(|(at, _)| *at == path || at.is_below(path));
         for (path, watch) in below.map(|(path, watch)| (path.clone(), *watch)).collect::<Vec<_>>() {
             self.watches.remove(&path);
-            self.directories.remove(&watch);
-            let _ = inotify::remove_watch(&self.inotify, watch); // the kernel has already removed the watch of a deleted directory
+            self.remove_watch(watch);
         }
+        self.unwatched.retain(|at| at != path && !at.is_below(path));
+    }
+
+    fn remove_watch(&mut self, watch: i32) {
+        self.directories.remove(&watch);
+        let _ = inotify::remove_watch(&self.inotify, watch); // the kernel has already removed the watch of a deleted directory
     }
 }
 
@@ -314,7 +351,6 @@ mod tests {
             rescan(&disk, &Change::Tree(RelPath::root()), &mut known);
             for (call, is_read) in calls {
                 let _ = run_call(&disk, &match call {
-                    Call::SetMtime(path, _) => Call::Stat(path),
                     Call::SetMode(path, mode) => Call::SetMode(path, mode | 0o700),
                     Call::MakeDirectory(path, mode) => Call::MakeDirectory(path, mode | 0o700),
                     call => call,

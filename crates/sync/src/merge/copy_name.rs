@@ -33,6 +33,17 @@ pub(super) fn of(path: &RelPath, digest: &[u8; 32], device: u32) -> Option<RelPa
     Name { copy: Some((CONTENT_DIGITS, format!("{:07x}", device >> 4).as_bytes())), ..name }.write(path, digest)
 }
 
+/// Returns the name of the original if `name` is that of a conflict copy.
+pub(crate) fn original_name(name: &[u8]) -> Option<Vec<u8>> {
+    Name::read_copy(name).map(|name| [name.stem, name.extension].concat())
+}
+
+/// Returns the path of the original if `path` is that of a conflict copy.
+pub(crate) fn original_of(path: &RelPath) -> Option<RelPath> {
+    let name = original_name(path.name())?;
+    path.parent()?.join(&name).ok()
+}
+
 /// Doubles the number of hash digits in a conflict copy's name, to avoid a collision. Returns `None` if the name has the full hash.
 pub(super) fn longer(copy: &RelPath, digest: &[u8; 32]) -> Option<RelPath> {
     let name = Name::read(copy.name());

@@ -9,7 +9,7 @@ use super::batch::Batch;
 use super::entry::{Entry, Node};
 use super::event::{Change, Event};
 use super::event_numbers::EventNumbers;
-use super::id::{Author, ContentId, EventId, WallTime};
+use super::id::{Author, ContentId, DeviceId, EventId, WallTime};
 use super::path::RelPath;
 use super::record::{EventStatus, Record};
 use super::summary::Known;
@@ -310,6 +310,14 @@ impl History {
         }
         let kept: BTreeSet<_> = others.into_values().map(|(content, _)| content).collect();
         contents.into_keys().filter(|content| !kept.contains(content)).collect()
+    }
+
+    /// Returns the versions that `forget` has erased, each with the device on which the command ran.
+    pub(crate) fn forgetters(&self) -> impl Iterator<Item = (EventId, DeviceId)> {
+        let records = &self.tree.records;
+        self.forgets.iter().flat_map(move |forget| {
+            records[*forget].replaces.iter().map(move |number| (records[*number].id, self.author(*forget).device))
+        })
     }
 
     /// Returns the current, non-empty files that have the same content as an erased version. `forgotten` lists the paths whose old versions

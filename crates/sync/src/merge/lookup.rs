@@ -54,6 +54,14 @@ impl History {
         self.tree().records.iter().map(|record| record.path.clone()).collect()
     }
 
+    /// Returns the path and the content of each version of a file.
+    pub(crate) fn file_versions(&self) -> impl Iterator<Item = (&RelPath, ContentId)> {
+        self.tree().records.iter().filter_map(|record| match record.node.as_ref()?.entry {
+            Entry::File { content, .. } => Some((&record.path, content)),
+            Entry::Directory { .. } | Entry::Symlink { .. } => None,
+        })
+    }
+
     /// Returns true if any event describes a file with this content.
     pub fn has_content(&self, content: ContentId) -> bool {
         let entries = self.tree().records.latest_first().filter_map(|record| record.node.as_ref());

@@ -29,6 +29,7 @@ mod tree;
 mod tree_update;
 
 pub use batch::{BadBatch, BadLog, Batch, MAX_BATCH, MAX_REPLACES, batches};
+pub(crate) use copy_name::{original_name, original_of};
 pub use entry::{Entry, Node};
 pub use event::{Change, Event};
 pub use explain::{Rule, Why};

@@ -13,6 +13,12 @@ use netbelt_machines::wire::{Wire, WireError, take};
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Known(pub(super) BTreeMap<Author, Vec<EventId>>);
 
+impl Known {
+    pub(crate) fn authors(&self) -> impl Iterator<Item = Author> {
+        self.0.keys().copied()
+    }
+}
+
 /// Encodes each author, in ascending order, as: device id, random id of the directory, number of event ids, and the event ids.
 impl Wire for Known {
     fn encode(&self, out: &mut BytesMut) {

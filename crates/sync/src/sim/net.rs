@@ -33,6 +33,8 @@ pub struct Net {
     pub bytes: usize,
     pub steps: u64,
     pub(super) trace: Trace,
+    /// File contents that no peer may send.
+    pub(super) secrets: BTreeSet<Vec<u8>>,
     /// The messages in flight on each connection, by sender and receiver.
     links: BTreeMap<(usize, usize), VecDeque<(u64, Message)>>,
     last_message_id: u64,
@@ -94,6 +96,7 @@ impl Net {
             bytes: 0,
             steps: 0,
             trace: Trace::new(keep),
+            secrets: BTreeSet::new(),
             links: BTreeMap::new(),
             last_message_id: 0,
             last_incarnation: 0,
@@ -217,7 +220,7 @@ impl Net {
     }
 
     /// Advances the virtual time without running any engine.
-    pub(super) fn advance_time(&mut self, time: Duration) {
+    pub(crate) fn advance_time(&mut self, time: Duration) {
         self.now += time;
         for peer in 0..self.peers.len() {
             self.peers[peer].disk.set_now(self.clock(peer).wall);
@@ -314,6 +317,12 @@ impl Net {
 
     fn send(&mut self, from: usize, to: usize, message: Message) {
         if let Message::Content(bytes) | Message::Chunk(bytes) = &message {
+            assert!(
+                !self.secrets.contains(&bytes[..]),
+                "privacy: peer {} sends the ignored {:?}",
+                from + 1,
+                text_of(bytes)
+            );
             self.bytes += bytes.len();
             self.peers[from].sent += bytes.len();
         }

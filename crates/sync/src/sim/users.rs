@@ -61,6 +61,21 @@ impl Net {
         written
     }
 
+    /// Appends to a file that stays open, so that the watcher reports a write, but no close.
+    pub(crate) fn append_unclosed(&mut self, peer: usize, at: &RelPath, bytes: &[u8]) -> io::Result<()> {
+        self.advance_time(Duration::from_millis(1));
+        let disk = self.peers[peer].disk.editor();
+        let file = disk.open(at)?;
+        let written = disk.write_at(&file, bytes, disk.stat(at)?.size);
+        disk.sync(&file)?;
+        disk.sync_directory(&at.parent().unwrap_or_default())?;
+        self.trace_event(peer, "append", || {
+            facts([("path", json!(at.to_string())), ("text", json!(super::net::text_of(bytes)))])
+        });
+        self.peers[peer].engine.iter_mut().for_each(|engine| engine.touch(at.clone(), false));
+        written
+    }
+
     /// Removes a file, or a directory with all its descendants.
     ///
     /// # Errors

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use super::restore::Restore;
 use super::shared::Keep;
+use super::space::Shortage;
 use super::{Engine, Notice, keep_copies};
 use crate::folder::{FileSystem, Inventory, Item};
 use crate::merge::{Entry, WallTime};
@@ -13,14 +14,11 @@ use crate::merge::{Entry, WallTime};
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
 
-/// Minimum interval between two attempts to free space on a full disk.
-const FREE_SPACE_INTERVAL: Duration = Duration::from_secs(5);
-
 pub(super) struct Cleaning {
     keep: Keep,
     is_dry: bool,
-    /// True if the disk is full. The clean-up then removes the oldest file versions until it has freed half of the version store.
-    is_disk_full: bool,
+    /// Set if the clean-up makes room on a full disk.
+    shortage: Option<Shortage>,
     phase: Phase,
     removed: usize,
     bytes: u64,
@@ -38,18 +36,18 @@ impl<F: FileSystem> Engine<F> {
     pub fn clean(&mut self, keep: Keep, is_dry: bool) {
         let phase = Phase::Counting(Inventory::default());
         self.shared.copies.retired_bytes = 0;
-        self.cleaning =
-            Some(Cleaning { keep, is_dry, is_disk_full: false, phase, removed: 0, bytes: 0, total_bytes: 0 });
+        self.cleaning = Some(Cleaning { keep, is_dry, shortage: None, phase, removed: 0, bytes: 0, total_bytes: 0 });
     }
 
     /// Performs one step of the clean-up. Returns false if no clean-up is in progress.
     pub(super) fn clean_some(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if std::mem::take(&mut self.shared.needs_space) && self.cleaning.is_none() && now >= self.shared.free_space_at {
-            self.shared.free_space_at = now + FREE_SPACE_INTERVAL;
+        if self.cleaning.is_none()
+            && let Some(shortage) = self.shared.space.take_request(now)
+        {
             if !keep_copies::free_space(&mut self.shared) {
                 self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
-                self.cleaning.iter_mut().for_each(|cleaning| cleaning.is_disk_full = true);
+                self.cleaning.iter_mut().for_each(|cleaning| cleaning.shortage = Some(shortage));
             }
         }
         let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
@@ -57,8 +55,9 @@ impl<F: FileSystem> Engine<F> {
             Phase::Counting(inventory) => {
                 if !inventory.work(&self.shared.disk)? {
                     cleaning.total_bytes = inventory.bytes();
-                    if cleaning.is_disk_full {
-                        cleaning.keep.bytes = cleaning.total_bytes / 2;
+                    if let Some(shortage) = cleaning.shortage {
+                        let Some(bytes) = shortage.bytes_to_keep(cleaning.total_bytes) else { return Ok(true) };
+                        cleaning.keep.bytes = bytes;
                     }
                     let garbage = self.garbage(std::mem::take(inventory), cleaning.keep)?;
                     cleaning.phase = Phase::Removing(garbage);
@@ -79,7 +78,10 @@ impl<F: FileSystem> Engine<F> {
                 }
                 if garbage.is_empty() {
                     let Cleaning { removed: contents, bytes, total_bytes, .. } = cleaning;
-                    self.shared.deleted_bytes = 0;
+                    self.shared.guard.on_clean_up();
+                    if contents > 0 && !cleaning.is_dry {
+                        self.shared.troubles.retry_all(now);
+                    }
                     self.shared.notices.push_back(Notice::Cleaned {
                         contents,
                         bytes,

@@ -13,6 +13,7 @@ use super::assembly::Assembly;
 use super::index::{IndexEntry, Stamp};
 use super::peer::Peer;
 use super::shared::Shared;
+use super::space::Shortage;
 use super::{Message, Notice};
 use crate::folder::{Difference, FileSystem, Manifest, WHOLE};
 use crate::merge::{ChunkId, ContentId, DeviceId, Entry, History, RelPath};
@@ -31,7 +32,8 @@ const FLUSH_BYTES: u64 = 64 << 20;
 const BACKGROUND_FLUSH_BYTES: u64 = 8 << 20;
 
 /// Error message for a path whose content cannot be fetched.
-pub(super) const UNAVAILABLE: &str = "no connected peer has its content";
+pub(super) const UNAVAILABLE: &str =
+    "no connected peer has its content. If it is lost, use sync-peer restore or forget";
 
 pub(super) struct Fetches<F: FileSystem> {
     /// Contents of small files that were received but are not written to the disk yet.
@@ -398,7 +400,10 @@ impl<F: FileSystem> Fetches<F> {
         } else {
             0
         };
-        if needed > 0 && needed > shared.disk.space()? {
+        if needed > 0
+            && let Some(bytes @ 1..) = needed.checked_sub(shared.disk.space()?)
+        {
+            shared.space.request(Shortage::Bytes(bytes));
             return Err(io::ErrorKind::StorageFull.into());
         }
         let mut has_asked = false;

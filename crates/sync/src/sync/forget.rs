@@ -3,11 +3,13 @@
 //! The command `forget` publishes a special delete event, so it also reaches peers that are currently offline. Each peer deletes the files
 //! and then removes their old versions. The event log keeps the file names and hashes.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io;
+use std::time::Duration;
 
+use super::shared::Shared;
 use super::{Engine, Notice};
-use crate::folder::FileSystem;
+use crate::folder::{FileSystem, Kind};
 use crate::merge::{Change, Entry, EventId, MAX_REPLACES, RelPath};
 
 impl<F: FileSystem> Engine<F> {
@@ -19,7 +21,8 @@ impl<F: FileSystem> Engine<F> {
     pub fn forget(&mut self, path: &RelPath) -> io::Result<io::Result<Vec<RelPath>>> {
         let is_selected = |other: &RelPath| other == path || other.is_below(path);
         let tree = self.shared.history.tree();
-        let copies = tree.conflicts().filter(|(_, of)| is_selected(of)).map(|(copy, _)| copy.clone());
+        let copies =
+            tree.conflicts().filter(|(copy, of)| is_selected(of) || is_selected(copy)).map(|(copy, _)| copy.clone());
         let mut paths = self.shared.history.paths();
         paths.retain(is_selected);
         paths.extend(copies);
@@ -34,7 +37,7 @@ impl<F: FileSystem> Engine<F> {
         if let Err(error) = self.shared.publish_before_install(changes)? {
             return Ok(Err(error));
         }
-        self.shared.deletes.confirmed.extend(paths.iter().cloned()); // `forget` needs no separate mass deletion prompt
+        self.shared.guard.confirm(paths.iter().cloned()); // `forget` needs no separate mass deletion prompt
         self.shared.has_to_forget = true;
         Ok(Ok(paths.into_iter().collect()))
     }
@@ -46,9 +49,37 @@ impl<F: FileSystem> Engine<F> {
         !self.shared.has_to_forget && !paths.iter().any(is_file)
     }
 
+    /// Returns those of `paths` that are ignored files on this disk. `forget` leaves them here.
+    #[doc(hidden)]
+    pub fn ignored_files(&self, paths: &[RelPath]) -> Vec<RelPath> {
+        let is_file = |path| matches!(self.shared.disk.find(path), Ok(Some(stat)) if stat.kind != Kind::Directory);
+        paths.iter().filter(|path| self.shared.rules.is_ignored(path, false) && is_file(path)).cloned().collect()
+    }
+
+    /// Deletes each ignored file that still is a version which `forget` has erased. If the command ran here, the file stays: the user
+    /// ignores it in order to keep it on this machine.
+    fn erase_ignored(&mut self) {
+        let shared = &mut self.shared;
+        if shared.index.all_dormant().next().is_none() {
+            return;
+        }
+        let forgetters: BTreeMap<_, _> = shared.history.forgetters().collect();
+        let forgotten = shared.index.all_dormant().filter_map(|(path, known)| {
+            let device = known.on_disk.base.iter().find_map(|event| forgetters.get(event))?;
+            Some((path.clone(), known.on_disk.entry.clone(), *device == shared.author.device))
+        });
+        for (path, entry, stays) in forgotten.collect::<Vec<_>>().into_iter().rev() {
+            match if stays { Ok(()) } else { remove_if_unchanged(shared, &path, &entry) } {
+                Ok(()) => drop(shared.index.remove(&path)),
+                Err(error) => shared.record_error(path, &error),
+            }
+        }
+    }
+
     /// Erases the data of the files named in `forget` commands from the store of old versions and from the downloads. If another file has
     /// the same content, the data is kept until that other file is deleted.
     pub(super) fn erase_forgotten(&mut self) -> io::Result<()> {
+        self.erase_ignored();
         let mut contents = self.shared.history.forgotten();
         contents.retain(|content| self.shared.index.with_content(*content).next().is_none());
         let mut stored = BTreeSet::new();
@@ -66,6 +97,25 @@ impl<F: FileSystem> Engine<F> {
         }
         Ok(())
     }
+}
+
+fn remove_if_unchanged<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath, entry: &Entry) -> io::Result<()> {
+    let Some(stat) = shared.disk.find(path)? else { return Ok(()) };
+    let is_unchanged = match (entry, stat.kind) {
+        (Entry::File { content, size, .. }, Kind::File) => {
+            stat.size == *size && shared.has_content(path, *size, *content)?
+        }
+        (Entry::Symlink { target }, Kind::Symlink) => shared.disk.read_link(path)? == *target,
+        (Entry::Directory { .. }, Kind::Directory) => shared.disk.list(path)?.is_empty(),
+        _ => false,
+    };
+    if is_unchanged {
+        let remove =
+            || if entry.is_directory() { shared.disk.remove_directory(path) } else { shared.disk.remove_file(path) };
+        shared.disk.write_into(&path.parent().unwrap_or_default(), remove)?;
+        shared.notices.push_back(Notice::Received { path: path.clone(), bytes: None, after: Duration::ZERO });
+    }
+    Ok(())
 }
 
 fn forget_tombstone(path: &RelPath, replaces: Vec<EventId>) -> Change {

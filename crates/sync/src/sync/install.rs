@@ -10,8 +10,9 @@ use std::time::Duration;
 
 use super::Notice;
 use super::index::{IndexEntry, Placement, Stamp};
+use super::rules::Editor;
 use super::shared::Shared;
-use crate::folder::{FileSystem, IgnoreRules, Stat};
+use crate::folder::{FileSystem, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
@@ -111,6 +112,7 @@ impl Installer {
                     return Err(error);
                 }
                 shared.index.remove(from);
+                shared.rules.touch(from, Editor::Peer);
                 let done = self.put_in_place(shared, &temp, to, entry, instead_of.as_ref(), heads);
                 if !matches!(done, Ok(StepOutcome::Applied)) {
                     self.rename(shared, &temp, from)?;
@@ -394,7 +396,7 @@ impl Installer {
         let stamp = Stamp::of(&stat);
         let is_racy = ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
         let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
-        shared.deletes.confirmed.remove(path);
+        shared.guard.on_return(path);
         shared
             .index
             .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });
@@ -404,7 +406,7 @@ impl Installer {
         if let Entry::File { content, .. } = entry {
             self.available.push(Available::Installed(*content));
         }
-        shared.has_new_rules |= IgnoreRules::are_at(path);
+        shared.rules.touch(path, Editor::Peer);
         self.last_unflushed_change = Some(shared.clock.now);
         let bytes = if let Entry::File { size, .. } = entry { *size } else { 0 };
         let after = self.take_latency(shared, path);
@@ -416,9 +418,9 @@ impl Installer {
     }
 
     fn record_removed<F: FileSystem>(&mut self, shared: &mut Shared<F>, path: &RelPath) -> io::Result<StepOutcome> {
-        shared.deletes.record(shared.clock.now, shared.index.user_files());
+        shared.guard.record(shared.clock.now, shared.index.user_files());
         shared.index.remove(path);
-        shared.has_new_rules |= IgnoreRules::are_at(path);
+        shared.rules.touch(path, Editor::Peer);
         let after = self.take_latency(shared, path);
         self.last_unflushed_change = Some(shared.clock.now);
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: None, after });

@@ -17,8 +17,8 @@ pub(super) fn crash_leftover<F: FileSystem>(
     let base = known.map(|known| &known.on_disk.base[..]).unwrap_or_default();
     // If the file equals a version in the history, the user may not have changed it. The engine may have installed that version just before
     // a crash, or a power failure may have reverted the file to that version.
-    if (shared.lost_power || known.is_none())
-        && let Some(had) = shared.recovery.old_paths.get(path)
+    if (shared.recovery.lost_power() || known.is_none())
+        && let Some(had) = shared.recovery.old_base(path)
         && let Some(event) = shared.history.find(path, entry)
         && !shared.history.seen_with(had).contains(&event)
     {
@@ -27,7 +27,7 @@ pub(super) fn crash_leftover<F: FileSystem>(
     // A power failure can leave a recently written file empty or filled with zeros.
     let had_bytes = known.is_some_and(|known| matches!(known.on_disk.entry, Entry::File { size: 1.., .. }));
     let is_hollow = || matches!(entry, Entry::File { size: 0, .. }) || has_only_zeros(shared, path, stamp);
-    let is_undone = shared.lost_power && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
+    let is_undone = shared.recovery.lost_power() && had_bytes && is_hollow() && !mutant!("sync_hollow_file_published");
     is_undone.then(|| OnDisk { entry: entry.clone(), base: base.to_vec() })
 }
 

@@ -9,23 +9,31 @@
 //! |---|---|
 //! | `scan` | compares the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
-//! | `permissions` | combines a change of permissions with an edit by another peer |
+//! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
+//! | `rules`, `ignoring`, `disclosure` | keep ignored files out of the log, and their contents away from peers |
+//! | `agreement` | finds out whether a peer has the same files |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
 //! | `fetch`, `serve` | download content from peers, and send content to peers |
-//! | `deletes` | holds a mass deletion until the user confirms it |
+//! | `guard` | holds a mass deletion until the user confirms it |
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!
 //! The modules communicate only through the state in `shared` and the queues in `todo`.
 
+mod agreement;
 mod assembly;
+mod attributes;
+mod changes;
 mod clean;
 mod copies;
-mod deletes;
+mod disclosure;
 mod fetch;
 mod forget;
+mod guard;
+mod ignoring;
+mod in_step;
 mod index;
 mod install;
 mod keep_copies;
@@ -33,19 +41,25 @@ mod late;
 mod leftovers;
 mod log;
 mod message;
+mod modes;
 mod notice;
 mod peer;
 mod permissions;
 mod publish;
 mod reconcile;
 mod recovery;
+mod recovery_state;
 mod restore;
+mod rule_merge;
+mod rules;
 mod scan;
 mod serve;
 mod shared;
+mod space;
 #[cfg(test)]
 mod tests;
 mod todo;
+mod troubles;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -53,29 +67,37 @@ use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 
-use crate::folder::{FileSystem, IgnoreRules, Store};
+use crate::folder::{FileSystem, Store};
 use crate::merge::{Author, DeviceId, Entry, History, RelPath};
+use changes::Polling;
 use clean::Cleaning;
 pub use copies::Copies;
 use copies::OwnCopies;
-use deletes::Deletes;
+use disclosure::Secrets;
 use fetch::Fetches;
+use guard::Guard;
 use index::Index;
 use install::{Available, Installer};
 use late::LateWrites;
 use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
+use modes::Modes;
 use netbelt_machines::protocol::Time;
-pub use notice::{Notice, Trouble};
+pub use notice::Notice;
 pub use peer::Access;
 use reconcile::Plan;
+use recovery_state::Recovery;
 use restore::Restorer;
+use rules::Rules;
 use scan::Scanner;
 use serve::Rights;
 pub use shared::{Clock, Keep};
-use shared::{Recovery, SAVE_INTERVAL, Shared};
+use shared::{SAVE_INTERVAL, Shared};
+use space::Space;
 use todo::{InstallQueue, Todo};
+pub use troubles::Trouble;
+use troubles::Troubles;
 
 /// Start-up parameters of the engine.
 #[derive(Clone, Copy, Debug)]
@@ -106,6 +128,8 @@ pub struct Engine<F: FileSystem> {
     fetches: Fetches<F>,
     restorer: Restorer,
     rights: Rights,
+    secrets: Secrets,
+    polling: Polling,
     cleaning: Option<Cleaning>,
     /// When to request missing content from the peers again.
     refetch_at: Time,
@@ -146,7 +170,7 @@ impl<F: FileSystem> Engine<F> {
         let entries = history.events().filter_map(|event| event.change.entry);
         let time = |entry| if let Entry::File { content, mtime, .. } = entry { Some((content, mtime)) } else { None };
         late.suspects = store.perhaps_written(&disk, &entries.filter_map(time).collect())?;
-        let (rules, bad_rules) = IgnoreRules::read(&disk)?;
+        let rules = Rules::open(&disk, &history, clock.now)?;
         let mut wanted = InstallQueue::default();
         wanted.extend(history.take_changed());
         // Also queue the removal of files that are in the index but not in the merged tree, such as obsolete conflict copies. No event
@@ -174,25 +198,20 @@ impl<F: FileSystem> Engine<F> {
             author,
             history,
             log,
-            is_recovering: !index.was_closed || lost_power || is_copy,
-            lost_power,
-            is_copy,
+            recovery: Recovery::new(index.was_closed, lost_power, is_copy),
             index,
             store,
             rules,
             buffer: vec![0; 256 * 1024],
-            path_errors: BTreeMap::new(),
+            troubles: Troubles::default(),
             notices: VecDeque::new(),
             todo: Todo { wanted, listings: BTreeSet::from([RelPath::root()]), ..Todo::default() },
-            deletes: Deletes::default(),
+            guard: Guard::default(),
             keep: Keep { age: Duration::MAX, bytes: u64::MAX },
-            deleted_bytes: 0,
-            recovery: Recovery::default(),
-            needs_space: false,
-            free_space_at: Time::ZERO,
+            space: Space::default(),
+            modes: Modes::default(),
             late,
             copies,
-            has_new_rules: true,
             has_to_forget: true,
             save_at: clock.now + SAVE_INTERVAL,
             next_incarnation: life.next,
@@ -207,6 +226,8 @@ impl<F: FileSystem> Engine<F> {
             fetches: Fetches::default(),
             restorer: Restorer::default(),
             rights: Rights::default(),
+            secrets: Secrets::default(),
+            polling: Polling::default(),
             cleaning: None,
             refetch_at: Time::ZERO,
             replaced_check_at: Time::ZERO,
@@ -218,11 +239,12 @@ impl<F: FileSystem> Engine<F> {
         if cut > 0 {
             engine.shared.notices.push_back(Notice::Cut { bytes: cut });
         }
-        engine.shared.notices.extend(bad_rules.into_iter().map(|why| Notice::BadRule { why }));
         recovery::sweep_temps(&mut engine.shared)?;
-        if engine.shared.is_recovering {
+        if engine.shared.recovery.is_active() {
             recovery::repair_index(&mut engine.shared);
         }
+        engine.shared.refresh_rules();
+        engine.shared.adopt_ignored();
         engine.shared.save_index();
         Ok(engine)
     }
@@ -231,7 +253,7 @@ impl<F: FileSystem> Engine<F> {
     pub fn allow(&mut self, devices: BTreeMap<DeviceId, Access>) {
         self.rights.change(&mut self.shared, devices);
         if self.is_idle {
-            serve::send_settled(&mut self.shared);
+            self.send_settled();
         }
     }
 
@@ -246,14 +268,20 @@ impl<F: FileSystem> Engine<F> {
         self.shared.copies.policy = wanted;
     }
 
+    /// Lets all deletions pass without confirmation. The files of an unmounted file system still do not count as deleted.
+    #[doc(hidden)]
+    pub const fn turn_guard_off(&mut self) {
+        self.shared.guard.turn_off();
+    }
+
     /// Confirms that up to `files` files were deleted on purpose while the engine was stopped. Later deletions are not confirmed.
     pub const fn allow_deletes(&mut self, files: usize) {
-        self.shared.deletes.allow(files);
+        self.shared.guard.allow(files);
     }
 
     /// Starts a full scan. Confirms in advance that up to `files` files were deleted on purpose, if this scan finds them missing.
     pub fn allow_missing(&mut self, files: usize) {
-        self.shared.deletes.allow(files);
+        self.shared.guard.allow(files);
         self.allowance_ends_with_scan = true;
         self.scan_all();
     }
@@ -261,7 +289,7 @@ impl<F: FileSystem> Engine<F> {
     /// Confirms the pending mass deletion, unless it affects more than `files` files.
     pub fn allow_held(&mut self, files: usize) {
         if self.doubtful_deletes().is_some_and(|held| held <= files) {
-            self.shared.deletes.confirm_held();
+            self.shared.guard.confirm(self.shared.guard.held().clone());
             self.shared.judge_held_again();
         }
     }
@@ -274,9 +302,15 @@ impl<F: FileSystem> Engine<F> {
         self.shared.clock = clock;
         self.shared.disk.forget_names();
         self.shared.save_index_if_due();
-        if std::mem::take(&mut self.shared.has_new_rules) {
-            self.read_rules()?;
-        }
+        self.rights.check_caught_up(&mut self.shared);
+        self.follow_rules();
+        self.poll_if_due();
+        let work = self.work_some()?;
+        self.update_peers();
+        Ok(work)
+    }
+
+    fn work_some(&mut self) -> io::Result<Work> {
         let is_much = self.shared.todo.unpublished.len() >= publish::PUBLISH_THRESHOLD;
         if !is_much && self.scan_some()?
             || self.publish_found()?
@@ -285,6 +319,7 @@ impl<F: FileSystem> Engine<F> {
             || self.restore_some()?
             || self.install_some()?
             || self.scanner.hash_some(&mut self.shared)?
+            || self.shared.rules.has_news()
         {
             self.is_idle = false;
             return Ok(Work::More);
@@ -315,61 +350,21 @@ impl<F: FileSystem> Engine<F> {
         self.report_available();
     }
 
-    /// Notifies the engine that the ignore rules may have changed.
-    pub const fn touch_rules(&mut self) {
-        self.shared.has_new_rules = true;
-    }
-
-    /// Reloads the ignore rules and starts a full scan. A file that becomes ignored is not deleted or changed on any peer. If a file stops
-    /// being ignored and is missing on this disk, it is downloaded instead of being treated as deleted.
-    fn read_rules(&mut self) -> io::Result<()> {
-        match IgnoreRules::read(&self.shared.disk) {
-            Ok((rules, bad)) => {
-                self.shared.notices.extend(bad.into_iter().map(|why| Notice::BadRule { why }));
-                self.shared.rules = rules;
-            }
-            // Keep the previous rules. Without rules, all ignored files would be published.
-            Err(error) => self.shared.notices.push_back(Notice::BadRule { why: error.to_string() }),
-        }
-        let root = RelPath::root();
-        let ignored = self
-            .shared
-            .index
-            .range(&root)
-            .filter(|(path, known)| self.shared.rules.is_ignored(path, known.on_disk.entry.is_directory()));
-        for path in ignored.map(|(path, _)| path.clone()).collect::<Vec<_>>() {
-            self.shared.index.remove(&path);
-        }
-        self.shared.todo.wanted.extend(
-            self.shared
-                .history
-                .tree()
-                .iter()
-                .map(|(path, _)| path.clone())
-                .filter(|path| self.shared.index.get(path).is_none()),
-        );
-        self.scan_all();
-        Ok(())
-    }
-
     /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
     fn do_idle_work(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
-        if self.shared.todo.checks.values().all(|check| check.tries > 0) {
-            if std::mem::take(&mut self.shared.is_recovering) {
-                if self.shared.lost_power {
-                    self.unindex_unreadable_paths();
-                }
-                self.shared.index.end_recovery();
-                self.shared.is_copy = false;
-                self.installer.last_unflushed_change = Some(now);
+        let has_scanned_all =
+            self.shared.todo.checks.values().all(|check| check.tries > 0) && !self.shared.rules.has_pause();
+        if has_scanned_all && self.shared.recovery.on_scan_complete() {
+            if self.shared.recovery.lost_power() {
+                self.unindex_unreadable_paths();
             }
-            self.shared.recovery.old_paths.clear();
-            self.shared.recovery.unknown_base.clear();
+            self.shared.index.end_recovery();
+            self.installer.last_unflushed_change = Some(now);
         }
         if self.allowance_ends_with_scan && self.has_looked() && self.scanner.missing.is_empty() {
             self.allowance_ends_with_scan = false;
-            self.shared.deletes.allow(0);
+            self.shared.guard.allow(0);
         }
         self.installer.received_at.clear();
         if now >= self.prune_at {
@@ -377,15 +372,14 @@ impl<F: FileSystem> Engine<F> {
             self.shared.todo.throttles.retain(|_, pace| !pace.has_expired(now));
             self.installer.installed_at.retain(|_, at| now < *at + scan::WATCHER_LATENCY);
         }
-        if !self.shared.is_recovering
+        if !self.shared.recovery.is_active()
             && self.installer.last_unflushed_change.is_some_and(|since| now >= since + FLUSH_DELAY)
         {
             self.shared.flush_all()?;
             self.installer.last_unflushed_change = None;
         }
         self.shared.save_index_if_due();
-        if self.shared.lost_power && !self.shared.is_recovering && !self.shared.index.is_dirty() {
-            self.shared.lost_power = false;
+        if !self.shared.index.is_dirty() && self.shared.recovery.on_index_saved() {
             self.shared.notices.push_back(Notice::Recovered);
         }
         if self.fetches.is_waiting() && now >= self.refetch_at {
@@ -413,8 +407,8 @@ impl<F: FileSystem> Engine<F> {
         }
         if !self.is_idle && self.is_settled() {
             self.is_idle = true;
-            self.shared.deletes.allow(0);
-            serve::send_settled(&mut self.shared);
+            self.shared.guard.allow(0);
+            self.send_settled();
             if let Err(error) = self.shared.log.pack(&self.shared.disk) {
                 self.shared.record_error(RelPath::private("events.next"), &error);
             }
@@ -428,10 +422,15 @@ impl<F: FileSystem> Engine<F> {
         if self.is_idle && keep_copies::copy_some(&mut self.shared)? {
             return Ok(true);
         }
-        // Merge a `chmod` with a concurrent edit of the same file only while this device is in sync with a peer. At other times, a later
-        // change of that file may not have arrived yet.
+        if self.are_all_peers_idle() && self.drop_lost_versions()? {
+            return Ok(true);
+        }
+        // Resolve conflicts only while this device is in sync with a peer. At other times, a later change may not have arrived yet.
         if self.shared.peers.keys().any(|peer| self.is_in_step(*peer)) {
-            let combined = permissions::combine(&self.shared);
+            let mut combined = permissions::combine(&self.shared);
+            if combined.is_empty() {
+                combined = rule_merge::merge(&mut self.shared);
+            }
             return Ok(!combined.is_empty() && self.shared.publish_before_install(combined)?.is_ok());
         }
         Ok(false)
@@ -442,8 +441,9 @@ impl<F: FileSystem> Engine<F> {
     fn unindex_unreadable_paths(&mut self) {
         let unread: Vec<_> = self
             .shared
-            .path_errors
-            .keys()
+            .troubles
+            .iter()
+            .map(|(path, _)| path)
             .chain(&self.scanner.unlisted)
             .filter(|path| !path.is_private())
             .cloned()
@@ -452,7 +452,7 @@ impl<F: FileSystem> Engine<F> {
         for path in unread {
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
-            self.shared.recovery.unreadable.insert(path);
+            self.shared.recovery.mark_unreadable(path);
         }
     }
 
@@ -463,7 +463,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns true if all local changes have been scanned and published. Files that change constantly are not considered.
     pub fn has_looked(&self) -> bool {
-        self.scanner.is_complete(&self.shared)
+        self.scanner.is_complete(&self.shared) && !self.shared.rules.waits_for_first_peer()
     }
 
     /// Returns true if the receive buffer is filling up. The caller should then let the engine work before passing in more messages.
@@ -474,34 +474,46 @@ impl<F: FileSystem> Engine<F> {
     /// Returns true if all local changes are published and all peers' changes are applied. Ignores paths that cannot be synchronised.
     pub fn is_settled(&self) -> bool {
         // If a directory cannot be created, for example because of a case conflict, the files below it cannot be installed either.
-        let lacks = |at: RelPath| self.shared.path_errors.contains_key(&at) && self.shared.index.get(&at).is_none();
+        let lacks = |at: RelPath| self.shared.troubles.has(&at) && self.shared.index.get(&at).is_none();
         let cannot = |path: &RelPath| {
-            self.shared.path_errors.contains_key(path)
+            self.shared.troubles.has(path)
                 || path.ancestors().any(lacks)
-                || self.shared.deletes.held.contains(path)
+                || self.shared.guard.is_held(path)
                 || self.scanner.is_below_unlisted(path)
                 || self.scanner.contains_unlisted(path)
                 || self.fetches.unavailable.contains(path)
+                || self.shared.rules.is_paused(path)
         };
         self.shared.todo.wanted.iter().all(cannot)
             && self.shared.todo.checks.is_empty()
             && self.shared.todo.listings.is_empty()
             && self.shared.todo.unpublished.is_empty()
+            && !self.shared.rules.is_waiting()
     }
 
     fn next_deadline(&self) -> Option<Time> {
         let checks = self.shared.todo.checks.values().map(|check| check.due);
-        let retries = self.shared.path_errors.values().map(|error| error.retry_at);
+        let retries = self.shared.troubles.next_retry();
         let flush = self
             .installer
             .last_unflushed_change
-            .filter(|_| !self.shared.is_recovering)
+            .filter(|_| !self.shared.recovery.is_active())
             .map(|since| since + FLUSH_DELAY);
         let duplicate_check = self.shared.store.has_twins().then_some(self.replaced_check_at);
         let saves = self.shared.index.is_dirty().then_some(self.shared.save_at);
         let installs = (self.shared.todo.install_at > self.shared.clock.now).then_some(self.shared.todo.install_at);
         let refetch = self.fetches.is_waiting().then_some(self.refetch_at);
-        checks.chain(refetch).chain(installs).chain(retries).chain(flush).chain(saves).chain(duplicate_check).min()
+        let others =
+            [self.shared.rules.next_deadline(self.shared.clock.now), self.polling.next_at()].into_iter().flatten();
+        checks
+            .chain(others)
+            .chain(refetch)
+            .chain(installs)
+            .chain(retries)
+            .chain(flush)
+            .chain(saves)
+            .chain(duplicate_check)
+            .min()
     }
 
     /// Shuts the engine down cleanly.
@@ -509,10 +521,10 @@ impl<F: FileSystem> Engine<F> {
     /// # Errors
     /// Returns disk errors. The engine then performs crash recovery at its next start.
     pub fn close(mut self) -> io::Result<()> {
-        if self.installer.last_unflushed_change.is_some() && !self.shared.is_recovering {
+        if self.installer.last_unflushed_change.is_some() && !self.shared.recovery.is_active() {
             self.shared.flush_all()?;
         }
-        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.is_recovering) // the next start repeats an unfinished recovery
+        self.shared.index.save(&self.shared.disk, self.shared.indexed_events(), !self.shared.recovery.is_active()) // the next start repeats an unfinished recovery
     }
 
     pub fn next_notice(&mut self) -> Option<Notice> {
@@ -521,14 +533,15 @@ impl<F: FileSystem> Engine<F> {
 
     /// Describes the pending work, for debugging.
     pub fn state(&self) -> String {
-        let Shared { todo, path_errors, .. } = &self.shared;
+        let Shared { todo, troubles, rules, .. } = &self.shared;
         let Todo { checks, listings, unpublished, wanted, .. } = todo;
         let unpublished: Vec<_> = unpublished.keys().collect();
         format!(
             "looks {checks:?}, listings {listings:?}, found {unpublished:?}, {wanted:?}, gone {:?}, {:?}, \
-             troubles {path_errors:?}, fetches {}",
+             {troubles:?}, pause {}, fetches {}",
             self.scanner.missing,
-            self.shared.deletes,
+            self.shared.guard,
+            rules.has_pause(),
             self.fetches.state()
         )
     }
@@ -539,9 +552,13 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the paths that cannot be synchronised at present, each with the reason.
     pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.path_errors.contains_key(*path));
-        let errors = self.shared.path_errors.iter().map(|(path, error)| (path, &*error.why));
-        errors.chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
+        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.has(*path));
+        let errors = self
+            .shared
+            .troubles
+            .iter()
+            .filter(|(path, _)| self.shared.rules.unreadable().all(|(file, _)| file != *path));
+        errors.chain(self.shared.rules.unreadable()).chain(unavailable.map(|path| (path, fetch::UNAVAILABLE)))
     }
 
     /// Returns the paths that cannot be updated yet, usually because no connected peer has their content.
@@ -574,7 +591,7 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the number of files whose deletion waits for the user's confirmation, or `None` if there are none.
     pub fn doubtful_deletes(&self) -> Option<usize> {
         let is_held = |path: &&RelPath| self.shared.index.get(path).is_some_and(|known| known.is_held);
-        Some(self.shared.deletes.held.iter().filter(is_held).count()).filter(|files| *files > 0)
+        Some(self.shared.guard.held().iter().filter(is_held).count()).filter(|files| *files > 0)
     }
 }
 

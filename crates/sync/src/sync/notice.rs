@@ -3,7 +3,6 @@
 use std::time::Duration;
 
 use crate::merge::{ContentId, DeviceId, RelPath};
-use netbelt_machines::protocol::Time;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Notice {
@@ -93,15 +92,4 @@ pub enum Notice {
         /// Number of all paths, including directories and symlinks.
         paths: usize,
     },
-}
-
-/// An error that prevents the synchronisation of a path, with its retry state.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Trouble {
-    pub why: String,
-    /// Current delay between retries.
-    pub(super) backoff: Duration,
-    pub(super) retry_at: Time,
-    /// True if the backoff has expired and the retry has started.
-    pub(super) is_retrying: bool,
 }

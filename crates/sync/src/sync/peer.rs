@@ -4,6 +4,8 @@ use std::collections::{BTreeSet, VecDeque};
 use std::ops::Range;
 use std::time::Duration;
 
+use super::agreement::Agreement;
+use super::disclosure::Disclosure;
 use super::message::Message;
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_machines::protocol::Time;
@@ -48,13 +50,12 @@ pub(super) struct Peer {
     chunks_in_flight: VecDeque<(ContentId, ChunkId, u64)>,
     /// Start of the current response timeout: the time of the peer's last message, or of the first request after an idle period.
     last_activity: Time,
-    /// Digest from the peer's last `Message::Settled`.
-    pub(super) settled: Option<EventId>,
+    pub(super) agreement: Agreement,
+    pub(super) disclosure: Disclosure,
+    /// True once this engine has listed its events to the peer.
+    pub(super) has_got_known: bool,
     /// True if the peer treats this directory as read-only.
     pub(super) ignores_changes: bool,
-    /// The last `Message::Settled` that was sent to the peer: its digest of the local events, and the file index's version at the time. The
-    /// message is sent again only when the digest or the version changes.
-    pub(super) last_sent_digest: Option<(EventId, u64)>,
 }
 
 /// Data that is queued for a peer although the peer has not requested it. The items are sent in queue order.
@@ -77,8 +78,11 @@ pub(super) enum Request {
 
 impl Peer {
     pub(super) fn send(&mut self, message: Message) {
-        // Only the newest `Known` message stays in the queue.
+        // Only the newest `Known` message stays in the queue. The first one waits until the local rules are published.
         if matches!(message, Message::Known(_)) {
+            if !self.has_got_known {
+                return;
+            }
             self.priority_queue.retain(|before| !matches!(before, Message::Known(_)));
             // `Known` lists this device's events. The peer then sends all missing events, including those that this device had rejected.
             self.rejected_chains.clear();

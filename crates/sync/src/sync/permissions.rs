@@ -14,7 +14,12 @@ use crate::merge::{Change, Entry, Event, RelPath};
 /// back a deleted file.
 pub(super) fn combine<F: FileSystem>(shared: &Shared<F>) -> Vec<Change> {
     let paths: BTreeSet<_> = shared.history.tree().conflicts().map(|(_, of)| of).collect();
-    paths.into_iter().filter_map(|path| combine_at(shared, path)).flatten().collect()
+    paths
+        .into_iter()
+        .filter(|path| !shared.rules.is_ignored(path, false))
+        .filter_map(|path| combine_at(shared, path))
+        .flatten()
+        .collect()
 }
 
 fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Change; 2]> {

@@ -8,7 +8,7 @@ use super::Notice;
 use super::index::IndexEntry;
 use super::shared::{MAX_SINGLE_FLUSHES, Shared};
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
-use crate::folder::{FileSystem, IgnoreRules, is_absent};
+use crate::folder::{FileSystem, is_absent};
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, RelPath};
 use netbelt_machines::mutant;
 
@@ -61,7 +61,7 @@ fn flush_changes<F: FileSystem>(shared: &Shared<F>, found: &BTreeMap<RelPath, Lo
 fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange) -> Change {
     assert!(!path.is_private(), "{path} is not the user's");
     let tree = shared.history.tree();
-    let replaces = match shared.index.get(path) {
+    let replaces = match shared.index.get(path).or(shared.index.dormant(path)) {
         // The index names the events on which the local file is based. Ignore any that are missing from the event log, which can happen if
         // the index was restored from a backup.
         Some(known) => {
@@ -72,7 +72,7 @@ fn change<F: FileSystem>(shared: &Shared<F>, path: &RelPath, found: &LocalChange
             let replaces: BTreeSet<_> = base.chain(alike.into_iter().flatten()).collect();
             replaces.into_iter().collect()
         }
-        None if tree.at(path).is_none() && !shared.recovery.unknown_base.contains(path) => tree.heads(path), // supersede earlier deletions
+        None if tree.at(path).is_none() && !shared.recovery.is_base_unknown(path) => tree.heads(path), // supersede earlier deletions
         None => Vec::new(),
     };
     let entry = with_new_permissions(shared, path, found);
@@ -99,6 +99,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     if shared.todo.unpublished.is_empty() {
         return Ok(false);
     }
+    shared.drop_excluded_changes();
     let found = std::mem::take(&mut shared.todo.unpublished);
     // Flush the files before their events are published. If a power failure destroyed a published file, peers would wait for it forever.
     if !mutant!("sync_told_before_durable") {
@@ -120,7 +121,7 @@ pub(super) fn publish<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<bool>
     let mut found = found;
     for (number, batch) in (before..).zip(batches) {
         let contents = index_batch(shared, &batch, &mut found);
-        shared.history.add(batch).expect("it comes after all that is known");
+        shared.add_to_history(batch).expect("it comes after all that is known");
         shared.announce(number, None, &contents);
     }
     Ok(true)
@@ -142,7 +143,6 @@ fn index_batch<F: FileSystem>(
             None => None,
         };
         shared.notices.push_back(Notice::Sent { path: path.clone(), bytes });
-        shared.has_new_rules |= IgnoreRules::are_at(path);
         let Some(entry) = entry else {
             shared.index.remove(path);
             continue;
@@ -154,7 +154,7 @@ fn index_batch<F: FileSystem>(
             let is_new = moved_from.is_none() && shared.index.with_content(*content).next().is_none();
             contents.extend((is_new && *size > 0 && *size <= crate::folder::WHOLE).then_some(*content));
         }
-        shared.deletes.confirmed.remove(path); // a later deletion needs a new confirmation
+        shared.guard.on_return(path); // a later deletion needs a new confirmation
         // The event can differ from the local file, because it may include permissions that a peer has changed. Schedule an update of the
         // file in that case.
         let on_disk = found.entry.unwrap_or_else(|| entry.clone());

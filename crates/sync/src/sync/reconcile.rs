@@ -2,11 +2,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::io;
-use std::time::Duration;
 
 use super::Engine;
-use super::deletes::Verdict;
-use super::index::git_dir_of_object;
+use super::attributes::keep_originals;
+use super::guard::Verdict;
+use super::index::Stamp;
 use super::install::{Available, Staged, StepOutcome, path_of};
 use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
@@ -16,9 +16,6 @@ use netbelt_machines::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };
-/// Time within which a user is expected to notice a mistake. If old versions are kept at least this long, deletions by peers need no
-/// confirmation.
-const SAFE_AGE: Duration = Duration::from_secs(7 * 24 * 3600);
 /// Maximum number of temporary files that are flushed one by one. With more files, one flush of the whole file system is faster.
 const MAX_SINGLE_FLUSHES: usize = 16;
 
@@ -42,7 +39,8 @@ impl<F: FileSystem> Engine<F> {
         // Finish scanning before replacing any file.
         if self.shared.clock.now < self.shared.todo.install_at
             || !self.shared.todo.listings.is_empty()
-            || self.shared.is_recovering && !self.scanner.hashing.is_empty()
+            || self.shared.rules.has_news()
+            || self.shared.recovery.is_active() && !self.scanner.hashing.is_empty()
         {
             return Ok(false);
         }
@@ -88,7 +86,7 @@ impl<F: FileSystem> Engine<F> {
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wanted.wake(&path);
             self.fetches.unavailable.remove(&path);
-            if self.shared.deletes.held.contains(&path) {
+            if self.shared.guard.is_held(&path) {
                 self.shared.judge_held_again();
             }
             self.plan.changed.insert(path.clone());
@@ -121,7 +119,7 @@ impl<F: FileSystem> Engine<F> {
     fn record_outcome(&mut self, path: &RelPath, done: io::Result<StepOutcome>) -> bool {
         match done {
             Ok(StepOutcome::Applied) => {
-                self.shared.path_errors.remove(path);
+                self.shared.troubles.clear(path);
                 self.shared.todo.wanted.wake(path); // stop waiting for the content of this path
             }
             Ok(StepOutcome::NeedsContent) => {
@@ -135,8 +133,15 @@ impl<F: FileSystem> Engine<F> {
                 self.plan.incomplete.insert(path.clone());
             }
             Ok(StepOutcome::NeedsScan(path)) => {
-                let is_hopeless = self.shared.deletes.held.contains(&path)
-                    || self.shared.path_errors.get(&path).is_some_and(|failure| !failure.is_retrying);
+                if let Ok(Some(stat)) = self.shared.disk.find(&path)
+                    && self.shared.rules.is_ignored(&path, Stamp::of(&stat).is_directory)
+                {
+                    self.shared.record_error_message(
+                        path.clone(),
+                        "an ignored file or directory is in its place: move it away",
+                    );
+                }
+                let is_hopeless = self.shared.guard.is_held(&path) || self.shared.troubles.is_backing_off(&path);
                 if self.shared.todo.checks.contains_key(&path) || is_hopeless {
                     self.shared.todo.install_at = self.shared.clock.now + INSTALL_RETRY_DELAY; // retry after the path has been scanned again
                 } else {
@@ -152,7 +157,7 @@ impl<F: FileSystem> Engine<F> {
                     let ancestors =
                         path.ancestors().filter(|at| !at.is_root() && !self.shared.todo.checks.contains_key(at));
                     ancestors.collect::<Vec<_>>().into_iter().for_each(|at| self.shared.recheck(at));
-                    self.shared.path_errors.remove(path); // reset the backoff, because the error is temporary
+                    self.shared.troubles.clear(path); // reset the backoff, because the error is temporary
                 }
                 self.shared.record_error(path.clone(), &error);
                 self.shared.todo.wanted.wait(path);
@@ -183,10 +188,11 @@ impl<F: FileSystem> Engine<F> {
         let is_free = |path: &RelPath| {
             !self.shared.todo.checks.contains_key(path)
                 && self.scanner.hashing.iter().all(|hashing| hashing.path() != path)
-                && !self.shared.deletes.held.contains(path)
+                && !self.shared.guard.is_held(path)
                 && (!self.scanner.contains_unlisted(path) || gets_permissions(path))
                 && !self.scanner.is_below_unlisted(path)
-                && (self.shared.path_errors.get(path).is_none_or(|error| error.is_retrying) || gets_permissions(path))
+                && !self.shared.rules.is_paused(path)
+                && (!self.shared.troubles.is_backing_off(path) || gets_permissions(path))
         };
         // Writing a path also creates its missing parent directories. So postpone the path while one of these directories is blocked, for
         // example by a pending scan.
@@ -202,9 +208,14 @@ impl<F: FileSystem> Engine<F> {
         }
         self.shared.log.sync(&self.shared.disk)?;
         let mut steps = plan(self.shared.history.tree(), &self.shared.index, &paths);
-        let mut incomplete: Vec<_> = steps.extract_if(.., |step| must_skip(&self.shared, step)).collect();
-        if judge_removals(&mut self.shared, &steps) == Verdict::Hold {
-            incomplete.extend(steps.extract_if(.., |step| self.shared.deletes.held.contains(path_of(step))));
+        let mut incomplete: Vec<_> = steps.extract_if(.., |step| must_skip(&mut self.shared, step)).collect();
+        let originals = keep_originals(&self.shared, &steps);
+        if !originals.is_empty() && self.shared.publish_before_install(originals)?.is_ok() {
+            self.plan = Plan::default();
+            return Ok(true);
+        }
+        if self.shared.judge_removals(&steps) == Verdict::Hold {
+            incomplete.extend(steps.extract_if(.., |step| self.shared.guard.is_held(path_of(step))));
         }
         // `incomplete` holds the steps that were removed from the plan. The source path of each removed rename must be planned again.
         let moved = |step| if let Step::Move { from, .. } = step { Some(from) } else { None };
@@ -222,15 +233,14 @@ impl<F: FileSystem> Engine<F> {
     /// Recreates each directory whose local deletion still waits for the user's confirmation, if a peer has added a file to it.
     fn recreate_held_directories(&mut self) {
         let shared = &mut self.shared;
-        if shared.deletes.held.is_empty() {
+        if shared.guard.held().is_empty() {
             return;
         }
         let is_new = |path: &&RelPath| shared.index.get(path).is_none() && shared.history.tree().at(path).is_some();
         let new = shared.todo.wanted.iter().filter(is_new);
-        let held: BTreeSet<_> =
-            new.flat_map(RelPath::ancestors).filter(|at| shared.deletes.held.contains(at)).collect();
+        let held: BTreeSet<_> = new.flat_map(RelPath::ancestors).filter(|at| shared.guard.is_held(at)).collect();
         for directory in held {
-            shared.deletes.held.remove(&directory);
+            shared.guard.release(&directory);
             if matches!(shared.disk.find(&directory), Ok(None)) {
                 shared.index.remove(&directory);
                 shared.todo.wanted.insert(directory);
@@ -263,7 +273,7 @@ impl<F: FileSystem> Engine<F> {
         }
         // This path has no temporary file yet. Check whether its content has just arrived, in another file or in a saved old version.
         let is_here = self.shared.index.with_content(*content).next().is_some()
-            || !self.fetches.waits_for(*content) && !self.shared.path_errors.contains_key(path);
+            || !self.fetches.waits_for(*content) && !self.shared.troubles.has(path);
         Some(if is_here { StepOutcome::Deferred } else { StepOutcome::NeedsContent })
     }
 
@@ -333,43 +343,15 @@ impl<F: FileSystem> Engine<F> {
     }
 }
 
-/// Decides whether the local user must confirm deletions that come from a peer. That peer's user has already confirmed them, so no second
-/// confirmation is needed if the files stay restorable here for at least `SAFE_AGE`. However, a deletion that was waiting for confirmation
-/// before a restart continues to wait.
-fn judge_removals<F: FileSystem>(shared: &mut Shared<F>, steps: &[Step]) -> Verdict {
-    let removes =
-        steps.iter().filter_map(|step| if let Step::Remove { path, was } = step { Some((path, was)) } else { None });
-    let size = |was: &Entry| if let Entry::File { size, .. } = was { *size } else { 0 };
-    let bytes = removes.clone().fold(shared.deleted_bytes, |sum: u64, (_, was)| sum.saturating_add(size(was)));
-    let is_held = |(path, _): (&RelPath, &Entry)| shared.index.get(path).is_some_and(|known| known.is_held);
-    if shared.keep.age >= SAFE_AGE && bytes <= shared.keep.bytes && !removes.clone().any(is_held) {
-        shared.deleted_bytes = bytes;
-        return Verdict::Delete;
-    }
-    let tree = shared.history.tree();
-    let is_packed = |path: &RelPath| {
-        let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
-        head.is_some_and(|head| tree.at(&head).is_some())
-    };
-    let counts = |(path, was): &(&RelPath, &Entry)| matches!(was, Entry::File { .. }) && !is_packed(path);
-    let files = removes.clone().filter(counts).map(|(path, _)| path.clone());
-    let (files, all) = (files.collect(), shared.index.user_files());
-    let verdict = shared.judge_deletion(&files, all);
-    if verdict == Verdict::Hold {
-        shared.deletes.held.extend(removes.map(|(path, _)| path.clone()));
-    }
-    verdict
-}
-
-/// Returns true if the step must be skipped, because the path is ignored locally or its deletion is waiting for confirmation.
-fn must_skip<F: FileSystem>(shared: &Shared<F>, step: &Step) -> bool {
+/// Returns true if the step must be skipped, because the rules exclude the path or its deletion is waiting for confirmation.
+fn must_skip<F: FileSystem>(shared: &mut Shared<F>, step: &Step) -> bool {
     let entry = match step {
         Step::Know { .. } => return false,
         Step::Touch { entry, .. } | Step::Move { entry, .. } | Step::Install { entry, .. } => entry,
         Step::Remove { was, .. } => was,
     };
     let path = path_of(step);
-    shared.deletes.held.contains(path) || shared.rules.is_ignored(path, entry.is_directory())
+    shared.guard.is_held(path) || paths_of(step).any(|path| shared.is_excluded(path, entry.is_directory()))
 }
 
 fn paths_of(step: &Step) -> impl Iterator<Item = &RelPath> {

@@ -60,13 +60,13 @@ pub(super) fn sweep_temps<F: FileSystem>(shared: &mut Shared<F>) -> io::Result<(
 
 /// Updates the index with the changes that the engine made, but did not record, before it crashed.
 pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
-    if shared.lost_power {
-        shared.recovery.old_paths = shared.history.paths().into_iter().map(|path| (path, Vec::new())).collect();
+    if shared.recovery.lost_power() {
+        shared.recovery.suspect_all(shared.history.paths());
     }
     replay_own_events(shared);
     let (unfinished, mut placed) =
         (shared.index.unfinished.clone(), std::mem::take(&mut shared.index.unindexed_installs));
-    if shared.lost_power {
+    if shared.recovery.lost_power() {
         placed.clear(); // a power failure may have undone the renames that put these new files in place
     }
     for path in &unfinished {
@@ -103,7 +103,7 @@ pub(super) fn repair_index<F: FileSystem>(shared: &mut Shared<F>) {
             shared.recheck(path.clone()); // check the path directly, because a scan misses deletions in unindexed directories
             continue;
         }
-        shared.recovery.old_paths.entry(path.clone()).or_insert(base);
+        shared.recovery.suspect(path.clone(), base);
     }
 }
 

@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::io;
 
 use super::index::IndexEntry;
+use super::rules::Editor;
 use super::{Engine, Notice};
 use crate::folder::{FileSystem, Manifest, Stat};
 use crate::merge::{Change, ContentId, Entry, EventId, OnDisk, RelPath};
@@ -53,11 +54,19 @@ impl Restorer {
 impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
+        if self.shared.is_excluded(&path, entry.is_directory()) {
+            let why =
+                "it is ignored, or the rules for it are unknown: sync-peer checkout writes old versions elsewhere"
+                    .to_owned();
+            self.shared.notices.push_back(Notice::NotRestored { path, why });
+            return Ok(());
+        }
         if self.is_held_back(&path) {
             // The file was deleted locally, but the deletion still awaits confirmation. Cancel it, so that the peers never see it.
-            self.shared.deletes.held.remove(&path);
+            self.shared.guard.release(&path);
             self.shared.index.remove(&path);
             self.shared.todo.wanted.insert(path.clone());
+            self.shared.rules.touch(&path, Editor::User);
             self.retire_copies();
         }
         if let Entry::File { content, size, .. } = entry
@@ -88,12 +97,12 @@ impl<F: FileSystem> Engine<F> {
     /// Returns the locally deleted paths at or below `path` whose deletion is waiting for confirmation, each with its last version.
     pub fn held_back(&self, path: &RelPath) -> Vec<(RelPath, Entry)> {
         let is_there = |held: &RelPath| held == path || held.ancestors().any(|at| at == *path);
-        let held = self.shared.deletes.held.iter().filter(|held| is_there(held) && self.is_held_back(held));
+        let held = self.shared.guard.held().iter().filter(|held| is_there(held) && self.is_held_back(held));
         held.filter_map(|held| Some((held.clone(), self.shared.history.tree().at(held)?.entry.clone()))).collect()
     }
 
     fn is_held_back(&self, path: &RelPath) -> bool {
-        self.shared.deletes.held.contains(path)
+        self.shared.guard.is_held(path)
             && self.shared.history.tree().at(path).is_some()
             && matches!(self.shared.disk.find(path), Ok(None))
     }
@@ -129,15 +138,22 @@ impl<F: FileSystem> Engine<F> {
                 self.shared.record_error(RelPath::private("chunks"), &error);
             }
             let changes = written.into_iter().filter_map(|(manifest, stat)| self.late_change(old, &manifest, &stat));
-            let changes: Vec<_> = changes.collect();
+            let mut changes: Vec<_> = changes.collect();
+            for change in &mut changes {
+                let device = self.shared.index.device();
+                change.entry =
+                    change.entry.take().map(|entry| self.shared.with_known_mode(&change.path, None, device, entry));
+            }
             self.shared.late.changes.extend(changes);
         }
-        let changes = std::mem::take(&mut self.shared.late.changes);
+        let (late, rules) = (&mut self.shared.late.changes, &self.shared.rules);
+        late.retain(|change| !rules.is_ignored(&change.path, false));
+        let changes: Vec<_> = late.extract_if(.., |change| !rules.is_paused(&change.path)).collect();
         if changes.is_empty() {
-            return Ok(has_more && !self.shared.path_errors.contains_key(&RelPath::private("chunks")));
+            return Ok(has_more && !self.shared.troubles.has(&RelPath::private("chunks")));
         }
         if let Err(error) = self.shared.publish_before_install(changes.clone())? {
-            self.shared.late.changes = changes;
+            self.shared.late.changes.extend(changes);
             self.shared.record_error(RelPath::private("events.jsonl"), &error);
             return Ok(false);
         }
@@ -184,14 +200,14 @@ impl<F: FileSystem> Engine<F> {
                 | Restore::StoreOnly(Entry::File { content, size, .. })
                     if !self.fetches.has(*content) && !self.shared.is_local(*content, *size)? =>
                 {
-                    let reason = self.shared.path_errors.get(path).map(|failure| failure.why.clone());
+                    let reason = self.shared.troubles.why(path);
                     let why = || "the old version was removed before it could be restored".to_owned();
                     ended.push((path.clone(), Some(reason.unwrap_or_else(why))));
                 }
                 Restore::Fetching(entry) => found.push((path.clone(), entry.clone())),
                 Restore::StoreOnly(entry) => store_only.push((path.clone(), entry.clone())),
                 Restore::Installing => {
-                    let reason = self.shared.path_errors.get(path).map(|failure| failure.why.clone());
+                    let reason = self.shared.troubles.why(path);
                     if reason.is_some() || !self.shared.todo.wanted.contains(path) {
                         ended.push((path.clone(), reason));
                     }

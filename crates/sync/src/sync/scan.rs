@@ -1,7 +1,7 @@
 //! Scans the disk for local changes.
 //!
 //! - A file's timestamps are checked after each read. If the file changed during the read, it is read again later. An open file is read
-//!   after its writer has closed it, so that peers never receive a partial change.
+//!   after its writer has closed it or has paused, and at the latest after `MAX_WRITER_WAIT`.
 //! - A file counts as deleted only if it stays missing for a while, because editors save by renaming. Its directory must also be
 //!   readable, because an unreadable directory may still contain the file.
 //! - A file that was only renamed is not read again.
@@ -11,13 +11,14 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
+use super::Notice;
 use super::index::{IndexEntry, Stamp};
 use super::leftovers::crash_leftover;
+use super::rules::Editor;
 use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
-use super::{Engine, Message, Notice};
-use crate::folder::{FileHasher, FileSystem, IgnoreRules, Kind, Stat, is_absent};
-use crate::merge::{Entry, OnDisk, PRIVATE, RelPath, WallTime};
+use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, WHOLE, is_absent};
+use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
 use netbelt_machines::protocol::Time;
 
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
@@ -37,8 +38,6 @@ const TIMESTAMP_GRANULARITY: Duration = Duration::from_secs(2);
 /// Files up to this size are hashed in one step. Larger files are hashed incrementally, between other work.
 const MAX_ONE_STEP_SIZE: u64 = 1 << 20;
 const BYTES_PER_STEP: usize = 4 << 20;
-/// Maximum number of paths that are checked before other work can run.
-const PATHS_PER_STEP: usize = 256;
 
 pub(super) struct Hashing<F: FileSystem> {
     path: RelPath,
@@ -46,6 +45,8 @@ pub(super) struct Hashing<F: FileSystem> {
     hasher: FileHasher,
     stamp: Stamp,
     check: Check,
+    /// The result of the first pass, if the file grew during that pass.
+    first_pass: Option<ContentId>,
 }
 
 pub(super) struct Scanner<F: FileSystem> {
@@ -55,12 +56,14 @@ pub(super) struct Scanner<F: FileSystem> {
     /// Missing paths that are not treated as deleted yet.
     pub(super) missing: BTreeSet<RelPath>,
     missing_since: Option<Time>,
+    /// True once all directories have been listed.
+    pub(super) has_listed: bool,
 }
 
 impl<F: FileSystem> Default for Scanner<F> {
     fn default() -> Self {
         let (unlisted, hashing, missing) = Default::default();
-        Self { unlisted, hashing, missing, missing_since: None }
+        Self { unlisted, hashing, missing, missing_since: None, has_listed: false }
     }
 }
 
@@ -129,14 +132,16 @@ impl<F: FileSystem> Scanner<F> {
     /// and retries that change.
     fn clear_path_error(&mut self, shared: &mut Shared<F>, path: &RelPath) {
         if !shared.todo.wanted.contains(path) {
-            shared.path_errors.remove(path);
-        } else if let Some(path_error) = shared.path_errors.get_mut(path) {
-            path_error.is_retrying = true;
+            shared.troubles.clear(path);
+        } else if shared.troubles.retry(path) {
             shared.todo.wanted.wake(path);
         }
     }
 
-    fn list(&mut self, shared: &mut Shared<F>, directory: &RelPath) -> io::Result<()> {
+    pub(super) fn list(&mut self, shared: &mut Shared<F>, directory: &RelPath) -> io::Result<()> {
+        if shared.rules.skips(directory, true) {
+            return Ok(());
+        }
         let now = shared.clock.now;
         let check = Check::at(now, Writer::Unknown);
         let names = match shared.disk.list(directory) {
@@ -156,6 +161,17 @@ impl<F: FileSystem> Scanner<F> {
         if directory.is_root() && names.iter().all(|(name, _)| **name != *PRIVATE) {
             return Err(missing_sync_dir_error());
         }
+        for path in
+            names.iter().filter(|(name, _)| name.starts_with(b".")).filter_map(|(name, _)| directory.join(name).ok())
+        {
+            shared.rules.touch(&path, Editor::User);
+        }
+        if directory.is_root() {
+            shared.rules.touch_top();
+        } else if shared.rules.has_level(directory) {
+            shared.rules.touch_level(directory.clone());
+        }
+        shared.refresh_rules();
         // Publish the directory before its files. The directory may have replaced a file of the same name.
         let is_directory = |entry: Option<&Entry>| entry.is_some_and(Entry::is_directory);
         if !directory.is_root()
@@ -182,8 +198,9 @@ impl<F: FileSystem> Scanner<F> {
                         shared.todo.listings.insert(path.clone());
                     }
                     // Skip a file that a program is still writing. A check is already scheduled, and checking now would postpone it.
-                    if shared.todo.checks.get(&path).is_none_or(|check| check.deadline.is_none()) {
-                        self.check_existing(shared, &path, stat, check)?;
+                    let pending = shared.todo.checks.get(&path).copied().unwrap_or(check);
+                    if pending.deadline.is_none() {
+                        self.check_existing(shared, &path, stat, Check { writer: pending.writer, ..check })?;
                     }
                     listed.insert(path);
                 }
@@ -193,7 +210,7 @@ impl<F: FileSystem> Scanner<F> {
         match bad {
             Some(why) => {
                 let why = format!("a path in it cannot be synchronised: {why}");
-                shared.record_error_message(directory.clone(), why);
+                shared.record_trouble(directory.clone(), why, false);
             }
             None => self.clear_path_error(shared, directory),
         }
@@ -205,10 +222,39 @@ impl<F: FileSystem> Scanner<F> {
         Ok(())
     }
 
+    /// Reads the rules again if they depend on `path`. Returns true, and checks again later, if its change must not be published yet.
+    fn is_held_back(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) -> bool {
+        if !shared.rules.touch(path, Editor::User) {
+            return false;
+        }
+        shared.refresh_rules();
+        let is_held_back = shared.rules.holds_back(path, shared.clock.now);
+        if is_held_back {
+            self.check_later(shared, path.clone(), DEBOUNCE, check);
+        }
+        is_held_back
+    }
+
     /// Checks a path that exists on the disk.
-    fn check_existing(&mut self, shared: &mut Shared<F>, path: &RelPath, stat: &Stat, check: Check) -> io::Result<()> {
+    pub(super) fn check_existing(
+        &mut self,
+        shared: &mut Shared<F>,
+        path: &RelPath,
+        stat: &Stat,
+        check: Check,
+    ) -> io::Result<()> {
         let is_directory = stat.kind == Kind::Directory;
-        if !path.is_root() && shared.rules.is_ignored(path, is_directory) || self.is_below_unlisted(path) {
+        if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
+            return Ok(());
+        }
+        if shared.is_excluded(path, is_directory) {
+            // A rule can match only directories, or only files. If such an entry has replaced the other kind, that one is deleted.
+            let is_replaced =
+                shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
+            if is_replaced && !shared.is_excluded(path, !is_directory) {
+                shared.delete(shared.with_all_below(path).into_iter().collect());
+            }
+            self.clear_path_error(shared, path);
             return Ok(());
         }
         // A changed device number may be the first sign that the parent directory was unmounted.
@@ -219,14 +265,14 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.listings.insert(parent);
             return Ok(());
         }
-        if shared.deletes.held.remove(path) {
+        if shared.guard.release(path) {
             shared.todo.wanted.insert(path.clone()); // a peer may have deleted the path, so check it again
         }
         if let Some(known) = shared.index.get(path).filter(|known| known.is_held).cloned()
             && shared.history.tree().at(path).is_some()
         {
             shared.index.put(path.clone(), IndexEntry { is_held: false, ..known }); // the file has reappeared
-            shared.deletes.confirmed.remove(path);
+            shared.guard.on_return(path);
         }
         if !is_directory {
             self.unlisted.remove(path);
@@ -234,7 +280,7 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.listings.insert(path.clone());
             return Ok(());
         }
-        if is_directory && shared.path_errors.contains_key(path) {
+        if is_directory && shared.troubles.has(path) {
             shared.todo.listings.insert(path.clone()); // a successful listing clears the error
         }
         let stamp = Stamp::of(stat);
@@ -247,7 +293,11 @@ impl<F: FileSystem> Scanner<F> {
         }
         match stat.kind {
             Kind::Other(what) => {
-                shared.record_error_message(path.clone(), format!("it is {what}, which is not synchronised"));
+                shared.record_trouble(
+                    path.clone(),
+                    format!("it is {what}, which is not synchronised"),
+                    known.is_some(),
+                );
             }
             Kind::Symlink => match shared.disk.read_link(path) {
                 Ok(target) => self.classify(shared, path, Entry::Symlink { target }, stamp, None),
@@ -268,7 +318,9 @@ impl<F: FileSystem> Scanner<F> {
 
     fn check_file(&mut self, shared: &mut Shared<F>, path: &RelPath, stamp: Stamp, check: Check) -> io::Result<()> {
         let (now, wall) = (shared.clock.now, shared.clock.wall);
-        if let Some((from, entry, is_certain)) = self.detect_rename(shared, path, &stamp) {
+        let rename = self.detect_rename(shared, path, &stamp);
+        let is_renamed = rename.is_some();
+        if let Some((from, entry, is_certain)) = rename {
             if !check.is_second {
                 self.check_later(shared, path.clone(), DEBOUNCE, Check { is_second: true, ..check });
                 return Ok(());
@@ -283,11 +335,18 @@ impl<F: FileSystem> Scanner<F> {
             |before: &IndexEntry| before.stamp.is_none_or(|it| (it.size, it.mtime) != (stamp.size, stamp.mtime));
         let rest = check.writer.quiet_period(&stamp, shared.index.get(path).is_some());
         let deadline = check.deadline.unwrap_or(now + MAX_WRITER_WAIT);
-        if since < rest && now < deadline && shared.index.get(path).is_none_or(is_written) {
-            self.check_later(shared, path.clone(), rest - since, Check { deadline: Some(deadline), ..check });
+        if since < rest && now < deadline && !is_renamed && shared.index.get(path).is_none_or(is_written) {
+            self.check_later(
+                shared,
+                path.clone(),
+                (rest - since).min(deadline.since(now)),
+                Check { deadline: Some(deadline), ..check },
+            );
             return Ok(());
         }
-        if let Some(next) = shared.todo.throttles.get(path).map(|pace| pace.next).filter(|next| *next > now) {
+        if let Some(next) =
+            shared.todo.throttles.get(path).map(|pace| pace.next).filter(|next| *next > now && !is_renamed)
+        {
             let writer =
                 if check.writer == Writer::Closed(None) { Writer::Closed(Some(stamp.ctime)) } else { check.writer };
             self.check_later(shared, path.clone(), next.since(now), Check { writer, ..check });
@@ -314,7 +373,7 @@ impl<F: FileSystem> Scanner<F> {
             _ => None,
         };
         let hasher = FileHasher::new(stamp.size, &old.unwrap_or_default());
-        let mut hashing = Hashing { path: path.clone(), file, hasher, stamp, check };
+        let mut hashing = Hashing { path: path.clone(), file, hasher, stamp, check, first_pass: None };
         if stamp.size > MAX_ONE_STEP_SIZE {
             self.hashing.push_back(hashing);
             return Ok(());
@@ -338,6 +397,7 @@ impl<F: FileSystem> Scanner<F> {
         if !entry.is_directory() {
             self.clear_path_error(shared, path);
         }
+        let entry = shared.with_known_mode(path, from.as_ref(), stamp.device, entry);
         let is_racy = shared.clock.wall.0.saturating_sub(stamp.ctime.0) < TIMESTAMP_GRANULARITY.as_nanos() as i64;
         let tree = shared.history.tree();
         let wanted = tree.at(path).map(|node| &node.entry);
@@ -370,12 +430,14 @@ impl<F: FileSystem> Scanner<F> {
             }
             // The permissions or the mtime have changed. During crash recovery, do not publish this change if a power failure may have
             // caused it, or if the file equals its latest published version.
-            if shared.is_recovering && (shared.lost_power || wanted == Some(&entry)) {
+            if shared.recovery.is_active() && (shared.recovery.lost_power() || wanted == Some(&entry)) {
                 let on_disk = OnDisk { entry, base: known.on_disk.base.clone() };
                 self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
                 return;
             }
-        } else if !shared.may_have_lost_writes() && known.as_ref().is_some_and(|known| shared.is_live_version(known)) {
+        } else if !shared.recovery.may_have_lost_writes()
+            && known.as_ref().is_some_and(|known| shared.is_live_version(known))
+        {
             // The user overwrote a version that is still current on the peers, so the code below must publish the change. Without that
             // event, the overwritten version would stay current and cause a conflict.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
@@ -383,20 +445,20 @@ impl<F: FileSystem> Scanner<F> {
             let on_disk = OnDisk { entry, base: tree.heads(path) };
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
-        } else if shared.is_recovering
+        } else if shared.recovery.is_active()
             && let Some(on_disk) = crash_leftover(shared, path, known.as_ref(), &entry, &stamp)
         {
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         }
-        if shared.recovery.unreadable.remove(path)
+        if shared.recovery.take_unreadable(path)
             && let Some(event) = shared.history.find(path, &entry)
         {
             let on_disk = OnDisk { entry, base: vec![event] };
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;
         }
-        let is_apart = shared.may_have_lost_writes();
+        let is_apart = shared.recovery.may_have_lost_writes();
         if !entry.is_directory() {
             // If this file replaced a directory, the paths below that directory are missing. Normally they count as deleted. But a power
             // failure may have lost them, so in that case download them again.
@@ -407,14 +469,14 @@ impl<F: FileSystem> Scanner<F> {
                     shared.todo.wanted.insert(below);
                 }
             } else if !shared.delete(below.into_iter().collect()) {
-                shared.deletes.held.insert(path.clone());
+                shared.guard.hold(path.clone());
                 return;
             }
         }
         if is_apart {
             // A power failure may have lost recent writes to the file or the index, so the version that the user edited is unknown.
             shared.index.remove(path);
-            shared.recovery.unknown_base.insert(path.clone());
+            shared.recovery.mark_base_unknown(path.clone());
         }
         shared
             .todo
@@ -423,9 +485,12 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     /// Checks a path that does not exist on the disk.
-    fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
+    pub(super) fn check_missing(&mut self, shared: &mut Shared<F>, path: &RelPath, check: Check) {
         self.unlisted.remove(path);
-        if self.is_below_unlisted(path) {
+        if shared.rules.has_level(path) {
+            shared.rules.touch_level(path.clone());
+        }
+        if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
             return;
         }
         // If `stat` succeeds, the file may exist under another spelling of its name. List its directory to find that spelling.
@@ -441,13 +506,13 @@ impl<F: FileSystem> Scanner<F> {
             created.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
             return self.clear_path_error(shared, path);
         };
-        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
+        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) || shared.rules.is_paused(path) {
             return;
         }
         // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:
         // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
-        let is_lost = shared.is_copy || shared.may_have_lost_writes() && known.is_unflushed;
+        let is_lost = shared.recovery.is_copy() || shared.recovery.may_have_lost_writes() && known.is_unflushed;
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
@@ -466,10 +531,22 @@ impl<F: FileSystem> Scanner<F> {
 
     /// Checks whether a file that was just hashed is a change by the user. If the file changed during the read, schedules a retry instead.
     fn finish_hashing(&mut self, shared: &mut Shared<F>, hashing: Hashing<F>) -> io::Result<()> {
-        let Hashing { path, hasher, stamp, check, .. } = hashing;
-        let is_same = matches!(shared.disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat) == stamp);
-        let manifest = hasher.finish().filter(|_| is_same);
-        let Some(manifest) = manifest else {
+        let Hashing { path, file, hasher, stamp, check, first_pass } = hashing;
+        let (now, manifest) = (shared.disk.find(&path).ok().flatten().map(|stat| Stamp::of(&stat)), hasher.finish());
+        // A busy log changes during every read. If two passes over its old length agree, the program only appends. A file that grows
+        // quickly is being copied, and waits until it is complete.
+        let grows_slowly = check.deadline.is_some_and(|deadline| shared.clock.now >= deadline)
+            && now.is_some_and(|now| {
+                now.inode == stamp.inode && (stamp.size + 1..=stamp.size + stamp.size / 16 + WHOLE).contains(&now.size)
+            });
+        if let Some(manifest) = manifest.as_ref().filter(|_| grows_slowly && first_pass.is_none()) {
+            let (hasher, first_pass) = (FileHasher::new(stamp.size, manifest), Some(manifest.content()));
+            self.hashing.push_back(Hashing { path, file, hasher, stamp, check, first_pass });
+            return Ok(());
+        }
+        let is_stable =
+            |manifest: &Manifest| now == Some(stamp) || grows_slowly && first_pass == Some(manifest.content());
+        let Some(manifest) = manifest.filter(is_stable) else {
             if check.tries == 1 {
                 shared.notices.push_back(Notice::Busy { path: path.clone() });
             }
@@ -477,6 +554,9 @@ impl<F: FileSystem> Scanner<F> {
             self.check_later(shared, path, pause, Check { tries: check.tries + 1, ..check });
             return Ok(());
         };
+        if now != Some(stamp) {
+            shared.touch(path.clone());
+        }
         let entry = Entry::File { content: manifest.content(), size: stamp.size, mode: stamp.mode, mtime: stamp.mtime };
         // Store the file's list of chunks, because peers need it to download the file.
         if let Err(error) = shared.store.put_manifest(&shared.disk, &manifest) {
@@ -511,8 +591,10 @@ impl<F: FileSystem> Scanner<F> {
     }
 
     /// Treats the missing paths as deleted, unless they have reappeared or their directory cannot be listed.
-    fn commit_deletions(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
-        if self.missing.is_empty() {
+    pub(super) fn commit_deletions(&mut self, shared: &mut Shared<F>) -> io::Result<()> {
+        // A missing file may have been renamed, and its content is then being compared.
+        let is_renamed = |hashing: &Hashing<F>| self.detect_rename(shared, &hashing.path, &hashing.stamp).is_some();
+        if self.missing.is_empty() || self.hashing.iter().any(is_renamed) {
             return Ok(());
         }
         // While files keep disappearing, wait for a limited time, so that related deletions are evaluated together.
@@ -558,7 +640,7 @@ impl<F: FileSystem> Scanner<F> {
         }
         // After a power failure, a missing file that was never flushed may be lost rather than deleted, so download it again.
         let is_lost = |path: &RelPath| {
-            shared.may_have_lost_writes()
+            shared.recovery.may_have_lost_writes()
                 && shared.index.get(path).is_some_and(|known| known.is_unflushed)
                 && !shared.todo.unpublished.contains_key(path)
         };
@@ -581,98 +663,6 @@ impl<F: FileSystem> Scanner<F> {
             && self.hashing.is_empty()
             && shared.todo.unpublished.is_empty()
             && shared.todo.checks.values().all(is_busy)
-    }
-}
-
-impl<F: FileSystem> Engine<F> {
-    /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
-    pub fn touch(&mut self, path: RelPath, is_closed: bool) {
-        // If `path` is a saved ignore file, request a reload of the rules now, so that they apply to files created right after the save.
-        self.shared.has_new_rules |= is_closed && IgnoreRules::are_at(&path);
-        let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
-        self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
-    }
-
-    /// Schedules a scan of the whole directory.
-    pub fn scan_all(&mut self) {
-        self.scan(RelPath::root());
-    }
-
-    /// Schedules a recursive scan of a directory.
-    pub fn scan(&mut self, directory: RelPath) {
-        self.shared.todo.scan(self.shared.clock.now, directory);
-    }
-
-    /// Notifies the engine that a program has finished writing `path`: the program closed the file, or renamed another file to `path`. The
-    /// argument `by` is the latest time at which this can have happened.
-    pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
-        self.shared.has_new_rules |= IgnoreRules::are_at(&path);
-        let now = self.shared.clock.now;
-        let is_own = self.installer.installed_at.remove(&path).is_some_and(|at| now < at + WATCHER_LATENCY);
-        self.shared.todo.schedule_check(
-            self.shared.clock.now,
-            path,
-            if is_own { Writer::MayWrite } else { Writer::Closed(Some(by)) },
-        );
-    }
-
-    /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
-    pub fn hurry(&mut self) {
-        self.shared.todo.throttles.clear();
-        let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
-        self.shared
-            .todo
-            .checks
-            .values_mut()
-            .filter(is_throttled)
-            .for_each(|check| check.due = check.due.min(self.shared.clock.now));
-    }
-
-    /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
-    pub(super) fn scan_some(&mut self) -> io::Result<bool> {
-        if let Some(directory) = self.shared.todo.listings.pop_first() {
-            self.scanner.list(&mut self.shared, &directory)?;
-            return Ok(true);
-        }
-        let now = self.shared.clock.now;
-        // Forget an error of a file in `.sync` if the operation was retried and has not failed again for a whole backoff period.
-        self.shared
-            .path_errors
-            .retain(|path, path_error| !path.is_private() || path_error.retry_at > now || !path_error.is_retrying);
-        let mut is_own_due = false;
-        for (path, path_error) in &mut self.shared.path_errors {
-            if path_error.retry_at <= now {
-                path_error.retry_at = now + path_error.backoff;
-                path_error.is_retrying = true;
-                if path.is_private() {
-                    is_own_due = true;
-                    continue;
-                }
-                self.shared.todo.wanted.wake(path);
-                let check = Check::at(now, Writer::Unknown);
-                self.shared.todo.checks.entry(path.clone()).or_insert(check);
-            }
-        }
-        if is_own_due {
-            self.installer.retry_unstored(&mut self.shared);
-            self.report_available();
-            // Ask the peers to resend missing events. The engine drops received events whenever it cannot write its event log.
-            let known = self.shared.history.known();
-            self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
-        }
-        let due: Vec<_> =
-            self.shared.todo.checks.iter().filter(|(_, check)| check.due <= now).take(PATHS_PER_STEP).collect();
-        let due: Vec<_> = due.into_iter().map(|(path, check)| (path.clone(), *check)).collect();
-        for (path, check) in &due {
-            self.shared.todo.checks.remove(path);
-            match self.shared.disk.find(path) {
-                Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
-                Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
-                Err(error) => self.shared.record_error(path.clone(), &error),
-            }
-        }
-        self.scanner.commit_deletions(&mut self.shared)?;
-        Ok(!due.is_empty())
     }
 }
 

@@ -5,7 +5,9 @@ use std::io;
 
 use bytes::Bytes;
 
-use super::index::IndexEntry;
+use super::agreement::Mark;
+use super::disclosure::{Secrets, may_send};
+use super::index::{IndexEntry, Stamp};
 use super::peer::{Access, Peer, Push, Request};
 use super::shared::Shared;
 use super::{Engine, Message, Notice};
@@ -28,16 +30,31 @@ impl Rights {
     /// Returns `None` if the batch is allowed. Otherwise, returns the read-only device that wrote or relayed the batch.
     fn read_only_source<F: FileSystem>(&self, shared: &Shared<F>, from: DeviceId, batch: &Batch) -> Option<DeviceId> {
         let Event { author, seq, .. } = &batch.events[0];
+        let is_adopted = self.adopted.get(author).is_some_and(|last| seq <= last);
+        self.read_only_device(shared.author.device, from, *author).filter(|_| !is_adopted)
+    }
+
+    /// Returns the read-only device that makes the events of `author` unacceptable if they come `from` that peer.
+    fn read_only_device(&self, own: DeviceId, from: DeviceId, author: Author) -> Option<DeviceId> {
         let may_only_read = |device| self.access.get(&device) == Some(&Access::ReadOnly);
-        if self.adopted.get(author).is_some_and(|last| seq <= last) {
-            return None;
-        }
         if may_only_read(author.device) {
             return Some(author.device);
         }
         // A read-only peer may relay only events by known authors. Otherwise it could pass off its own changes by signing with a new key.
-        let is_known = author.device == shared.author.device || self.access.contains_key(&author.device);
+        let is_known = author.device == own || self.access.contains_key(&author.device);
         (may_only_read(from) && !is_known).then_some(from)
+    }
+
+    pub(super) fn devices(&self) -> impl Iterator<Item = &DeviceId> {
+        self.access.keys()
+    }
+
+    /// Notes the peers whose events have all arrived.
+    pub(super) fn check_caught_up<F: FileSystem>(&self, shared: &mut Shared<F>) {
+        for (id, peer) in &mut shared.peers {
+            let is_accepted = |author| self.read_only_device(shared.author.device, *id, author).is_none();
+            peer.disclosure.check(&shared.history, is_accepted);
+        }
     }
 
     /// Sets the access rights, and notifies each connected peer whose rights changed.
@@ -50,9 +67,9 @@ impl Rights {
         for (id, peer) in &mut shared.peers {
             let access = of(&self.access, id);
             if access != of(&before, id) {
-                peer.send(Message::Settled(access_mark(access)));
+                peer.send(Mark::Access(access).message());
                 // A peer that runs netbelt's first release mistakes this message for a hash of this device's events. Resend the real hash.
-                peer.last_sent_digest = None;
+                peer.agreement.withdraw();
             }
         }
         if !self.rejected.is_empty() {
@@ -111,9 +128,8 @@ impl Rights {
         }
         // A recovering directory may be a copy, or may have lost its event log. Its disk may then already hold the file versions that these
         // events describe, although the log lacks the events. So record the paths of the events.
-        if shared.is_recovering && (shared.lost_power || shared.index.indexed_events.is_none()) {
-            let paths = batch.events.iter().map(|event| event.change.path.clone());
-            shared.recovery.old_paths.extend(paths.map(|path| (path, Vec::new())));
+        if shared.recovery.is_active() && (shared.recovery.lost_power() || shared.index.indexed_events.is_none()) {
+            shared.recovery.suspect_all(batch.events.iter().map(|event| event.change.path.clone()));
         }
         let log = RelPath::private("events.jsonl");
         // Validate the events before appending them, because an inconsistent event log would prevent the next start.
@@ -121,7 +137,7 @@ impl Rights {
             Ok(()) => {}
             Err(NotAdded::Gap { .. }) => {
                 // Request the missing events. If writing the event log failed recently, wait for the scheduled retry instead.
-                if shared.path_errors.get(&log).is_none_or(|path_error| path_error.is_retrying) {
+                if !shared.troubles.is_backing_off(&log) {
                     let known = Message::Known(shared.history.known());
                     shared.peers.get_mut(&from).expect("it is there").send(known);
                 }
@@ -135,7 +151,7 @@ impl Rights {
             shared.record_error(log, &error);
             return Ok(Ok(()));
         }
-        let added = shared.history.add(batch).expect("it has been checked");
+        let added = shared.add_to_history(batch).expect("it has been checked");
         if added.forked {
             shared.notices.push_back(Notice::Forked { device: author.device });
         }
@@ -146,8 +162,8 @@ impl Rights {
         // These events may have been rejected earlier, so remove them from the lists of rejected events.
         self.rejected.retain(|id, _| !ids.contains(id));
         shared.peers.values_mut().for_each(|peer| peer.rejected_chains.retain(|(_, end)| !ids.contains(end)));
-        if shared.path_errors.get(&log).is_some_and(|path_error| path_error.is_retrying) {
-            shared.path_errors.remove(&log); // the event log is writable again
+        if !shared.troubles.is_backing_off(&log) {
+            shared.troubles.clear(&log); // the event log is writable again
         }
         shared.announce(number, Some(from), &[]);
         Ok(Ok(()))
@@ -164,19 +180,21 @@ impl Rights {
 impl<F: FileSystem> Engine<F> {
     /// Returns the next message for a peer, short messages first. Call this only when the connection is ready to send.
     pub fn next_message(&mut self, to: DeviceId) -> io::Result<Option<Message>> {
-        next_message(&mut self.shared, to)
+        self.rights.check_caught_up(&mut self.shared);
+        next_message(&mut self.shared, &mut self.secrets, to)
     }
 
-    /// Registers a newly connected peer, and queues a summary of the local events as the first message.
+    /// Registers a newly connected peer, and sends it a summary of the local events as soon as they include the local ignore rules.
     pub fn join(&mut self, peer: DeviceId) {
         let mut joined = Peer::default();
-        joined.send(Message::Known(self.shared.history.known()));
+        joined.send(Mark::Busy.message());
         if self.rights.access.get(&peer) == Some(&Access::ReadOnly) {
-            joined.send(Message::Settled(access_mark(Access::ReadOnly)));
+            joined.send(Mark::Access(Access::ReadOnly).message());
         }
         self.shared.peers.insert(peer, joined);
+        self.update_peers();
         if self.is_idle {
-            send_settled(&mut self.shared);
+            self.send_settled();
         }
         self.fetches.request_missing_small(&mut self.shared);
     }
@@ -186,27 +204,6 @@ impl<F: FileSystem> Engine<F> {
         self.shared.peers.remove(&peer);
         self.fetches.reassign_requests(&mut self.shared, peer, None);
         self.fetches.request_missing_small(&mut self.shared);
-    }
-
-    /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only
-    /// devices. If `peer` has sent such changes, they do not count as a difference.
-    pub fn is_in_step(&self, peer: DeviceId) -> bool {
-        self.is_idle
-            && is_fully_installed(&self.shared)
-            && self.shared.peers.get(&peer).is_some_and(|peer| is_settled_on_same_events(&self.shared, peer))
-    }
-
-    /// Returns true if the peer is idle and has the same events as this directory, but the two disks are not in sync. The cause is a change
-    /// that one side has not applied, or a deletion that its user has not confirmed.
-    pub fn is_lacking(&self, peer: DeviceId) -> bool {
-        let cannot = |peer: &Peer| {
-            peer.settled == Some(incomplete_digest(self.shared.history.digest_with(&peer.rejected_chains)))
-        };
-        let lacks = |peer: &Peer| {
-            cannot(peer)
-                || self.is_idle && !is_fully_installed(&self.shared) && is_settled_on_same_events(&self.shared, peer)
-        };
-        self.shared.peers.get(&peer).is_some_and(lacks)
     }
 
     /// Returns true if changes sent by this peer were rejected.
@@ -232,6 +229,7 @@ impl<F: FileSystem> Engine<F> {
         match message {
             Message::Known(theirs) => {
                 peer.has_sent_known = true;
+                peer.disclosure.on_known(&theirs);
                 // Clear the send queue, but keep a queued `Followed` marker. The peer waits for file contents until that marker arrives.
                 let has_followed_marker = peer.push_queue.iter().any(|part| matches!(part, Push::Followed));
                 peer.push_queue.clear();
@@ -287,38 +285,10 @@ impl<F: FileSystem> Engine<F> {
                     self.fetches.drop_request(content);
                 }
             }
-            Message::Settled(mark) if mark == access_mark(Access::ReadWrite) => peer.ignores_changes = false,
-            Message::Settled(mark) if mark == access_mark(Access::ReadOnly) => {
-                if !std::mem::replace(&mut peer.ignores_changes, true) {
-                    self.shared.notices.push_back(Notice::ReadOnly { peer: from });
-                }
-            }
-            Message::Settled(digest) => {
-                peer.settled = Some(digest);
-                // The peer's state has changed, so it may have file contents that it could not supply before. Retry the failed requests.
-                peer.clear_failures();
-                self.fetches.request_missing_small(&mut self.shared);
-            }
+            Message::Settled(id) => self.on_mark(from, Mark::read(id)),
         }
         Ok(Ok(()))
     }
-}
-
-/// Encodes a peer's access rights as a special value for `Message::Settled`, which normally carries a hash of the sender's events. The
-/// rights have no message type of their own, because peers that run netbelt's first release would reject a new type. Such a peer reads the
-/// special value as a hash, and assumes that the two peers have different events until the next real hash arrives.
-fn access_mark(access: Access) -> EventId {
-    let text = match access {
-        Access::ReadWrite => "netbelt sync-peer: your changes are accepted",
-        Access::ReadOnly => "netbelt sync-peer: your changes are ignored",
-    };
-    EventId(blake3::hash(text.as_bytes()).into())
-}
-
-/// Derives a second hash from `digest`, the hash of a peer's events. A peer sends this second hash instead of `digest` if it could not
-/// apply all events to its disk.
-fn incomplete_digest(digest: EventId) -> EventId {
-    EventId(blake3::hash(&digest.0).into())
 }
 
 /// Maximum number of unanswered `GetContent` and `GetManifest` requests from one peer.
@@ -329,14 +299,20 @@ const MAX_REJECTED_EVENTS: usize = 1 << 20;
 const MAX_CHUNK_REQUESTS: usize = 4096;
 
 /// Returns the next message for a peer, in this order of priority: short messages, responses, batches, chunks.
-fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Result<Option<Message>> {
+fn next_message<F: FileSystem>(
+    shared: &mut Shared<F>,
+    secrets: &mut Secrets,
+    to: DeviceId,
+) -> io::Result<Option<Message>> {
     loop {
         let Some(peer) = shared.peers.get_mut(&to) else { return Ok(None) };
         if let Some(message) = peer.priority_queue.pop_front() {
             return Ok(Some(message));
         }
         if let Some(request) = peer.requests.pop_front() {
-            return respond(shared, request).map(Some);
+            let (Request::Content(content) | Request::Manifest { content, .. }) = request;
+            let is_allowed = may_send(shared, secrets, to, content);
+            return if is_allowed { respond(shared, request).map(Some) } else { Ok(Some(Message::Lacking(content))) };
         }
         match peer.push_queue.pop_front() {
             Some(Push::Batch { number, contents, is_old }) => {
@@ -352,16 +328,17 @@ fn next_message<F: FileSystem>(shared: &mut Shared<F>, to: DeviceId) -> io::Resu
             }
             Some(Push::Followed) => return Ok(Some(Message::Followed)),
             Some(Push::Content(content)) => {
-                if let Some(bytes) = read_small(shared, content) {
+                if may_send(shared, secrets, to, content)
+                    && let Some(bytes) = read_small(shared, content)
+                {
                     return Ok(Some(Message::Content(bytes)));
                 }
             }
             None => {
                 let Some((content, offset, chunk, len)) = peer.chunk_requests.pop_front() else { return Ok(None) };
-                return Ok(Some(match read_chunk(shared, content, offset, chunk, len) {
-                    Some(bytes) => Message::Chunk(bytes),
-                    None => Message::Lacking(content),
-                }));
+                let bytes =
+                    may_send(shared, secrets, to, content).then(|| read_chunk(shared, content, offset, chunk, len));
+                return Ok(Some(bytes.flatten().map_or(Message::Lacking(content), Message::Chunk)));
             }
         }
     }
@@ -389,11 +366,15 @@ fn small_contents<F: FileSystem>(shared: &Shared<F>, text: &[u8]) -> Vec<Content
     batch.events.into_iter().filter_map(content).filter(is_here).collect()
 }
 
-fn read_small<F: FileSystem>(shared: &Shared<F>, content: ContentId) -> Option<Bytes> {
+pub(super) fn read_small<F: FileSystem>(shared: &Shared<F>, content: ContentId) -> Option<Bytes> {
     for path in shared.index.with_content(content) {
+        // Read only the indexed length, because a program may have appended to the file.
+        let Some(Entry::File { size, .. }) = shared.index.get(path).map(|known| known.on_disk.entry.clone()) else {
+            continue;
+        };
         let read = || -> io::Result<Vec<u8>> {
             let file = shared.disk.open(path)?;
-            let mut bytes = vec![0; shared.disk.stat_file(&file)?.size.min(WHOLE) as usize];
+            let mut bytes = vec![0; size.min(WHOLE) as usize];
             let len = shared.disk.read_at(&file, &mut bytes, 0)?;
             bytes.truncate(len);
             Ok(bytes)
@@ -421,7 +402,7 @@ fn read_chunk<F: FileSystem>(
             let file = shared.disk.open(path)?;
             let mut bytes = vec![0; len as usize];
             let read = shared.disk.read_at(&file, &mut bytes, offset)?;
-            let is_same = Some(super::index::Stamp::of(&shared.disk.stat_file(&file)?)) == stamp;
+            let is_same = Some(Stamp::of(&shared.disk.stat_file(&file)?)) == stamp || blake3::hash(&bytes) == chunk.0;
             Ok((is_same && read == bytes.len()).then_some(bytes))
         };
         if let Ok(Some(bytes)) = read() {
@@ -440,7 +421,7 @@ fn manifest_for<F: FileSystem>(
         // A power failure may have destroyed the chunk list of an existing file. Rebuild the list before the peer retries.
         let path = shared.index.with_content(content).next().cloned();
         if let Some((path, known)) = path.and_then(|path| shared.index.get(&path).cloned().map(|known| (path, known)))
-            && !shared.path_errors.contains_key(&path)
+            && !shared.troubles.has(&path)
         {
             shared.index.put(path.clone(), IndexEntry { is_racy: true, ..known });
             shared.touch(path); // a program may be writing the file
@@ -450,28 +431,4 @@ fn manifest_for<F: FileSystem>(
     let old = like.map(|like| shared.store.manifest(&shared.disk, like)).transpose()?.flatten();
     let like = like.filter(|_| old.is_some());
     Ok(Message::Manifest { content, like, difference: old.unwrap_or_default().difference(&manifest) })
-}
-
-pub(super) fn is_settled_on_same_events<F: FileSystem>(shared: &Shared<F>, peer: &Peer) -> bool {
-    peer.settled == Some(shared.history.digest_with(&peer.rejected_chains))
-}
-
-/// Returns true if all changes are applied to the disk, and no deletion is waiting for confirmation.
-pub(super) fn is_fully_installed<F: FileSystem>(shared: &Shared<F>) -> bool {
-    shared.todo.wanted.is_empty() && shared.deletes.held.is_empty()
-}
-
-/// Sends `Settled` to each peer, to report that this engine is idle. A peer retries its failed requests on each `Settled`. The message is
-/// therefore repeated only after the local state has changed. Otherwise two peers that both lack a file would loop for ever.
-pub(super) fn send_settled<F: FileSystem>(shared: &mut Shared<F>) {
-    let (has_all, version) = (is_fully_installed(shared), shared.index.version());
-    for peer in shared.peers.values_mut() {
-        let theirs = shared.history.digest_with(&peer.rejected_chains);
-        let state =
-            (if has_all && peer.rejected_chains.is_empty() { theirs } else { incomplete_digest(theirs) }, version);
-        if peer.last_sent_digest != Some(state) {
-            peer.last_sent_digest = Some(state);
-            peer.send(Message::Settled(state.0));
-        }
-    }
 }

@@ -1,6 +1,6 @@
 //! The state that all parts of the engine share, including the disk, the clock, the history and the index.
 
-use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::collections::{BTreeMap, VecDeque};
 use std::io;
 use std::ops::Range;
 use std::time::Duration;
@@ -8,21 +8,23 @@ use std::time::Duration;
 use ed25519_dalek::SigningKey;
 
 use super::copies::OwnCopies;
-use super::deletes::{Deletes, Verdict};
-use super::index::{Index, IndexEntry, Stamp, git_dir_of_object};
+use super::guard::Guard;
+use super::index::{Index, IndexEntry, Stamp};
 use super::late::LateWrites;
 use super::log::Log;
-use super::notice::{Notice, Trouble};
+use super::modes::Modes;
+use super::notice::Notice;
 use super::peer::{Peer, Push};
-use super::todo::{LocalChange, Todo, Writer};
-use crate::folder::{FileHasher, FileSystem, IgnoreRules, Manifest, Stat, Store};
-use crate::merge::{Author, Batch, Change, ContentId, DeviceId, Entry, EventId, History, RelPath, WallTime};
+use super::recovery_state::Recovery;
+use super::rules::{Editor, Rules};
+use super::space::{Shortage, Space};
+use super::todo::{Todo, Writer};
+use super::troubles::Troubles;
+use crate::folder::{FileHasher, FileSystem, Manifest, Stat, Store};
+use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, NotAdded, RelPath, WallTime};
 use netbelt_machines::mutant;
 use netbelt_machines::protocol::Time;
 
-/// Delay before the first retry after an error at a path. Each further failure doubles the delay.
-const MIN_BACKOFF: Duration = Duration::from_millis(500);
-const MAX_BACKOFF: Duration = Duration::from_secs(60);
 /// Minimum interval between periodic saves of the index.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);
 /// Maximum number of files that are flushed individually. For more files, the whole file system is flushed.
@@ -48,18 +50,6 @@ pub struct Clock {
     pub wall: WallTime,
 }
 
-/// State of the recovery after a crash.
-#[derive(Default)]
-pub(super) struct Recovery {
-    /// Paths where the engine may have written a file just before the crash, without updating the index. The value lists the events that
-    /// produced the path's previous version, and is empty if those events are unknown.
-    pub(super) old_paths: BTreeMap<RelPath, Vec<EventId>>,
-    /// Paths that were removed from the index because they were unreadable after a power failure.
-    pub(super) unreadable: BTreeSet<RelPath>,
-    /// Paths where the engine does not know which version the user has edited. Such an edit is published, but supersedes no version.
-    pub(super) unknown_base: BTreeSet<RelPath>,
-}
-
 /// State shared by all parts of the engine. The parts communicate only through this struct or through the engine.
 pub(super) struct Shared<F: FileSystem> {
     pub(super) disk: F,
@@ -72,24 +62,18 @@ pub(super) struct Shared<F: FileSystem> {
     /// The last scanned state of the disk.
     pub(super) index: Index<F>,
     pub(super) store: Store,
-    pub(super) rules: IgnoreRules,
+    pub(super) rules: Rules,
     pub(super) buffer: Vec<u8>,
-    /// Paths that cannot be synchronised at present, with their errors.
-    pub(super) path_errors: BTreeMap<RelPath, Trouble>,
+    pub(super) troubles: Troubles,
     pub(super) notices: VecDeque<Notice>,
     pub(super) todo: Todo,
-    pub(super) deletes: Deletes,
+    pub(super) guard: Guard,
     pub(super) keep: Keep,
-    /// Total size of the files that were deleted at the request of peers. Each clean-up of old versions resets the total.
-    pub(super) deleted_bytes: u64,
     pub(super) recovery: Recovery,
-    /// True if the disk was full, so old versions must be removed to free space.
-    pub(super) needs_space: bool,
-    /// Earliest time for the next attempt to free space.
-    pub(super) free_space_at: Time,
+    pub(super) space: Space,
+    pub(super) modes: Modes,
     pub(super) late: LateWrites,
     pub(super) copies: OwnCopies,
-    pub(super) has_new_rules: bool,
     /// True if the version store may hold content that the `forget` command must erase.
     pub(super) has_to_forget: bool,
     /// Earliest time for the next periodic save of the index.
@@ -99,22 +83,18 @@ pub(super) struct Shared<F: FileSystem> {
     pub(super) next_incarnation: u64,
     /// Connected peers and their send queues.
     pub(super) peers: BTreeMap<DeviceId, Peer>,
-    /// True if the engine has restarted after a crash and has not completed its first full scan.
-    pub(super) is_recovering: bool,
-    /// True if the computer may have lost power since the engine last ran, so recent writes may be missing from the disk.
-    pub(super) lost_power: bool,
-    /// True if the directory was copied or restored from a backup, and the first full scan is not complete. Files may be missing.
-    pub(super) is_copy: bool,
     pub(super) next_temp: u64,
 }
 
 impl<F: FileSystem> Shared<F> {
     /// Records an error at a path and schedules a retry. The user is notified once per distinct error.
     pub(super) fn record_error(&mut self, path: RelPath, why: &io::Error) {
-        // If the OS reports a full disk, always request a clean-up. The engine also raises this error itself when it predicts that a
-        // download will not fit. In that case, request a clean-up only if backup copies of current files take up space.
-        let is_full = matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded);
-        self.needs_space |= is_full && (why.raw_os_error().is_some() || self.copies.uses_space());
+        // The engine raises this error itself, without a code, if it predicts that a download will not fit. It then knows the shortage.
+        if matches!(why.kind(), io::ErrorKind::StorageFull | io::ErrorKind::QuotaExceeded)
+            && why.raw_os_error().is_some()
+        {
+            self.space.request(Shortage::Unknown);
+        }
         match why.kind() {
             io::ErrorKind::CrossesDevices => {
                 self.record_error_message(path, "sync-peer writes no changes into a file system that is mounted here");
@@ -125,21 +105,15 @@ impl<F: FileSystem> Shared<F> {
 
     /// Like `record_error`, but takes a message instead of an I/O error.
     pub(super) fn record_error_message(&mut self, path: RelPath, why: impl Into<String>) {
-        let (now, why) = (self.clock.now, why.into());
-        let before = self.path_errors.get(&path);
-        if before.is_none_or(|before| before.why != why) {
-            self.notices.push_back(Notice::Skipped { path: path.clone(), why: why.clone() });
+        let is_difference = !path.is_private();
+        self.record_trouble(path, why.into(), is_difference);
+    }
+
+    /// `is_difference` is false if the directory counts as equal to a peer's despite the error.
+    pub(super) fn record_trouble(&mut self, path: RelPath, why: String, is_difference: bool) {
+        if self.troubles.record(self.clock.now, path.clone(), why.clone(), is_difference) {
+            self.notices.push_back(Notice::Skipped { path, why });
         }
-        let (backoff, retry_at) = match before {
-            None => (MIN_BACKOFF, now + MIN_BACKOFF),
-            // A retry is already scheduled, so keep the current backoff.
-            Some(before) if !before.is_retrying => (before.backoff, before.retry_at),
-            Some(before) => {
-                let backoff = (2 * before.backoff).min(MAX_BACKOFF);
-                (backoff, now + backoff)
-            }
-        };
-        self.path_errors.insert(path, Trouble { why, backoff, retry_at, is_retrying: false });
     }
 
     /// Returns an unused temporary path for staging a file or directory.
@@ -185,11 +159,12 @@ impl<F: FileSystem> Shared<F> {
         Ok(is_same.then(|| known.clone()))
     }
 
-    /// Returns true if `content` is the latest version of `path` but is not on the disk yet.
+    /// Returns true if `content` is the latest version of `path`, and must still be written to the disk.
     pub(super) fn lacks_content(&self, path: &RelPath, content: ContentId) -> bool {
         let has_content = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
         self.history.tree().at(path).is_some_and(|node| has_content(&node.entry))
             && !self.index.get(path).is_some_and(|known| has_content(&known.on_disk.entry))
+            && !self.rules.is_ignored(path, false)
     }
 
     /// Returns true if the directory is on a different device than before and its files are missing. This means that a disk was unmounted,
@@ -277,15 +252,25 @@ impl<F: FileSystem> Shared<F> {
         self.todo.check_soon(self.clock.now, path);
     }
 
-    /// Returns true between a power failure and the end of the next full scan. During this time, recent writes may be missing from the
-    /// disk.
-    pub(super) const fn may_have_lost_writes(&self) -> bool {
-        self.is_recovering && self.lost_power
-    }
-
     /// Returns how many events of the history have been applied to the index. Returns `None` during recovery from a power failure.
     pub(super) fn indexed_events(&self) -> Option<usize> {
-        (!self.may_have_lost_writes()).then(|| self.history.count())
+        (!self.recovery.may_have_lost_writes()).then(|| self.history.count())
+    }
+
+    /// Adds events that are in the log to the history. If they change the rules, these apply before anything else is sent.
+    pub(super) fn add_to_history(&mut self, batch: Batch) -> Result<Added, NotAdded> {
+        let paths: Vec<_> = batch.events.iter().map(|event| event.change.path.clone()).collect();
+        let added = self.history.add(batch)?;
+        if paths.iter().filter(|path| self.rules.touch(path, Editor::User)).count() > 0 {
+            self.refresh_rules();
+        }
+        Ok(added)
+    }
+
+    /// Reads the files with rules that may have changed.
+    pub(super) fn refresh_rules(&mut self) {
+        let unreadable = self.rules.refresh(&self.disk, &self.history, &self.index, self.clock.now);
+        self.notices.extend(unreadable.iter().map(|unreadable| Notice::BadRule { why: unreadable.to_string() }));
     }
 
     /// Queues a new batch of events for sending to the peers. If the batch came from a peer (`from`), that peer is skipped.
@@ -336,66 +321,10 @@ impl<F: FileSystem> Shared<F> {
         };
         self.log.sync(&self.disk)?;
         for (number, batch) in (before..).zip(batches) {
-            self.history.add(batch).expect("it comes after all that is known");
+            self.add_to_history(batch).expect("it comes after all that is known");
             self.announce(number, None, &[]);
         }
         self.save_index();
         Ok(Ok(()))
-    }
-
-    /// Queues delete events for the missing paths. Returns false if the user must confirm the deletion first.
-    pub(super) fn delete(&mut self, missing: BTreeSet<RelPath>) -> bool {
-        if missing.is_empty() {
-            return true;
-        }
-        let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
-        let is_file = |path: &RelPath| {
-            self.index.get(path).is_some_and(|known| matches!(known.on_disk.entry, Entry::File { .. }))
-                && !moved.contains(path)
-        };
-        // Do not count a missing git object as deleted if its repository still exists, because git has only packed the object.
-        let is_packed = |path: &RelPath| {
-            let head = git_dir_of_object(path).and_then(|git| git.join(b"HEAD").ok());
-            head.is_some_and(|head| matches!(self.disk.find(&head), Ok(Some(_))))
-        };
-        let queued_deletions =
-            self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
-        let queued_deletions = queued_deletions.filter(|(path, _)| git_dir_of_object(path).is_none()).count();
-        let files = missing.iter().filter(|path| is_file(path) && !is_packed(path)).cloned().collect();
-        if self.judge_deletion(&files, self.index.user_files() - queued_deletions) == Verdict::Hold {
-            self.deletes.held.extend(missing);
-            return false;
-        }
-        self.deletes.record(self.clock.now, self.index.user_files());
-        for path in missing {
-            self.deletes.held.remove(&path); // the deletion may have been waiting for confirmation
-            self.todo.unpublished.insert(path, LocalChange { entry: None, stamp: None, is_racy: false, from: None });
-        }
-        true
-    }
-
-    /// Decides whether deleting the files in `deleted` needs confirmation. If so, sets `is_held` in their index entries and notifies the
-    /// user.
-    pub(super) fn judge_deletion(&mut self, deleted: &BTreeSet<RelPath>, files: usize) -> Verdict {
-        let was_held = deleted.iter().any(|path| self.index.get(path).is_some_and(|known| known.is_held));
-        let verdict = self.deletes.judge(self.clock.now, deleted, files, was_held);
-        if verdict == Verdict::Hold {
-            for path in deleted {
-                if let Some(known) = self.index.get(path).cloned() {
-                    self.index.put(path.clone(), IndexEntry { is_held: true, ..known });
-                }
-            }
-            self.notices.push_back(Notice::Doubtful { files: deleted.len(), of: files });
-        }
-        verdict
-    }
-
-    /// Schedules a new check of all deletions that wait for the user's confirmation. They must be checked together, because a subset may be
-    /// too small to count as a mass deletion.
-    pub(super) fn judge_held_again(&mut self) {
-        for path in std::mem::take(&mut self.deletes.held) {
-            self.recheck(path.clone());
-            self.todo.wanted.insert(path);
-        }
     }
 }

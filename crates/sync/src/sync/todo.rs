@@ -166,8 +166,9 @@ impl Todo {
         }
         let check = Check::at(now, writer);
         let sooner = |before: &mut Check| {
-            // Do not shorten the retry delay of a file that changed while it was being read.
-            if before.tries == 0 {
+            // Do not shorten the retry delay of a file that changed while it was being read, or the wait for a program that keeps writing.
+            let keeps_writing = before.deadline.is_some() && [before.writer, writer] == [Writer::MayWrite; 2];
+            if before.tries == 0 && !keeps_writing {
                 before.due = before.due.min(check.due);
             }
             before.is_second = false; // the path changed again, so ignore the result of the earlier check

@@ -5,6 +5,7 @@
 
 mod attributes;
 mod flusher;
+mod modes;
 mod spelling;
 mod writers;
 
@@ -341,6 +342,10 @@ impl FileSystem for Disk {
             Err(Errno::NOENT) => Err(io::Error::other("cannot set permissions: /proc is not mounted")),
             done => Ok(done?),
         }
+    }
+
+    fn keeps_modes(&self, directory: &RelPath) -> bool {
+        modes::are_kept(self, directory).unwrap_or(true)
     }
 
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {

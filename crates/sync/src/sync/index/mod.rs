@@ -19,7 +19,9 @@ use bytes::{Buf, Bytes, BytesMut};
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, Disk, EventId, History, OnDisk, RelPath};
 pub(super) use record::{IndexEntry, Placement, Stamp};
-use record::{Origin, Record, next_frame, put_frame, put_origin, put_placement, put_record, put_state, take_record};
+use record::{
+    Origin, Record, next_frame, put_dormant, put_frame, put_origin, put_placement, put_record, put_state, take_record,
+};
 
 /// Target size in bytes of a frame (a checksummed group of records) in the index file.
 const FRAME_BYTES: usize = 1 << 20;
@@ -35,6 +37,8 @@ const END: &[u8] = b"end";
 /// The last scanned state of every synchronised path.
 pub(super) struct Index<F: FileSystem> {
     paths: BTreeMap<RelPath, IndexEntry>,
+    /// The last entries of paths that have become ignored. A path is never in both maps.
+    dormant: BTreeMap<RelPath, IndexEntry>,
     contents: BTreeSet<(ContentId, RelPath)>,
     /// Previous contents of paths that were changed or removed.
     replaced: Vec<ContentId>,
@@ -96,6 +100,7 @@ impl<F: FileSystem> Index<F> {
         };
         let mut index = Self {
             paths: BTreeMap::new(),
+            dormant: BTreeMap::new(),
             contents: BTreeSet::new(),
             replaced: Vec::new(),
             inodes: BTreeSet::new(),
@@ -166,11 +171,19 @@ impl<F: FileSystem> Index<F> {
                     Record::Present(known) => {
                         self.unfinished.remove(&path);
                         placements.remove(&path);
+                        self.dormant.remove(&path);
                         paths.insert(path, known);
+                    }
+                    Record::Dormant(known) => {
+                        self.unfinished.remove(&path);
+                        placements.remove(&path);
+                        paths.remove(&path);
+                        self.dormant.insert(path, known);
                     }
                     Record::Removed => {
                         self.unfinished.remove(&path);
                         placements.remove(&path);
+                        self.dormant.remove(&path);
                         paths.remove(&path);
                     }
                     Record::InstallStarted => drop(self.unfinished.insert(path)),
@@ -188,6 +201,10 @@ impl<F: FileSystem> Index<F> {
     fn fill(&mut self, paths: BTreeMap<RelPath, IndexEntry>) {
         let mut pool = BytesMut::new();
         self.paths = paths.into_iter().map(|(path, known)| (path.copied_to(&mut pool), known)).collect();
+        self.dormant = std::mem::take(&mut self.dormant)
+            .into_iter()
+            .map(|(path, known)| (path.copied_to(&mut pool), known))
+            .collect();
         self.origins.iter_mut().for_each(|origin| origin.path = origin.path.copied_to(&mut pool));
         self.contents = self.paths.iter().filter_map(|(path, known)| Some((known.content()?, path.clone()))).collect();
         self.inodes = self.paths.iter().filter_map(|(path, known)| Some((known.stamp?.inode, path.clone()))).collect();
@@ -212,6 +229,28 @@ impl<F: FileSystem> Index<F> {
 
     pub(super) fn get(&self, path: &RelPath) -> Option<&IndexEntry> {
         self.paths.get(path)
+    }
+
+    pub(super) fn dormant(&self, path: &RelPath) -> Option<&IndexEntry> {
+        self.dormant.get(path)
+    }
+
+    pub(super) fn all_dormant(&self) -> impl Iterator<Item = (&RelPath, &IndexEntry)> {
+        self.dormant.iter()
+    }
+
+    /// Stores the entry of a path that is not indexed, because it is ignored. `put` and `remove` end this state.
+    pub(super) fn put_dormant(&mut self, path: RelPath, known: IndexEntry) {
+        put_dormant(&mut self.unsaved, &path, &known);
+        self.dormant.insert(path, known);
+    }
+
+    /// Queues the record of the current state of a path.
+    fn repeat_record(&mut self, path: &RelPath) {
+        match self.dormant.get(path) {
+            Some(known) => put_dormant(&mut self.unsaved, path, known),
+            None => put_record(&mut self.unsaved, path, self.paths.get(path)),
+        }
     }
 
     /// Returns all entries below a directory, at any depth.
@@ -286,6 +325,11 @@ impl<F: FileSystem> Index<F> {
         self.replaced.extend(replaced);
     }
 
+    /// Returns the device number of `.sync`.
+    pub(super) const fn device(&self) -> u64 {
+        self.device
+    }
+
     pub(super) const fn version(&self) -> u64 {
         self.version
     }
@@ -312,7 +356,7 @@ impl<F: FileSystem> Index<F> {
     }
 
     fn remove_from_memory(&mut self, path: &RelPath) -> Option<IndexEntry> {
-        let known = self.paths.remove(path)?;
+        let Some(known) = self.paths.remove(path) else { return self.dormant.remove(path) };
         self.version += 1;
         if let Some(content) = known.content() {
             self.git_objects -= usize::from(git_dir_of_object(path).is_some());
@@ -363,7 +407,7 @@ impl<F: FileSystem> Index<F> {
         written?;
         // The index file has just marked these paths as being changed. Queue the paths' current entries, so that the next save clears the
         // marks. If the planned change does not happen, the queued entries are still correct.
-        paths.iter().for_each(|path| put_record(&mut self.unsaved, path, self.paths.get(path)));
+        paths.iter().for_each(|path| self.repeat_record(path));
         Ok(())
     }
 
@@ -401,7 +445,7 @@ impl<F: FileSystem> Index<F> {
     pub(super) fn end_recovery(&mut self) {
         self.recorded_log_inode = Some(self.log_inode);
         for path in std::mem::take(&mut self.unfinished) {
-            put_record(&mut self.unsaved, &path, self.paths.get(&path));
+            self.repeat_record(&path);
         }
         self.is_count_stale = true;
     }
@@ -412,7 +456,7 @@ impl<F: FileSystem> Index<F> {
     /// # Errors
     /// Returns disk errors. The next call then retries the write.
     pub(super) fn save(&mut self, disk: &F, indexed_events: Option<usize>, is_shutdown: bool) -> io::Result<()> {
-        let needed = (self.paths.len() + self.origins.len()) as u64 * 200;
+        let needed = (self.paths.len() + self.dormant.len() + self.origins.len()) as u64 * 200;
         if self.len > COMPACTION_FACTOR * (needed + FRAME_BYTES as u64) {
             return self.rewrite(disk, indexed_events, is_shutdown);
         }
@@ -460,6 +504,7 @@ impl<F: FileSystem> Index<F> {
                 frames.clear();
             }
         }
+        self.dormant.iter().for_each(|(path, known)| put_dormant(&mut frame, path, known));
         self.origins.iter().for_each(|origin| put_origin(&mut frame, origin));
         put_state(&mut frame, &self.unfinished, indexed_events, self.recorded_log_inode.unwrap_or(self.log_inode));
         put_frame(&mut frames, &frame);

@@ -12,6 +12,8 @@ use netbelt_machines::wire::{WireError, put_sized, take_sized};
 pub(super) enum Record {
     Removed,
     Present(IndexEntry),
+    /// The path is ignored. This was its entry before.
+    Dormant(IndexEntry),
     /// The engine was about to change this record's path on the disk. After a crash, the state of that path is unknown.
     InstallStarted,
     /// The engine was about to rename a temporary file to this record's path. After a crash, the rename may or may not have happened.
@@ -30,6 +32,7 @@ const INDEXED_EVENTS: u8 = 3;
 const PLACEMENT: u8 = 4;
 const LOG_INODE: u8 = 5;
 const ORIGIN: u8 = 6;
+const DORMANT: u8 = 7;
 
 /// File metadata for change detection. If the metadata is unchanged, the content is assumed to be unchanged too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -73,7 +76,7 @@ pub(in crate::sync) struct IndexEntry {
 
 impl IndexEntry {
     /// Returns the content id if the entry is a regular file.
-    pub(super) const fn content(&self) -> Option<ContentId> {
+    pub(in crate::sync) const fn content(&self) -> Option<ContentId> {
         match self.on_disk.entry {
             Entry::File { content, .. } => Some(content),
             _ => None,
@@ -154,6 +157,12 @@ pub(super) fn put_record(out: &mut BytesMut, path: &RelPath, known: Option<&Inde
     put_known(out, known);
 }
 
+pub(super) fn put_dormant(out: &mut BytesMut, path: &RelPath, known: &IndexEntry) {
+    put_sized(out, path.as_bytes());
+    out.put_u8(DORMANT);
+    put_known(out, known);
+}
+
 fn put_known(out: &mut BytesMut, IndexEntry { on_disk, stamp, is_racy, is_unflushed, is_held }: &IndexEntry) {
     put_on_disk(out, on_disk);
     out.put_u8((*is_racy).into());
@@ -201,6 +210,7 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
             Ok((path, Record::Placement(Placement { temp, entry: take_known(from)? })))
         }
         PRESENT => Ok((path, Record::Present(take_known(from)?))),
+        DORMANT => Ok((path, Record::Dormant(take_known(from)?))),
         value => Err(WireError::Unknown { what: "kind of record", value }),
     }
 }

@@ -1,6 +1,9 @@
 //! Tests that run engines on simulated disks, change files as a user would, and check the result on all peers.
 
+mod ignoring;
+mod in_step;
 mod kills;
+mod losses;
 mod past;
 mod peers;
 mod permissions;

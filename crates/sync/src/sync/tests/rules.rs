@@ -644,6 +644,7 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
 #[test]
 fn git_gc_does_not_count_as_mass_deletion() {
     let mut net = Net::new(2);
+    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: 0 });
     (0..50).for_each(|number| {
         net.save(0, &format!("p/.git/objects/{:02x}/{number}", number % 9), &format!("object {number}"));
     });

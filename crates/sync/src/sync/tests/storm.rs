@@ -3,10 +3,14 @@
 use crate::sim::storm::Storm;
 use netbelt_machines::sim::scenario::{Experiment, Plan};
 
+/// Runs a storm in which users neither change rules nor keep files open.
 fn storm(seed: u64, peers: usize) {
-    let plan = Plan { nodes: peers, ..Plan::default() };
+    let faults: Vec<_> =
+        Storm::faults().into_iter().filter(|kind| !matches!(kind.as_str(), "rules" | "open")).collect();
+    let names = faults.iter().map(|kind| kind.as_str()).collect::<Vec<_>>().join(",");
+    let plan = Plan { nodes: peers, faults: Some(faults), ..Plan::default() };
     if let Err(violation) = Storm::run(seed, &plan) {
-        panic!("{violation} (netsim sync --seed {seed} --peers {peers} --trace FILE)");
+        panic!("{violation} (netsim sync --seed {seed} --peers {peers} --faults {names} --trace FILE)");
     }
 }
 

@@ -1,7 +1,10 @@
 //! A storm is a simulated run in which users make random changes while connections break, peers are killed or lose power, and disks fail.
 //!
 //! After the faults end, all peers must have the same files and become idle. Data that a user saved may be missing only if a user overwrote
-//! or deleted it. No file may contain data that no user saved.
+//! or deleted it. No file may contain data that no user saved. At all times, no peer sends an ignored file, and "in sync" is true.
+
+mod in_sync;
+mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -14,10 +17,10 @@ use rustix::io::Errno;
 use serde::Serialize;
 use serde_json::json;
 
-use super::disk::{Backup, Quirks};
-use super::net::{Net, Peer, path, text_of};
 use crate::folder::Kind as FileKind;
 use crate::merge::{DeviceId, RelPath};
+use crate::sim::disk::{Backup, Quirks};
+use crate::sim::net::{Net, Peer, path, text_of};
 use crate::sync::{Engine, Notice};
 use netbelt_machines::sim::faults::{Kind, Tally};
 use netbelt_machines::sim::observe::facts;
@@ -35,8 +38,14 @@ const MOUNT: Kind = Kind::Own("mount");
 const CLOCK: Kind = Kind::Own("clock");
 /// A directory is restored from a backup.
 const RESTORE: Kind = Kind::Own("restore");
+/// A user changes the ignore rules.
+const RULES: Kind = Kind::Own("rules");
+/// A program writes to a file, and keeps it open.
+const OPEN: Kind = Kind::Own("open");
 
 const FAULTS: [Kind; 9] = [Kind::Partition, Kind::Crash, Kind::Pause, POWER, FULL, ERROR, MOUNT, CLOCK, RESTORE];
+/// These have random numbers of their own, so that a run without them is the same whether or not they are drawn.
+const HABITS: [Kind; 2] = [RULES, OPEN];
 
 /// The paths that users change. Some of them collide on a disk that ignores case.
 const NAMES: [&str; 10] = ["a", "b", "d", "d/a", "d/b", "d/e/a", "d/e", "A", "D/b", "ä"];
@@ -109,6 +118,8 @@ pub struct Storm {
     backups: Vec<Option<(Backup, bool)>>,
     /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
+    secrets: Vec<rules::Secret>,
+    open_files: Vec<Option<in_sync::OpenFile>>,
     is_mounted: bool,
     /// A device that used the same event sequence number twice. Such reuse fails the test, unless a backup was restored before it.
     forked_device: Option<DeviceId>,
@@ -131,7 +142,7 @@ impl Experiment for Storm {
     const DONE: &'static str = "had the same files";
 
     fn faults() -> Vec<Kind> {
-        FAULTS.to_vec()
+        [&FAULTS[..], &HABITS].concat()
     }
 
     fn draws(seed: u64, plan: &Plan) -> String {
@@ -162,9 +173,11 @@ impl Experiment for Storm {
 impl Storm {
     fn draw(seed: u64, plan: &Plan) -> Self {
         let mut rng = ChaCha8Rng::seed_from_u64(seed);
+        let mut other_rng = ChaCha8Rng::seed_from_u64(!seed);
         let weights = FAULTS
             .map(|kind| (kind, [0, 0, 1, 2][rng.next_u64() as usize % 4]))
             .into_iter()
+            .chain(HABITS.map(|kind| (kind, [0, 0, 2, 4][other_rng.next_u64() as usize % 4])))
             .filter(|(kind, _)| plan.has(*kind));
         let mut large = vec![0; LARGE];
         rng.fill_bytes(&mut large);
@@ -183,6 +196,8 @@ impl Storm {
             large,
             backups: (0..plan.nodes).map(|_| None).collect(),
             scheduled_saves: vec![None; plan.nodes],
+            secrets: Vec::new(),
+            open_files: vec![None; plan.nodes],
             is_mounted: false,
             forked_device: None,
             last_incarnation: 1 << 32,
@@ -214,12 +229,20 @@ impl Storm {
         let mut actions = 0;
         while self.net.now < end && actions < max_actions {
             self.random_action();
-            self.let_time_pass();
+            self.let_time_pass()?;
             actions += 1;
         }
         self.end_faults();
-        let (healed, steps) = (self.net.now, self.net.steps);
-        let recovery = self.recover(healed);
+        let mut steps = self.net.steps;
+        let recovery = self.recover(self.net.now);
+        // The peers can become equal only without rules. Each round may bring rules that were still on their way.
+        for _ in 0..4 {
+            self.check_in_sync()?;
+            if self.remove_all_rules() {
+                steps = self.net.steps;
+                self.recover(self.net.now);
+            }
+        }
         if self.net.steps > steps + MAX_RECOVERY_STEPS {
             return Err(format!(
                 "liveness: recovery took {} steps, more than {MAX_RECOVERY_STEPS}",
@@ -309,6 +332,8 @@ impl Storm {
                 }
                 Some((backup, lost_power)) => self.restore(peer, &backup, lost_power),
             },
+            RULES => self.change_rules(peer),
+            OPEN => self.write_open_file(peer),
             _ => return false,
         }
         true
@@ -349,6 +374,7 @@ impl Storm {
     /// Restores a peer's directory from a backup. Data that existed only on this disk may be lost, because the user chose to restore.
     fn restore(&mut self, peer: usize, backup: &Backup, had_lost_power: bool) {
         self.net.stop(peer, false);
+        self.release_after_restore();
         let others: BTreeSet<_> = (0..self.net.peers.len())
             .filter(|other| *other != peer)
             .flat_map(|other| self.net.tree(other).into_values())
@@ -371,16 +397,20 @@ impl Storm {
     }
 
     /// Advances the simulation, either by up to two seconds of virtual time or by only a few steps. A few steps may leave work unfinished.
-    fn let_time_pass(&mut self) {
+    fn let_time_pass(&mut self) -> Result<(), String> {
         match self.random_below(6) {
             0 | 1 => {
                 for _ in 0..self.random_below(8) {
                     self.net.step();
                 }
             }
-            longer => self.net.run(Duration::from_millis([0, 10, 400, 2000][longer - 2])),
+            longer => {
+                self.net.run(Duration::from_millis([0, 10, 400, 2000][longer - 2]));
+                self.check_in_sync()?;
+            }
         }
         self.collect_notices_and_saves();
+        Ok(())
     }
 
     fn collect_notices_and_saves(&mut self) {

@@ -1,0 +1,130 @@
+//! Reads ignore files from a disk, and keeps a record of the rules in force in `.sync`.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::Arc;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::{IgnoreRules, Level, RuleFile, text};
+use crate::folder::{FileSystem, Kind};
+use crate::merge::{RelPath, original_of};
+use netbelt_machines::wire::{put_sized, take_sized};
+
+const MAX_FILE_BYTES: u64 = 256 * 1024;
+const MAX_LINKS: usize = 8;
+/// The file in `.sync` with the rules that were last in force.
+const RECORD: &str = "rules";
+
+/// A file whose rules are unknown.
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+#[error("{path}: {why}")]
+pub(crate) struct Unreadable {
+    pub(crate) path: RelPath,
+    pub(crate) why: String,
+}
+
+/// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable file.
+pub(crate) fn read_level<'a, F: FileSystem>(
+    disk: &F,
+    directory: &RelPath,
+    candidates: impl IntoIterator<Item = &'a RelPath>,
+) -> (Level, Option<Unreadable>) {
+    let mut level = Level::default();
+    let Some(main) = IgnoreRules::file_of(directory) else { return (level, None) };
+    let mut unreadable = follow(disk, &main, &mut level).err();
+    let is_copy = |path: &&RelPath| original_of(path).is_some_and(|of| of == main || level.paths.contains(&of));
+    for copy in candidates.into_iter().filter(is_copy).collect::<BTreeSet<_>>() {
+        unreadable = unreadable.or(follow(disk, copy, &mut level).err());
+    }
+    (level, unreadable)
+}
+
+/// Adds the file at `first` to the level, or the file to which it links.
+fn follow<F: FileSystem>(disk: &F, first: &RelPath, level: &mut Level) -> Result<(), Unreadable> {
+    let fail = |why: String| Unreadable { path: first.clone(), why };
+    let mut path = first.clone();
+    for _ in 0..MAX_LINKS {
+        let found = disk.find(&path);
+        if path == *first && matches!(found.as_ref().map(|it| it.map(|it| it.kind)), Ok(None | Some(Kind::Directory))) {
+            return Ok(());
+        }
+        level.paths.insert(path.clone());
+        let Some(stat) = found.map_err(|error| fail(error.to_string()))? else {
+            return Err(fail(format!("it links to {path}, which is missing")));
+        };
+        match stat.kind {
+            Kind::Symlink => {
+                let target = disk.read_link(&path).map_err(|error| fail(error.to_string()))?;
+                let outside = || fail("it must be a relative link to a file in the synchronised directory".to_owned());
+                path = resolve(&path, &target).ok_or_else(outside)?;
+            }
+            Kind::File if stat.size > MAX_FILE_BYTES => {
+                return Err(fail(format!("it has {} bytes, but at most {MAX_FILE_BYTES} are allowed", stat.size)));
+            }
+            Kind::File => {
+                let bytes = read(disk, &path, stat.size).map_err(|error| fail(error.to_string()))?;
+                let text = text::decode(bytes).ok_or_else(|| fail("it is not text in UTF-8 or UTF-16".to_owned()))?;
+                level.files.push(RuleFile::new(path, text));
+                return Ok(());
+            }
+            Kind::Directory | Kind::Other(_) => return Err(fail("it is not a file".to_owned())),
+        }
+    }
+    Err(fail(format!("it is a chain of more than {MAX_LINKS} links")))
+}
+
+/// Returns the path to which a link points, or `None` if that is not a user's path in the synchronised directory.
+fn resolve(link: &RelPath, target: &[u8]) -> Option<RelPath> {
+    let start = link.parent().filter(|_| !target.starts_with(b"/"))?;
+    target.split(|byte| *byte == b'/').try_fold(start, |at, name| match name {
+        b"" | b"." => Some(at),
+        b".." => at.parent(),
+        name => at.join(name).ok(),
+    })
+}
+
+fn read<F: FileSystem>(disk: &F, path: &RelPath, size: u64) -> io::Result<Vec<u8>> {
+    let mut bytes = vec![0; usize::try_from(size).map_err(io::Error::other)?];
+    let len = disk.read_at(&disk.open(path)?, &mut bytes, 0)?;
+    bytes.truncate(len);
+    Ok(bytes)
+}
+
+/// A file that was in force: the directory of its level, the file, and whether it outlives its deleted directory.
+type Remembered = (RelPath, Arc<RuleFile>, bool);
+
+/// Records the files in force, so that they still apply if one is missing at the next start.
+pub(crate) fn remember<F: FileSystem>(disk: &F, files: &[Remembered]) -> io::Result<()> {
+    let mut bytes = BytesMut::new();
+    for (directory, file, is_orphan) in files {
+        [directory.as_bytes(), file.path.as_bytes(), &file.text].iter().for_each(|part| put_sized(&mut bytes, part));
+        bytes.put_u8((*is_orphan).into());
+    }
+    let (temp, record) = (RelPath::private("tmp/rules"), RelPath::private(RECORD));
+    if disk.find(&temp)?.is_some() {
+        disk.remove_file(&temp)?;
+    }
+    let file = disk.create(&temp)?;
+    disk.write_at(&file, &bytes, 0)?;
+    disk.sync(&file)?;
+    disk.rename_over(&temp, &record)?;
+    disk.sync_directory(&IgnoreRules::local_level())
+}
+
+/// Returns what [`remember`] recorded, up to the first damaged entry.
+pub(crate) fn remembered<F: FileSystem>(disk: &F) -> io::Result<Vec<Remembered>> {
+    let record = RelPath::private(RECORD);
+    let Some(stat) = disk.find(&record)? else { return Ok(Vec::new()) };
+    let mut bytes = Bytes::from(read(disk, &record, stat.size)?);
+    let own = [RelPath::root(), IgnoreRules::local_level(), RelPath::private(IgnoreRules::LOCAL_FILE)];
+    let path = |from: &mut Bytes| {
+        let path = take_sized(from).ok()?;
+        own.iter().find(|own| own.as_bytes() == path).cloned().or_else(|| RelPath::new(path).ok())
+    };
+    let next = || {
+        let (directory, file, text) = (path(&mut bytes)?, path(&mut bytes)?, take_sized(&mut bytes).ok()?);
+        Some((directory, RuleFile::new(file, text.into()), bytes.try_get_u8().ok()? == 1))
+    };
+    Ok(std::iter::from_fn(next).collect())
+}

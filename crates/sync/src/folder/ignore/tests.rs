@@ -1,0 +1,189 @@
+use std::io::Write;
+use std::process::{Command, Stdio};
+
+use proptest::prelude::*;
+use proptest::sample::select;
+use proptest::test_runner::RngSeed;
+
+use super::*;
+use crate::folder::Disk;
+use crate::sim::disk::{Quirks, SimDisk};
+use crate::sim::net::path;
+
+fn disk_with(files: &[(&str, &[u8])]) -> SimDisk {
+    let disk = SimDisk::new(Quirks::default());
+    disk.make_directory(&IgnoreRules::local_level(), 0o700).unwrap();
+    disk.make_directory(&path("d"), 0o755).unwrap();
+    for (name, text) in files {
+        let at = name.strip_prefix(".sync/").map_or_else(|| path(name), RelPath::private);
+        match text.strip_prefix(b"-> ") {
+            Some(target) => disk.make_symlink(&at, target).unwrap(),
+            None => disk.write_at(&disk.create(&at).unwrap(), text, 0).unwrap(),
+        }
+    }
+    disk
+}
+
+/// Returns those of the space-separated file `names` that are ignored.
+fn ignored(files: &[(&str, &[u8])], names: &str) -> String {
+    let (rules, _) = IgnoreRules::read(&disk_with(files)).unwrap();
+    names.split(' ').filter(|name| rules.is_ignored(&path(name), false)).collect::<Vec<_>>().join(" ")
+}
+
+#[test]
+fn local_rules_override_shared_rules_and_are_named() {
+    let disk = disk_with(&[(".syncignore", b"*.o\n.*\n!a.iso"), (".sync/ignore", b"*.iso\n!important.o")]);
+    let (rules, _) = IgnoreRules::read(&disk).unwrap();
+    assert_eq!(rules.why(&path("a.iso"), false), Some(("*.iso", Path::new(".sync/ignore"))));
+    assert_eq!(rules.why(&path("d/a.o"), false), Some(("*.o", Path::new(".syncignore"))));
+    assert!(["important.o", ".syncignore", "d/.syncignore"].iter().all(|name| !rules.is_ignored(&path(name), false)));
+}
+
+#[test]
+fn rules_apply_in_every_encoding_and_line_end() {
+    let text = "*.o\r\n.env\r\nschlüssel\r\n";
+    let wide = |bom: &str, unit: fn(u16) -> [u8; 2]| format!("{bom}{text}").encode_utf16().flat_map(unit).collect();
+    let forms: [Vec<u8>; 9] = [
+        text.into(),
+        format!("\u{feff}{text}").into(),
+        text.replace('\n', "").into(),
+        "*.o \t\n\u{feff}.env\rschlüssel".into(),
+        text.chars().map(|char| char as u8).collect(),
+        wide("\u{feff}", u16::to_le_bytes),
+        wide("\u{feff}", u16::to_be_bytes),
+        wide("", u16::to_le_bytes),
+        wide("", u16::to_be_bytes),
+    ];
+    for form in forms {
+        assert_eq!(ignored(&[(".syncignore", &form)], "a.o a .env schlüssel"), "a.o .env schlüssel", "{form:?}");
+    }
+    assert_eq!(ignored(&[(".syncignore", b"Icon\r\r\nBild[\r]\n")], "Icon Icon\r Bild\r"), "Icon\r Bild\r");
+    assert_eq!(ignored(&[(".syncignore", b"*.{o,a}\nb[")], "x.o x.a x.c b["), "x.o x.a b[");
+}
+
+#[test]
+fn links_and_conflict_copies_provide_rules() {
+    let files: [(&str, &[u8]); 5] = [
+        (".syncignore", b"-> .gitignore"),
+        (".gitignore", b".*\n!b"),
+        (".gitignore.sync-conflict-1a2b3c4d-5e6f7a8", b"b"),
+        ("d/.syncignore", b"/c"),
+        ("d/.syncignore.sync-conflict-1a2b3c4d-5e6f7a8", b"e"),
+    ];
+    assert_eq!(ignored(&files, ".env .gitignore b c d/c d/e e"), ".env b d/c d/e");
+}
+
+#[test]
+fn copies_of_ignored_file_are_ignored() {
+    let copies = "key.sync-conflict-1a2b3c4d-5e6f7a8.pem key.pem~ .key.pem.swp #key.pem# d/.env.swp";
+    assert_eq!(ignored(&[(".syncignore", b"key.pem\n.env")], &format!("{copies} other~")), copies);
+}
+
+#[test]
+fn unreadable_rules_are_an_error_that_names_the_file() {
+    for (text, why) in [
+        (&vec![b'a'; 256 * 1024 + 1][..], "at most 262144"),
+        (b"*.o\n.\0e\0n\0v\0\r\0\n\0", "not text"),
+        (b"\xff\xfea\0\n\0x.env\n", "not text"),
+        (b"\xff\xfe\0\0a\0\0\0", "not text"),
+        (b"-> missing", "links to d/missing"),
+        (b"-> ../../outside", "relative link"),
+        (b"-> /etc/ignore", "relative link"),
+        (b"-> .syncignore", "chain"),
+    ] {
+        let error = IgnoreRules::read(&disk_with(&[("d/.syncignore", text)])).unwrap_err().to_string();
+        assert!(error.starts_with("d/.syncignore: ") && error.contains(why), "{error}");
+    }
+}
+
+fn rules() -> impl Strategy<Value = Vec<u8>> {
+    let parts: Vec<&[u8]> = [
+        "a",
+        "b",
+        "ab",
+        "d",
+        "d/",
+        "/",
+        "*",
+        "*",
+        "**",
+        "**/",
+        "/**",
+        "?",
+        "[ab]",
+        "[!a]",
+        "[^b]",
+        "[a-c]",
+        "[]a]",
+        "[z-a]",
+        "[[:digit:]]",
+        ".c",
+        "1",
+        "\\*",
+        "\\ ",
+        " ",
+        "\\!",
+        "\\#",
+        "#",
+        "!",
+        "ä",
+    ]
+    .map(str::as_bytes)
+    .into_iter()
+    .chain([&b"\xff"[..]])
+    .collect();
+    let line = (select(vec![&b""[..], b"", b"", b"!"]), prop::collection::vec(select(parts), 1..4));
+    let line = line.prop_map(|(start, parts)| [start, &parts.concat(), b"\n"].concat());
+    prop::collection::vec(line, 0..5).prop_map(|lines| lines.concat())
+}
+
+/// `NETBELT_SEEDS` sets the number of generated sets of rules.
+#[test]
+fn generated_rules_match_as_in_git() {
+    let place = tempfile::tempdir().unwrap();
+    let git = |arguments: &[&str]| {
+        let mut git = Command::new("git");
+        git.arg("-C").arg(place.path()).args(["-c", "core.excludesFile=/dev/null"]).args(arguments);
+        git.stdin(Stdio::piped()).stdout(Stdio::piped()).spawn()
+    };
+    let Ok(mut init) = git(&["init", "-q"]) else {
+        return eprintln!("SKIPPED generated_rules_match_as_in_git: needs git");
+    };
+    assert!(init.wait().unwrap().success());
+    let disk = Disk::open(place.path()).unwrap();
+    let mut paths = Vec::new();
+    for directory in ["", "d", "d/d", "d/ab", "ab", "ab/d"] {
+        let directory = if directory.is_empty() { RelPath::root() } else { path(directory) };
+        if !directory.is_root() {
+            disk.make_directory(&directory, 0o755).unwrap();
+            paths.push((directory.clone(), true));
+        }
+        for name in ["a", "b", "z", "a.c", "a1", "*", "a ", " a", "!a", "#", "]", "ä"]
+            .map(str::as_bytes)
+            .into_iter()
+            .chain([&b"\xff"[..]])
+        {
+            drop(disk.create(&directory.join(name).unwrap()).unwrap());
+            paths.push((directory.join(name).unwrap(), false));
+        }
+    }
+    let cases = std::env::var("NETBELT_SEEDS").map_or(300, |text| text.parse().unwrap());
+    let config =
+        ProptestConfig { cases, rng_seed: RngSeed::Fixed(1), failure_persistence: None, ..ProptestConfig::default() };
+    proptest!(config, |(top in rules(), nested in rules())| {
+        for name in [".gitignore", ".syncignore"] {
+            std::fs::write(place.path().join(name), &top).unwrap();
+            std::fs::write(place.path().join("d").join(name), &nested).unwrap();
+        }
+        let mut check = git(&["check-ignore", "--stdin", "-z"]).unwrap();
+        let input: Vec<u8> = paths.iter().flat_map(|(path, _)| [b"./", path.as_bytes(), b"\0"].concat()).collect();
+        check.stdin.take().unwrap().write_all(&input).unwrap();
+        let output = check.wait_with_output().unwrap().stdout;
+        let theirs: BTreeSet<_> = output.split(|byte| *byte == 0).filter_map(|path| path.strip_prefix(b"./")).collect();
+        let (rules, _) = IgnoreRules::read(&disk).unwrap();
+        for (path, is_directory) in &paths {
+            let (top, nested) = (top.escape_ascii(), nested.escape_ascii());
+            prop_assert_eq!(rules.is_ignored(path, *is_directory), theirs.contains(path.as_bytes()), "{} with {} and {}", path, top, nested);
+        }
+    });
+}

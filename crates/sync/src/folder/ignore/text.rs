@@ -1,0 +1,112 @@
+//! Turns the bytes of an ignore file into rules.
+
+use gix_glob::Pattern;
+use gix_glob::pattern::Case;
+use gix_glob::wildmatch::Mode;
+
+/// Maximum number of patterns to which the braces of one line expand.
+const MAX_EXPANSIONS: usize = 256;
+
+/// One line of an ignore file.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) struct Rule {
+    text: String,
+    /// The pattern that git reads, followed by others that the user can have meant. The rule matches if any of them does.
+    readings: Vec<Pattern>,
+}
+
+impl Rule {
+    fn new(line: &[u8]) -> Option<Self> {
+        let line = without_trailing_spaces(line.strip_prefix("\u{feff}".as_bytes()).unwrap_or(line));
+        if line.starts_with(b"#") {
+            return None;
+        }
+        let latin1 = || line.iter().copied().map(char::from).collect();
+        let text = str::from_utf8(line).map_or_else(|_| latin1(), str::to_owned);
+        let mut readings = vec![Pattern::from_bytes(line)?];
+        let trimmed = if text.ends_with("\\ ") {
+            &text
+        } else {
+            text.trim_end_matches(|char: char| char.is_whitespace() && char != '\r')
+        };
+        let closed = trimmed.rfind(']').unwrap_or(0);
+        let literal = format!("{}{}", &trimmed[..closed], trimmed[closed..].replace("\\[", "[").replace('[', "\\["));
+        for other in expand_braces(literal).iter().filter(|other| other.as_bytes() != line) {
+            let other = Pattern::from_bytes(other.as_bytes());
+            readings.extend(other.filter(|other| other.is_negative() == line.starts_with(b"!")));
+        }
+        Some(Self { text, readings })
+    }
+
+    pub(super) fn text(&self) -> &str {
+        &self.text
+    }
+
+    pub(super) fn is_negation(&self) -> bool {
+        self.readings[0].is_negative()
+    }
+
+    /// `path` is relative to the directory of the rule's level.
+    pub(super) fn matches(&self, path: &[u8], is_directory: bool) -> bool {
+        let name_at = memchr::memrchr(b'/', path).map(|slash| slash + 1);
+        self.readings.iter().any(|pattern| {
+            let mode = Mode::NO_MATCH_SLASH_LITERAL;
+            pattern.matches_repo_relative_path(path.into(), name_at, Some(is_directory), Case::Sensitive, mode)
+        })
+    }
+}
+
+pub(super) fn parse(text: &[u8]) -> Vec<Rule> {
+    let mut rules = Vec::new();
+    for line in text.split(|byte| *byte == b'\n') {
+        let (line, mut start) = (line.strip_suffix(b"\r").unwrap_or(line), 0);
+        // A lone CR ends a line, except in the two spellings of the rule for macOS's file "Icon\r".
+        for end in memchr::memchr_iter(b'\r', line).filter(|at| line.get(at + 1).is_some_and(|next| *next != b']')) {
+            rules.extend(Rule::new(&line[start..end]));
+            start = end + 1;
+        }
+        let last = &line[start..];
+        rules.extend(Rule::new(if start > 0 { last.strip_suffix(b"\r").unwrap_or(last) } else { last }));
+    }
+    rules
+}
+
+/// Removes the spaces at the end that no backslash escapes.
+fn without_trailing_spaces(line: &[u8]) -> &[u8] {
+    let end = line.iter().rposition(|byte| *byte != b' ').map_or(0, |last| last + 1);
+    let backslashes = line[..end].iter().rev().take_while(|byte| **byte == b'\\').count();
+    &line[..line.len().min(end + backslashes % 2)]
+}
+
+/// Expands `*.{o,a}` to `*.o` and `*.a`, innermost braces first.
+fn expand_braces(line: String) -> Vec<String> {
+    let (mut open, mut done) = (vec![line], Vec::new());
+    while let Some(line) = open.pop() {
+        let group = line.split_once('}').and_then(|(head, tail)| Some((head.rsplit_once('{')?, tail)));
+        match group {
+            Some(((head, choices), tail)) if !head.ends_with('\\') && open.len() + done.len() < MAX_EXPANSIONS => {
+                open.extend(choices.split(',').take(MAX_EXPANSIONS).map(|choice| format!("{head}{choice}{tail}")));
+            }
+            Some(_) | None => done.push(line),
+        }
+    }
+    done
+}
+
+/// Converts UTF-16 to UTF-8, and leaves other encodings as they are. Returns `None` for a file that is not text in one encoding, such as
+/// UTF-8 to which PowerShell has appended UTF-16.
+pub(super) fn decode(bytes: Vec<u8>) -> Option<Vec<u8>> {
+    let (pairs, odd) = bytes.as_chunks::<2>();
+    let is_narrow = |high: usize| pairs.iter().all(|pair| pair[high] == 0);
+    let unit = match bytes[..] {
+        [0xff, 0xfe, ..] => u16::from_le_bytes,
+        [0xfe, 0xff, ..] => u16::from_be_bytes,
+        _ if !bytes.contains(&0) => return Some(bytes),
+        _ if is_narrow(1) => u16::from_le_bytes,
+        _ if is_narrow(0) => u16::from_be_bytes,
+        _ => return None,
+    };
+    let text = String::from_utf16(&pairs.iter().copied().map(unit).collect::<Vec<_>>()).ok()?;
+    let has_narrow_line = bytes.ends_with(b"\n") && !text.ends_with('\n');
+    (odd.is_empty() && !has_narrow_line && !text.contains('\0')).then(|| text.into_bytes())
+}

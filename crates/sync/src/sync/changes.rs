@@ -1,0 +1,144 @@
+//! Turns reports of changes into scans, and polls the directories from which no reports come.
+
+use std::collections::BTreeSet;
+use std::io;
+use std::time::Duration;
+
+use super::rules::Editor;
+use super::scan::WATCHER_LATENCY;
+use super::todo::{Check, Writer};
+use super::{Engine, Message};
+use crate::folder::FileSystem;
+use crate::merge::{RelPath, WallTime};
+use netbelt_machines::mutant;
+use netbelt_machines::protocol::Time;
+
+/// Maximum number of paths that are checked before other work can run.
+const PATHS_PER_STEP: usize = 256;
+/// Interval between scans of unwatched directories. It grows by `POLL_TIME_PER_PATH` in a large directory, to limit the load.
+const POLL_INTERVAL: Duration = Duration::from_secs(10);
+const POLL_TIME_PER_PATH: Duration = Duration::from_micros(100);
+
+#[derive(Default)]
+pub(super) struct Polling {
+    /// The tops of the trees that are not watched.
+    directories: BTreeSet<RelPath>,
+    at: Time,
+}
+
+impl Polling {
+    pub(super) fn next_at(&self) -> Option<Time> {
+        (!self.directories.is_empty()).then_some(self.at)
+    }
+}
+
+impl<F: FileSystem> Engine<F> {
+    /// Notifies the engine that a path may have changed. `is_closed` is true if a program wrote the file and closed it.
+    pub fn touch(&mut self, path: RelPath, is_closed: bool) {
+        if !is_closed && mutant!("sync_unclosed_file_not_read") {
+            return;
+        }
+        self.shared.rules.touch(&path, Editor::User);
+        let writer = if is_closed { Writer::Closed(None) } else { Writer::MayWrite };
+        self.shared.todo.schedule_check(self.shared.clock.now, path, writer);
+    }
+
+    /// Schedules a scan of the whole directory.
+    pub fn scan_all(&mut self) {
+        self.scan(RelPath::root());
+    }
+
+    /// Schedules a recursive scan of a directory.
+    pub fn scan(&mut self, directory: RelPath) {
+        self.shared.todo.scan(self.shared.clock.now, directory);
+    }
+
+    /// Notifies the engine that a program has finished writing `path`: the program closed the file, or renamed another file to `path`. The
+    /// argument `by` is the latest time at which this can have happened.
+    pub fn touch_closed(&mut self, path: RelPath, by: WallTime) {
+        self.shared.rules.touch(&path, Editor::User);
+        let now = self.shared.clock.now;
+        let is_own = self.installer.installed_at.remove(&path).is_some_and(|at| now < at + WATCHER_LATENCY);
+        self.shared.todo.schedule_check(
+            self.shared.clock.now,
+            path,
+            if is_own { Writer::MayWrite } else { Writer::Closed(Some(by)) },
+        );
+    }
+
+    /// Sets the directories whose changes are not reported, with all their descendants. The engine scans them at intervals.
+    #[doc(hidden)]
+    pub fn set_unwatched(&mut self, directories: BTreeSet<RelPath>) {
+        self.polling.directories = directories;
+    }
+
+    /// Returns what [`Self::set_unwatched`] has set.
+    #[doc(hidden)]
+    pub const fn unwatched(&self) -> &BTreeSet<RelPath> {
+        &self.polling.directories
+    }
+
+    pub(super) fn poll_if_due(&mut self) {
+        if self.polling.next_at().is_some_and(|at| self.shared.clock.now >= at) {
+            self.poll();
+        }
+    }
+
+    /// Schedules a scan of the unwatched directories.
+    pub(super) fn poll(&mut self) {
+        let now = self.shared.clock.now;
+        let paths = u32::try_from(self.shared.index.len()).unwrap_or(u32::MAX);
+        self.polling.at = now + POLL_INTERVAL.max(POLL_TIME_PER_PATH * paths);
+        self.polling.directories.iter().for_each(|directory| self.shared.todo.scan(now, directory.clone()));
+    }
+
+    /// Cancels the rate limits of constantly changing files, so that these files are checked immediately.
+    pub fn hurry(&mut self) {
+        self.shared.todo.throttles.clear();
+        let is_throttled = |check: &&mut Check| check.tries == 0 && !check.is_second && check.deadline.is_none();
+        self.shared
+            .todo
+            .checks
+            .values_mut()
+            .filter(is_throttled)
+            .for_each(|check| check.due = check.due.min(self.shared.clock.now));
+    }
+
+    /// Lists one directory, or checks some paths that are due. Returns false if nothing is due.
+    pub(super) fn scan_some(&mut self) -> io::Result<bool> {
+        if let Some(directory) = self.shared.todo.listings.pop_first() {
+            self.scanner.list(&mut self.shared, &directory)?;
+            return Ok(true);
+        }
+        self.scanner.has_listed = true;
+        let now = self.shared.clock.now;
+        let mut is_own_due = false;
+        for path in self.shared.troubles.take_due(now) {
+            is_own_due |= path.is_private();
+            if !path.is_private() {
+                self.shared.todo.wanted.wake(&path);
+                self.shared.todo.checks.entry(path).or_insert(Check::at(now, Writer::Unknown));
+            }
+        }
+        if is_own_due {
+            self.installer.retry_unstored(&mut self.shared);
+            self.report_available();
+            // Ask the peers to resend missing events. The engine drops received events whenever it cannot write its event log.
+            let known = self.shared.history.known();
+            self.shared.peers.values_mut().for_each(|peer| peer.send(Message::Known(known.clone())));
+        }
+        let due: Vec<_> =
+            self.shared.todo.checks.iter().filter(|(_, check)| check.due <= now).take(PATHS_PER_STEP).collect();
+        let due: Vec<_> = due.into_iter().map(|(path, check)| (path.clone(), *check)).collect();
+        for (path, check) in &due {
+            self.shared.todo.checks.remove(path);
+            match self.shared.disk.find(path) {
+                Ok(Some(stat)) => self.scanner.check_existing(&mut self.shared, path, &stat, *check)?,
+                Ok(None) => self.scanner.check_missing(&mut self.shared, path, *check),
+                Err(error) => self.shared.record_error(path.clone(), &error),
+            }
+        }
+        self.scanner.commit_deletions(&mut self.shared)?;
+        Ok(!due.is_empty())
+    }
+}

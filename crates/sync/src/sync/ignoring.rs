@@ -1,0 +1,169 @@
+//! Applies the ignore rules to the index, and finds a way on for the files whose rule has ended.
+//!
+//! A file that becomes ignored is not deleted or changed on any peer. Its index entry becomes *dormant*, so that the engine still knows
+//! which version the user has edited if the rule ends.
+
+use std::io;
+
+use super::Engine;
+use super::index::{IndexEntry, Stamp};
+use super::rules::Editor;
+use super::shared::Shared;
+use crate::folder::{FileSystem, IgnoreRules};
+use crate::merge::{Change, Entry, EventId, OnDisk, RelPath};
+
+impl<F: FileSystem> Shared<F> {
+    /// Returns true if the path must not be scanned or written, because it is ignored or its rules are unknown.
+    pub(super) fn is_excluded(&mut self, path: &RelPath, is_directory: bool) -> bool {
+        self.rules.skips(path, is_directory) || self.rules.is_paused(path)
+    }
+
+    /// Drops the unpublished changes that the rules exclude. Reads the rules first, because the watcher may not have reported them yet.
+    pub(super) fn drop_excluded_changes(&mut self) {
+        self.rules.touch_top();
+        let mut last = None;
+        for parent in self.todo.unpublished.keys().filter_map(RelPath::parent) {
+            if last.as_ref() != Some(&parent) {
+                parent.ancestors().chain([parent.clone()]).for_each(|level| self.rules.touch_level(level));
+                last = Some(parent);
+            }
+        }
+        self.refresh_rules();
+        let (rules, index) = (&mut self.rules, &self.index);
+        self.todo.unpublished.retain(|path, change| match &change.entry {
+            Some(entry) => !rules.skips(path, entry.is_directory()) && !rules.is_paused(path),
+            None => !rules.skips(path, index.get(path).is_some_and(|known| known.on_disk.entry.is_directory())),
+        });
+    }
+
+    /// Creates dormant entries for the ignored files that this directory once had. Earlier releases kept no such entries.
+    pub(super) fn adopt_ignored(&mut self) {
+        let tree = self.history.tree();
+        for (path, node) in tree.iter() {
+            let Entry::File { content, size, mtime, .. } = node.entry else { continue };
+            if self.index.get(path).or(self.index.dormant(path)).is_some() || !self.rules.is_ignored(path, false) {
+                continue;
+            }
+            let base = tree.heads(path);
+            let stat = self.disk.find(path).ok().flatten().filter(|stat| (stat.size, stat.mtime) == (size, mtime));
+            let is_own = |id: &EventId| self.history.get(id).is_some_and(|event| event.author == self.author);
+            if stat.is_some() || base.iter().all(is_own) && matches!(self.is_local(content, size), Ok(false)) {
+                let (on_disk, stamp) = (OnDisk { entry: node.entry.clone(), base }, stat.as_ref().map(Stamp::of));
+                let known = IndexEntry { on_disk, stamp, is_racy: true, is_unflushed: false, is_held: false };
+                self.index.put_dormant(path.clone(), known);
+            }
+        }
+    }
+}
+
+impl<F: FileSystem> Engine<F> {
+    /// Notifies the engine that the ignore rules may have changed.
+    pub const fn touch_rules(&mut self) {
+        self.shared.rules.touch_top();
+    }
+
+    /// Returns the rules in force, and a number that grows when they change.
+    #[doc(hidden)]
+    pub const fn ignore_rules(&self) -> (&IgnoreRules, u64) {
+        (self.shared.rules.in_force(), self.shared.rules.version())
+    }
+
+    /// Notifies the engine that a peer will probably connect soon. A new directory then waits for that peer's rules before it publishes.
+    #[doc(hidden)]
+    pub fn expect_peer(&mut self) {
+        if self.shared.history.count() == 0 {
+            self.shared.rules.wait_for_first_peer(self.shared.clock.now);
+        }
+    }
+
+    /// Brings the rules up to date, and applies their changes.
+    pub(super) fn follow_rules(&mut self) {
+        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        let has_events = shared.peers.values().any(|peer| peer.disclosure.is_caught_up());
+        shared.rules.check_first_peer(now, !shared.peers.is_empty(), has_events);
+        shared.refresh_rules();
+        let is_undecided = |path: &RelPath| {
+            shared.todo.checks.contains_key(path)
+                || shared.todo.unpublished.contains_key(path)
+                || shared.guard.is_held(path)
+                || self.scanner.missing.contains(path)
+        };
+        shared.rules.expire(&shared.disk, &shared.history, now, is_undecided);
+        while let Some(directory) = self.shared.rules.take_changed() {
+            self.is_idle = false;
+            self.hide_ignored(&directory);
+            self.wake_dormant(&directory);
+            let Shared { history, index, todo, rules, .. } = &mut self.shared;
+            for (path, _) in history.tree().below(&directory).filter(|(path, _)| index.get(path).is_none()) {
+                rules.touch(path, Editor::User);
+                todo.wanted.wake(path);
+                todo.wanted.insert(path.clone());
+            }
+            self.shared.refresh_rules();
+            self.scan(directory);
+        }
+        let record = RelPath::private("rules");
+        if self.shared.todo.listings.is_empty()
+            && !self.shared.troubles.is_backing_off(&record)
+            && let Err(error) = self.shared.rules.record(&self.shared.disk)
+        {
+            self.shared.record_error(record, &error);
+        }
+    }
+
+    fn hide_ignored(&mut self, directory: &RelPath) {
+        let Shared { index, rules, troubles, guard, todo, disk, .. } = &mut self.shared;
+        let is_ignored =
+            |(path, known): &(&RelPath, &IndexEntry)| rules.is_ignored(path, known.on_disk.entry.is_directory());
+        let ignored: Vec<_> = index.range(directory).filter(is_ignored).map(|(path, _)| path.clone()).collect();
+        for path in ignored {
+            let known = index.remove(&path).expect("the path is from the index");
+            guard.release(&path);
+            todo.unpublished.remove(&path);
+            self.scanner.missing.remove(&path);
+            index.put_dormant(path, IndexEntry { is_held: false, ..known });
+        }
+        let may_be_directory = |path: &RelPath| !matches!(disk.stat(path), Ok(stat) if !Stamp::of(&stat).is_directory);
+        troubles.clear_if(|path| rules.is_ignored(path, may_be_directory(path)));
+        self.scanner.unlisted.retain(|path| !rules.is_ignored(path, true));
+        self.fetches.unavailable.retain(|path| !rules.is_ignored(path, false));
+    }
+
+    /// Indexes the files whose rule has ended. A missing one stays dormant, and is fetched instead of being treated as deleted.
+    fn wake_dormant(&mut self, directory: &RelPath) {
+        let Shared { index, rules, disk, history, todo, clock, .. } = &mut self.shared;
+        let is_back = |(path, known): &(&RelPath, &IndexEntry)| {
+            path.is_below(directory) && !rules.is_ignored(path, known.on_disk.entry.is_directory())
+        };
+        let back: Vec<_> =
+            index.all_dormant().filter(is_back).map(|(path, known)| (path.clone(), known.clone())).collect();
+        for (path, known) in back {
+            let is_directory = known.on_disk.entry.is_directory();
+            if matches!(disk.find(&path), Ok(Some(stat)) if Stamp::of(&stat).is_directory == is_directory) {
+                index.put(path.clone(), known);
+                todo.recheck(clock.now, path.clone());
+                todo.wanted.insert(path);
+            } else if !known.on_disk.base.iter().any(|event| history.is_live(event)) {
+                index.remove(&path);
+            }
+        }
+    }
+
+    /// Publishes the deletion of each version that the user deleted here while it was ignored, and that no peer can send either. Returns
+    /// true if there was one. Call this only while all trusted peers are connected and idle.
+    pub(super) fn drop_lost_versions(&mut self) -> io::Result<bool> {
+        let tombstone = |path: &RelPath| {
+            let (base, replaces) =
+                (&self.shared.index.dormant(path)?.on_disk.base, self.shared.history.tree().heads(path));
+            let change = Change { path: path.clone(), entry: None, replaces, moved_from: None, forgets: false };
+            (!change.replaces.is_empty() && change.replaces.iter().all(|head| base.contains(head))).then_some(change)
+        };
+        let changes: Vec<_> = self.fetches.unavailable.iter().filter_map(tombstone).collect();
+        let paths: Vec<_> = changes.iter().map(|change| change.path.clone()).collect();
+        if changes.is_empty() || self.shared.publish_before_install(changes)?.is_err() {
+            return Ok(false);
+        }
+        paths.iter().for_each(|path| drop(self.shared.index.remove(path)));
+        Ok(true)
+    }
+}

@@ -1,0 +1,152 @@
+//! Tells peers about the state of this disk, and compares it with theirs.
+
+use super::agreement::{Mark, Scan, incomplete};
+use super::peer::{Access, Peer};
+use super::{Engine, Message, Notice};
+use crate::folder::FileSystem;
+use crate::merge::DeviceId;
+use netbelt_machines::mutant;
+
+impl<F: FileSystem> Engine<F> {
+    /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only
+    /// devices. If `peer` has sent such changes, they do not count as a difference.
+    pub fn is_in_step(&self, peer: DeviceId) -> bool {
+        self.is_idle
+            && self.is_complete()
+            && self.shared.peers.get(&peer).is_some_and(|peer| self.has_same_events(peer))
+    }
+
+    /// Returns true if the peer is idle and has the same events as this directory, but the two disks are not in sync. The cause is a change
+    /// that one side has not applied or cannot read, or a deletion that its user has not confirmed.
+    pub fn is_lacking(&self, peer: DeviceId) -> bool {
+        let lacks =
+            |peer| self.is_incomplete(peer) || self.is_idle && !self.is_complete() && self.has_same_events(peer);
+        self.shared.peers.get(&peer).is_some_and(lacks)
+    }
+
+    /// Asks a peer to scan all its files. The peer is not in step until it has done so. Peers of earlier releases are not asked.
+    #[doc(hidden)]
+    pub fn ask_to_scan(&mut self, peer: DeviceId) {
+        self.ask(peer, Scan::All);
+    }
+
+    /// Scans the directories that are not watched, here and on the peers that seem to be in step.
+    #[doc(hidden)]
+    pub fn verify_steps(&mut self) {
+        let peers: Vec<_> = self.shared.peers.keys().copied().filter(|peer| self.is_in_step(*peer)).collect();
+        peers.into_iter().for_each(|peer| self.ask(peer, Scan::Unwatched));
+        self.poll();
+    }
+
+    /// Returns true if a peer has not finished a scan that it was asked for.
+    #[doc(hidden)]
+    pub fn awaits_answer(&self) -> bool {
+        self.shared.peers.values().any(|peer| peer.agreement.awaits_answer())
+    }
+
+    fn ask(&mut self, peer: DeviceId, scan: Scan) {
+        if let Some(peer) = self.shared.peers.get_mut(&peer)
+            && let Some(question) = peer.agreement.ask(scan)
+        {
+            peer.send(question.message());
+        }
+    }
+
+    /// Returns true if all trusted peers are connected and idle, and have the same events.
+    pub(super) fn are_all_peers_idle(&self) -> bool {
+        let peers = &self.shared.peers;
+        self.is_idle
+            && !peers.is_empty()
+            && self.rights.devices().all(|device| peers.contains_key(device))
+            && peers.values().all(|peer| self.has_same_events(peer) || self.is_incomplete(peer))
+    }
+
+    fn has_same_events(&self, peer: &Peer) -> bool {
+        peer.agreement.digest() == Some(self.shared.history.digest_with(&peer.rejected_chains))
+    }
+
+    fn is_incomplete(&self, peer: &Peer) -> bool {
+        peer.agreement.digest() == Some(incomplete(self.shared.history.digest_with(&peer.rejected_chains)))
+    }
+
+    /// Returns true if the disk is known to have exactly the files that the events describe.
+    fn is_complete(&self) -> bool {
+        let shared = &self.shared;
+        shared.todo.wanted.is_empty()
+            && shared.guard.held().is_empty()
+            && !shared.rules.has_pause()
+            && !shared.troubles.hides_difference()
+    }
+
+    /// Reports to each peer that this engine is idle.
+    pub(super) fn send_settled(&mut self) {
+        let (is_complete, version) = (self.is_complete(), self.shared.index.version());
+        for peer in self.shared.peers.values_mut() {
+            let digest = self.shared.history.digest_with(&peer.rejected_chains);
+            let digest = if is_complete && peer.rejected_chains.is_empty() { digest } else { incomplete(digest) };
+            peer.agreement.settle(digest, version).for_each(|mark| peer.send(mark.message()));
+        }
+    }
+
+    /// Sends what peers must learn while the engine is still working.
+    pub(super) fn update_peers(&mut self) {
+        self.rights.check_caught_up(&mut self.shared);
+        let (now, shared) = (self.shared.clock.now, &mut self.shared);
+        let has_changes =
+            !shared.todo.checks.is_empty() || !self.scanner.hashing.is_empty() || shared.rules.is_waiting();
+        let is_busy = has_changes && !self.is_idle && !mutant!("sync_busy_peer_stays_in_step");
+        let is_unpublished = |path| {
+            shared.todo.unpublished.contains_key(path)
+                || shared.todo.checks.contains_key(path) && !shared.rules.holds_back(path, now)
+                || self.scanner.hashing.iter().any(|hashing| hashing.path() == path)
+        };
+        let mut has_invited = false;
+        for peer in shared.peers.values_mut() {
+            if !peer.has_got_known && self.scanner.has_listed && !shared.rules.in_force().sources().any(is_unpublished)
+            {
+                peer.has_got_known = true;
+                peer.send(Message::Known(shared.history.known()));
+            }
+            // Any mark makes a peer repeat its failed requests.
+            let invites = peer.disclosure.take_invitation(shared.rules.version());
+            if (is_busy || invites) && peer.agreement.withdraw() || invites {
+                peer.send(Mark::Busy.message());
+            }
+            has_invited |= invites;
+        }
+        if has_invited && self.is_idle {
+            self.send_settled();
+        }
+    }
+
+    pub(super) fn on_mark(&mut self, from: DeviceId, mark: Mark) {
+        let Some(peer) = self.shared.peers.get_mut(&from) else { return };
+        if let Some(reply) = peer.agreement.receive(mark) {
+            peer.send(reply.message());
+        }
+        match mark {
+            Mark::Access(access) => {
+                let was_ignored = std::mem::replace(&mut peer.ignores_changes, access == Access::ReadOnly);
+                if peer.ignores_changes && !was_ignored {
+                    self.shared.notices.push_back(Notice::ReadOnly { peer: from });
+                }
+            }
+            Mark::Digest(_) | Mark::Busy => {
+                // The peer's state has changed, so it may have file contents that it could not supply before.
+                peer.clear_failures();
+                self.fetches.request_missing_small(&mut self.shared);
+            }
+            Mark::Question(scan, _) => {
+                self.is_idle = false;
+                match scan {
+                    Scan::Unwatched => self.poll(),
+                    Scan::All => {
+                        self.scan_all();
+                        self.hurry();
+                    }
+                }
+            }
+            Mark::Answer(_) => {}
+        }
+    }
+}

@@ -1,0 +1,242 @@
+//! An ignored file does not leave its machine until a user has removed the rule.
+
+use std::time::Duration;
+
+use super::{LONG, SHORT, files};
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
+use crate::sim::net::{Net, id, path};
+use crate::sync::Engine;
+
+/// Enough time for a removed rule to end on all peers, and for lost versions to be dropped.
+const AGES: Duration = Duration::from_secs(60);
+
+fn engine(net: &mut Net, peer: usize) -> &mut Engine<crate::sim::disk::SimDisk> {
+    net.peers[peer].engine.as_mut().unwrap()
+}
+
+/// Returns true if the peer has the text in any file, also in `.sync`.
+fn has_text(net: &Net, peer: usize, text: &str) -> bool {
+    let (disk, mut open) = (net.peers[peer].disk.editor(), vec![(RelPath::root(), None)]);
+    open.push((RelPath::private("chunks"), Some("chunks".to_owned())));
+    while let Some((at, private)) = open.pop() {
+        if disk.contents(&at) == text.as_bytes() {
+            return true;
+        }
+        for (name, _) in disk.list(&at).unwrap_or_default() {
+            let below = private.as_ref().map(|above| format!("{above}/{}", String::from_utf8_lossy(&name)));
+            open.extend(below.as_deref().map(RelPath::private).or_else(|| at.join(&name).ok()).map(|at| (at, below)));
+        }
+    }
+    false
+}
+
+fn net_with(pairs: &[(&str, &str)]) -> Net {
+    let mut net = Net::new(2);
+    pairs.iter().for_each(|(at, text)| net.save(0, at, text));
+    net.run(LONG);
+    net
+}
+
+#[test]
+fn concurrent_rules_are_merged() {
+    let mut net = net_with(&[(".syncignore", "*.o\n")]);
+    net.cut(0, 1);
+    net.save(0, ".syncignore", "*.o\n.env\n");
+    net.save(0, ".env", "secret");
+    net.save(1, ".syncignore", "*.o\nbuild/");
+    net.run(SHORT);
+    net.connect(0, 1);
+    net.run(AGES);
+    assert_eq!(net.tree(1), files(&[(".syncignore", "*.o\nbuild/\n.env\n")]));
+    assert!(engine(&mut net, 0).is_in_step(id(1)));
+}
+
+#[test]
+fn conflict_copy_with_negation_stays_in_force() {
+    let mut net = net_with(&[(".syncignore", "*.o\n")]);
+    net.cut(0, 1);
+    net.save(0, ".syncignore", "*.o\n.env\n!a.o\n");
+    net.save(0, ".env", "secret");
+    net.save(1, ".syncignore", "*.o\nbuild/\n");
+    net.run(SHORT);
+    net.connect(0, 1);
+    net.run(AGES);
+    assert_eq!(net.tree(1).len(), 2, "{:?}", net.tree(1));
+    assert!(!has_text(&net, 1, "secret"));
+}
+
+#[test]
+fn rules_that_are_missing_for_a_moment_apply_on_both_peers_and_across_restart() {
+    for is_restarted in [false, true] {
+        let mut net = net_with(&[(".syncignore", ".env\n"), (".env", "secret")]);
+        net.save(1, ".env", "other secret");
+        if is_restarted {
+            net.stop(0, false);
+        }
+        net.remove(0, ".syncignore");
+        net.start(0);
+        net.connect(0, 1);
+        net.run(Duration::from_secs(9));
+        net.cut(0, 1);
+        net.save(0, ".syncignore", ".env\n");
+        net.run(AGES);
+        net.connect(0, 1);
+        net.run(AGES);
+        let is_rule =
+            |event: crate::merge::Event| event.change.entry.is_some() && event.change.path == path(".syncignore");
+        assert!(engine(&mut net, 1).history().events().all(is_rule), "restarted: {is_restarted}");
+    }
+}
+
+#[test]
+fn removed_rule_ends_and_peers_are_not_in_step_before() {
+    let mut net = net_with(&[(".syncignore", "a\nb\n"), ("a", "1"), ("b", "2")]);
+    net.save(0, ".syncignore", "b\nc\n");
+    net.run(Duration::from_secs(9));
+    assert!(!engine(&mut net, 0).is_in_step(id(1)) && !engine(&mut net, 1).is_in_step(id(0)));
+    net.run(SHORT);
+    assert_eq!(net.tree(1), files(&[(".syncignore", "b\nc\n"), ("a", "1")]));
+}
+
+#[test]
+fn file_that_was_published_before_the_rule_arrived_is_not_sent() {
+    for (file, size) in [(".syncignore", 1), ("d/.syncignore", 100_000)] {
+        let mut net = Net::new(2);
+        net.stop(0, true);
+        net.save(1, "d/.env", &"secret".repeat(size));
+        net.run(SHORT);
+        net.save(0, file, ".env");
+        net.start(0);
+        net.connect(0, 1);
+        net.run(AGES);
+        assert_eq!(net.bytes, ".env".len(), "{file}");
+        assert!(engine(&mut net, 0).is_in_step(id(1)));
+    }
+}
+
+#[test]
+fn new_peer_publishes_no_name_before_it_has_the_rules() {
+    let mut net = net_with(&[]);
+    net.stop(1, true);
+    net.save(1, ".env", "secret");
+    net.save(1, "a", "1");
+    net.start(1);
+    engine(&mut net, 1).expect_peer();
+    net.save(0, ".syncignore", ".env");
+    net.run(Duration::from_secs(1));
+    net.connect(0, 1);
+    net.run(SHORT);
+    assert_eq!(engine(&mut net, 0).history().paths(), [path(".syncignore"), path("a")].into());
+}
+
+#[test]
+fn conflict_copy_of_ignored_file_is_not_sent() {
+    let mut net = Net::new(2);
+    net.cut(0, 1);
+    net.save(0, ".env", "secret");
+    net.save(1, ".env", "other secret");
+    net.run(SHORT);
+    net.save(0, ".syncignore", ".env");
+    net.connect(0, 1);
+    net.run(AGES);
+    assert_eq!(net.tree(1), files(&[(".env", "other secret"), (".syncignore", ".env")]));
+    assert!(net.bytes == ".env".len() && engine(&mut net, 0).is_in_step(id(1)));
+}
+
+#[test]
+fn rules_of_directory_that_a_peer_renames_stay_with_the_ignored_files() {
+    let mut net = net_with(&[("p/.syncignore", ".env\n"), ("p/a", "1")]);
+    net.save(1, "p/.env", "secret");
+    net.rename(0, "p", "q");
+    net.run(AGES);
+    net.stop(1, true);
+    net.start(1);
+    net.connect(0, 1);
+    net.run(AGES);
+    assert_eq!(net.tree(0), files(&[("q", "/"), ("q/.syncignore", ".env\n"), ("q/a", "1")]));
+    net.save(1, "p/.syncignore", "");
+    net.run(AGES);
+    assert_eq!(net.agreed()["p/.env"], "secret", "the user has removed the rule");
+}
+
+#[test]
+fn unreadable_rules_pause_their_directory_on_all_peers() {
+    let mut net = net_with(&[("d/.syncignore", "\0.env\0\0"), ("d/.env", "secret"), ("d/a", "1"), ("b", "2")]);
+    net.save(1, "d/c", "3");
+    net.run(AGES);
+    assert_eq!(net.tree(1).into_keys().collect::<Vec<_>>(), ["b", "d", "d/.syncignore", "d/c"]);
+    assert!(!net.tree(0).contains_key("d/c") && engine(&mut net, 0).is_lacking(id(1)));
+    assert_eq!(net.troubles().iter().filter(|(why, at)| at == "d/.syncignore" && why.contains("not text")).count(), 2);
+    net.save(1, "d/.syncignore", ".env");
+    net.run(SHORT);
+    assert_eq!(net.tree(1).into_keys().collect::<Vec<_>>(), ["b", "d", "d/.syncignore", "d/a", "d/c"]);
+    assert!(engine(&mut net, 0).is_in_step(id(1)));
+}
+
+#[test]
+fn peers_converge_after_any_changes_to_a_file_while_it_was_ignored() {
+    let changes = [Some("1"), Some("new"), None];
+    for (ours, theirs, expected) in changes
+        .iter()
+        .flat_map(|a| changes.map(|b| (*a, b)))
+        .zip([&["1"][..], &["new 1"], &["1"], &["new 0"], &["new 0", "new 1"], &["new 0"], &["1"], &["new 1"], &[]])
+        .map(|((a, b), expected)| (a, b, expected))
+    {
+        let mut net = net_with(&[("a", "1")]);
+        net.save(0, ".syncignore", "a");
+        net.run(SHORT);
+        for (peer, change) in [ours, theirs].into_iter().enumerate() {
+            net.stop(peer, true);
+            match change {
+                Some("1") => {}
+                Some(text) => net.save(peer, "a", &format!("{text} {peer}")),
+                None => net.remove(peer, "a"),
+            }
+            net.start(peer);
+        }
+        net.connect(0, 1);
+        net.remove(0, ".syncignore");
+        net.run(AGES);
+        let mut texts: Vec<_> = net.agreed().into_values().collect();
+        texts.sort();
+        assert_eq!(texts, expected, "{ours:?} and {theirs:?}");
+        assert!(engine(&mut net, 0).is_in_step(id(1)), "{ours:?} and {theirs:?}: {:?}", net.state());
+    }
+}
+
+#[test]
+fn forget_of_ignored_file_erases_it_on_peers_and_keeps_it_here() {
+    let mut net = net_with(&[("keys/a", "old secret")]);
+    net.save(0, "keys/a", "secret");
+    net.run(SHORT);
+    net.save(0, ".syncignore", "keys/");
+    net.run(SHORT);
+    net.stop(1, true);
+    engine(&mut net, 0).forget(&path("keys")).unwrap().unwrap();
+    net.start(1);
+    net.connect(0, 1);
+    net.run(SHORT);
+    assert_eq!(net.tree(1), files(&[(".syncignore", "keys/")]));
+    assert!(!has_text(&net, 1, "secret") && !has_text(&net, 1, "old secret"));
+    assert_eq!(net.tree(0)["keys/a"], "secret");
+    net.save(1, "keys/a", "secret");
+    net.save(0, "b", "1");
+    net.run(AGES);
+    assert_eq!(net.tree(1)["keys/a"], "secret", "a file that the user has put there later stays");
+}
+
+#[test]
+fn ignored_directory_in_place_of_a_file_deletes_the_file() {
+    let mut net = net_with(&[(".syncignore", "build/"), ("build", "script")]);
+    net.remove(0, "build");
+    net.save(0, "build/a", "1");
+    net.run(LONG);
+    assert_eq!(net.tree(1), files(&[(".syncignore", "build/")]));
+    net.save(1, "build", "again");
+    net.run(LONG);
+    assert!(net.troubles().iter().any(|(why, _)| why.contains("in its place")), "{:?}", net.troubles());
+    net.remove(0, "build");
+    net.run(AGES);
+    assert_eq!(net.agreed()["build"], "again");
+}

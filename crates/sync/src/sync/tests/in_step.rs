@@ -1,0 +1,90 @@
+//! Peers are in step only if their directories are equal.
+
+use std::time::Duration;
+
+use rustix::io::Errno;
+
+use super::{LONG, SHORT};
+use crate::folder::FileSystem;
+use crate::merge::RelPath;
+use crate::sim::net::{Net, id, path};
+
+fn in_step(net: &Net) -> [bool; 2] {
+    [0, 1].map(|peer| net.peers[peer].engine.as_ref().unwrap().is_in_step(id(1 - peer)))
+}
+
+fn net_with(text: &str) -> Net {
+    let mut net = Net::new(2);
+    net.save(0, "d/a", text);
+    net.run(LONG);
+    assert_eq!(in_step(&net), [true; 2]);
+    net
+}
+
+/// Changes `d/a` on peer 0 without a report from the watcher.
+fn write_unreported(net: &Net, text: &str) {
+    let disk = net.peers[0].disk.editor();
+    disk.write_at(&disk.open(&path("d/a")).unwrap(), text.as_bytes(), 0).unwrap();
+}
+
+#[test]
+fn write_to_open_file_ends_the_agreement_on_both_sides_until_it_arrives() {
+    let mut net = net_with("0");
+    for second in 0..12 {
+        net.append_unclosed(0, &path("d/a"), b"1").unwrap();
+        net.run(Duration::from_millis(900));
+        assert!(second == 11 || in_step(&net) == [false; 2], "{second}");
+    }
+    assert_eq!(net.tree(1)["d/a"].len(), 13, "the longest wait is 10 s");
+}
+
+#[test]
+fn log_that_grows_during_every_step_arrives() {
+    for size in [100, 6_000_000] {
+        let mut net = net_with(&"x".repeat(size));
+        let length = |net: &Net| net.peers[1].disk.contents(&path("d/a")).len();
+        for _ in 0..150 {
+            net.append_unclosed(0, &path("d/a"), b"line\n").unwrap();
+            net.advance_time(Duration::from_millis(100));
+            net.step();
+        }
+        assert!(length(&net) > size + 400, "{size}: {}", length(&net));
+        assert!(net.peers[0].disk.contents(&path("d/a")).starts_with(&net.peers[1].disk.contents(&path("d/a"))));
+    }
+}
+
+#[test]
+fn peer_that_is_asked_finds_unreported_change() {
+    let mut net = net_with("old");
+    write_unreported(&net, "new");
+    net.peers[1].engine.as_mut().unwrap().ask_to_scan(id(0));
+    assert!(net.run_until(LONG, |net| in_step(net)[1]));
+    assert_eq!(net.agreed()["d/a"], "new");
+}
+
+#[test]
+fn unwatched_directory_is_polled_and_is_scanned_for_a_status() {
+    let mut net = net_with("old");
+    net.peers[0].engine.as_mut().unwrap().set_unwatched([RelPath::root()].into());
+    net.run(SHORT);
+    write_unreported(&net, "new");
+    net.run(Duration::from_secs(10));
+    assert_eq!(net.agreed()["d/a"], "new");
+    write_unreported(&net, "now");
+    net.peers[1].engine.as_mut().unwrap().verify_steps();
+    assert!(net.run_until(LONG, |net| in_step(net)[1]));
+    assert_eq!(net.agreed()["d/a"], "now");
+}
+
+#[test]
+fn unreadable_file_ends_the_agreement_on_both_sides() {
+    let mut net = net_with("old");
+    net.peers[0].disk.set_error(path("d/a"), Some(Errno::IO));
+    net.save(0, "d/a", "new");
+    net.run(LONG);
+    assert_eq!(in_step(&net), [false; 2]);
+    assert!(net.peers[1].engine.as_ref().unwrap().is_lacking(id(0)));
+    net.peers[0].disk.heal();
+    net.run(3 * LONG);
+    assert_eq!((in_step(&net), &*net.agreed()["d/a"]), ([true; 2], "new"));
+}
