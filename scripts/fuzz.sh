@@ -2,8 +2,8 @@
 # Fuzzes the decoders and state machines with libFuzzer, on a stable toolchain.
 # Usage: scripts/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
 # Environment: SECONDS_EACH, the time for each target (default: 60); RUNS, the number of inputs for each target (default: no limit)
-# Inputs that reach new code are added to fuzz/corpus, which crates/machines/tests/protocols/fuzz replays. If an input causes a failure, the
-# script prints the name of the input's file and exits with status 1.
+# Inputs that reach new code are added to fuzz/corpus, which crates/machines/tests/protocols/fuzz and tests/corpus replay. If an input
+# causes a failure, the script prints the name of the input's file and exits with status 1.
 set -eu
 name=fuzz
 root=$(cd "$(dirname "$0")/.." && pwd)

@@ -32,7 +32,7 @@ cargo test --locked --features "${FEATURES:-}" --no-run
 # Run the other tests at low priority while the CLI tests run.
 others=$(mktemp)
 # shellcheck disable=SC2086
-nice -n 15 $clean cargo test --locked --features "${FEATURES:-}" --no-fail-fast --lib --test api --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
+nice -n 15 $clean cargo test --locked --features "${FEATURES:-}" --no-fail-fast --lib --test api --test corpus --test gossip --test protocols --test storms --test tidy >"$others" 2>&1 &
 pid=$!
 # shellcheck disable=SC2317
 end_others() {

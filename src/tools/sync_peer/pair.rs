@@ -21,7 +21,7 @@ use crate::cli::stdio;
 use crate::cli::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use crate::net::pairing::{Code, Pairing, PairingMessage};
+use crate::net::pairing::{Announcement, Code, Pairing, PairingMessage};
 use crate::net::session::Session;
 use crate::net::tcp;
 use crate::sync::Access;
@@ -30,8 +30,6 @@ use crate::tools::{bind_failure, resolve};
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer pair 1\n";
-/// The first bytes of a pairing announcement.
-const MAGIC: &[u8; 4] = b"nbp1";
 const MAX_MESSAGE_BYTES: usize = 64;
 /// Interval between announcements, and between attempts to connect.
 const RETRY_INTERVAL: Duration = Duration::from_millis(500);
@@ -158,8 +156,8 @@ async fn find(
     let mut acceptor = tcp::Acceptor::new(listener);
     let group = if options.no_discovery { None } else { Group::join(None).ok() };
     let number = crate::tools::entropy()?;
-    let folder = *blake3::hash(home.folder.as_bytes()).as_bytes();
-    let packet = [&MAGIC[..], &number.to_be_bytes(), &addr.port().to_be_bytes(), &folder[..8]].concat();
+    let folder = *blake3::hash(home.folder.as_bytes()).as_bytes().first_chunk().expect("a hash has 32 bytes");
+    let packet = Announcement { number, port: addr.port(), folder }.to_packet();
     let mut buffer = [0; 64];
     let mut next = Instant::now();
     // Handshakes run concurrently, so that a client that sends nothing cannot block other clients.
@@ -183,14 +181,13 @@ async fn find(
                 let home = home.clone();
                 handshakes.spawn(async move { (None, handshake(&home, stream, End::Listens).await) });
             }
-            (len, from) = announcement => match parse_announcement(&buffer[..len]) {
-                Some((.., others)) if others != folder[..8] => {
+            (len, from) = announcement => match Announcement::parse(&buffer[..len]) {
+                Some(theirs) if theirs.folder != folder => {
                     let other = "a device on the network pairs a different folder name: change one name with sync-peer init DIR --folder NAME";
                     record_hint(hint, other);
                 }
-                // Both sides announce a random number. The side with the smaller number opens the connection.
-                Some((theirs, port, _)) if number < theirs && has_room => {
-                    let (home, to) = (home.clone(), with_port(from, port));
+                Some(theirs) if number < theirs.number && has_room => {
+                    let (home, to) = (home.clone(), with_port(from, theirs.port));
                     if dialled.insert(to) {
                         handshakes.spawn(async move {
                             let connection = match timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[to])).await {
@@ -243,14 +240,6 @@ async fn dial(home: &Home, addr: &str, hint: &Mutex<String>) -> Result<PairingCo
         }
         sleep(RETRY_INTERVAL).await;
     }
-}
-
-/// Parses an announcement into the sender's random number, its port, and the first 8 bytes of the hash of its folder name.
-fn parse_announcement(packet: &[u8]) -> Option<(u64, u16, [u8; 8])> {
-    let rest = packet.strip_prefix(MAGIC)?;
-    let (number, rest) = rest.split_first_chunk::<8>()?;
-    let (port, rest) = rest.split_first_chunk::<2>()?;
-    Some((u64::from_be_bytes(*number), u16::from_be_bytes(*port), rest.try_into().ok()?))
 }
 
 async fn handshake(home: &Home, mut stream: TcpStream, end: End) -> Result<PairingConnection, HandshakeError> {

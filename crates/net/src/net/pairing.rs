@@ -29,6 +29,35 @@ pub enum PairingMessage {
 #[doc(hidden)]
 pub use PairingMessage as Saying;
 
+/// The datagram with which a device that waits to be paired announces itself on the local network.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Announcement {
+    /// A random number. Of two devices, the one with the smaller number opens the connection.
+    pub number: u64,
+    pub port: u16,
+    /// The first bytes of the hash of the folder name.
+    pub folder: [u8; 8],
+}
+
+impl Announcement {
+    const MAGIC: &[u8; 4] = b"nbp1";
+
+    pub fn to_packet(self) -> Vec<u8> {
+        [&Self::MAGIC[..], &self.number.to_be_bytes(), &self.port.to_be_bytes(), &self.folder].concat()
+    }
+
+    pub fn parse(packet: &[u8]) -> Option<Self> {
+        let (number, rest) = packet.strip_prefix(Self::MAGIC)?.split_first_chunk()?;
+        let (port, folder) = rest.split_first_chunk()?;
+        Some(Self {
+            number: u64::from_be_bytes(*number),
+            port: u16::from_be_bytes(*port),
+            folder: folder.try_into().ok()?,
+        })
+    }
+}
+
 /// The six-digit code that the users compare.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Code(pub u32);

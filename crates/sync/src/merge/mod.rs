@@ -14,6 +14,8 @@ mod entry;
 mod event;
 mod event_numbers;
 mod explain;
+#[doc(hidden)]
+pub mod fuzzing;
 mod history;
 mod id;
 mod lookup;

@@ -61,6 +61,8 @@ use copies::OwnCopies;
 use deletes::Deletes;
 use fetch::Fetches;
 use index::Index;
+#[doc(hidden)]
+pub use index::fuzzing;
 use install::{Available, Installer};
 use late::LateWrites;
 use log::Log;

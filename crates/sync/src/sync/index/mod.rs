@@ -8,6 +8,7 @@
 //! - Each file that is about to be renamed to its final path, because the user may replace that file before it is indexed.
 //! - How many events of the event log the index reflects. If this device wrote later events, their changes are already on the disk.
 
+pub mod fuzzing;
 mod record;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};

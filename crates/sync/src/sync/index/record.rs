@@ -196,7 +196,9 @@ pub(super) fn take_record(from: &mut Bytes) -> Result<(RelPath, Record), WireErr
         ORIGIN => Ok((path, Record::Origin(from.try_get_u64()?, EventId(take_id(from)?)))),
         PLACEMENT => {
             let name = take_sized(from)?;
-            let name = std::str::from_utf8(&name).map_err(|_| WireError::Bad("name of a temporary file"))?;
+            // The name must not lead out of `.sync/tmp`.
+            let is_name = |name: &&str| !name.contains('/') && RelPath::root().join(name.as_bytes()).is_ok();
+            let name = str::from_utf8(&name).ok().filter(is_name).ok_or(WireError::Bad("name of a temporary file"))?;
             let temp = RelPath::private(&format!("tmp/{name}"));
             Ok((path, Record::Placement(Placement { temp, entry: take_known(from)? })))
         }
