@@ -1,22 +1,69 @@
-//! The Unix socket in `.sync` through which other subcommands send requests to `sync-peer run`. Each request and each response is one JSON
-//! line.
+//! The Unix socket through which other subcommands send requests to `sync-peer run`. Each request and each response is one JSON line.
+//!
+//! The socket is the file `.sync/control`. If the disk cannot hold a socket, as with FAT, exFAT and some network mounts, the socket gets a
+//! random name in Linux's abstract namespace, and `.sync/control.json` records this name. Any user can connect to such a name, or take it
+//! once it is free, so both ends check the user of the other end.
 
 use std::fs::{self, File, Permissions};
-use std::io;
-use std::os::fd::AsRawFd;
-use std::os::unix::fs::PermissionsExt;
+use std::io::{self, ErrorKind};
+use std::os::fd::{AsRawFd, OwnedFd};
+use std::os::unix::fs::{MetadataExt, PermissionsExt};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::mpsc::Sender;
+use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+use socket2::{Domain, SockAddr, Socket, Type};
+use thiserror::Error;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
-use tokio::net::{UnixListener, UnixStream};
-use tokio::sync::oneshot;
+use tokio::net::{TcpStream, UnixListener, UnixStream};
+use tokio::sync::{Semaphore, oneshot};
+use tokio::time::{Instant, sleep};
 
 use super::engine::Input;
+use super::home;
 use super::request::{Request, Response};
+use crate::defaults::BACKLOG;
+use crate::net::tcp::{self, Acceptor, Listen};
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
 const MAX_REQUEST_BYTES: u64 = 128 << 10;
+/// Maximum number of concurrent requests, if the open-file limit allows it. Further commands wait to be accepted.
+const MAX_CLIENTS: usize = 1000;
+/// Time for which a command retries if the directory is locked but has no socket, because the process may be starting or stopping.
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(2);
+const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+const ROOT: u32 = 0;
+
+#[derive(Debug, Error)]
+pub(super) enum SendError {
+    /// A process holds the lock of the directory, but this command cannot connect to it.
+    #[error("it has no control socket that this command can use")]
+    NoSocket,
+    #[error("it belongs to user {0}")]
+    OtherUser(u32),
+    #[error(transparent)]
+    Io(#[from] io::Error),
+}
+
+/// The content of `.sync/control.json`.
+#[derive(Serialize, Deserialize)]
+struct AbstractSocket {
+    name: String,
+    /// The user of the process that listens.
+    uid: u32,
+}
+
+impl AbstractSocket {
+    fn file(dir: &Path) -> PathBuf {
+        dir.join(".sync/control.json")
+    }
+
+    fn path(&self) -> String {
+        format!("\0{}", self.name)
+    }
+}
 
 /// An open handle to `.sync`. The socket is addressed through `/proc/self/fd`, because a socket path is limited to 107 bytes.
 struct SocketDir(File);
@@ -31,26 +78,94 @@ impl SocketDir {
     }
 }
 
-/// Binds the control socket, and spawns a task that serves requests until the process exits.
+struct Listener {
+    listener: UnixListener,
+    /// True if the permissions of the socket file keep other users out.
+    is_private: bool,
+}
+
+impl Listener {
+    fn on_disk(dir: &Path) -> io::Result<Self> {
+        let (place, socket) = (SocketDir::of(dir)?, new_socket()?);
+        let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
+        if let Err(error) = socket.bind(&SockAddr::unix(place.path())?) {
+            let _ = fs::remove_file(place.path()); // some FUSE drivers leave a regular file
+            return Err(error);
+        }
+        // Some disks reject or ignore a change of permissions.
+        let file =
+            fs::set_permissions(place.path(), Permissions::from_mode(0o600)).and_then(|()| fs::metadata(place.path()));
+        let _ = fs::remove_file(AbstractSocket::file(dir)); // the directory may have been on another disk
+        Self::listen(socket, file.is_ok_and(|file| file.mode() & 0o077 == 0 && file.uid() == own_uid()))
+    }
+
+    fn in_abstract_namespace(dir: &Path) -> io::Result<Self> {
+        let number = getrandom::u64().map_err(io::Error::other)?;
+        let (record, socket) =
+            (AbstractSocket { name: format!("sync-peer-{number:016x}"), uid: own_uid() }, new_socket()?);
+        socket.bind(&SockAddr::unix(record.path())?)?;
+        let listener = Self::listen(socket, false)?;
+        home::write(&AbstractSocket::file(dir), &serde_json::to_vec(&record)?, 0o600).map_err(io::Error::other)?;
+        Ok(listener)
+    }
+
+    fn listen(socket: Socket, is_private: bool) -> io::Result<Self> {
+        socket.listen(BACKLOG)?;
+        Ok(Self { listener: UnixListener::from_std(OwnedFd::from(socket).into())?, is_private })
+    }
+}
+
+/// Returns only connections that may send requests. They have the type `TcpStream`, as in [`crate::net::unix`].
+impl Listen for Listener {
+    type Peer = ();
+
+    async fn accept(&self) -> io::Result<(TcpStream, ())> {
+        let (stream, _) = self.listener.accept().await?;
+        let client = stream.peer_cred()?.uid();
+        if !self.is_private && !may_command(client, own_uid()) {
+            return Err(io::Error::new(ErrorKind::PermissionDenied, format!("user {client} may not send requests")));
+        }
+        Ok((TcpStream::from_std(OwnedFd::from(stream.into_std()?).into())?, ()))
+    }
+}
+
+fn new_socket() -> io::Result<Socket> {
+    Socket::new(Domain::UNIX, Type::STREAM.nonblocking(), None)
+}
+
+fn own_uid() -> u32 {
+    rustix::process::geteuid().as_raw()
+}
+
+/// Returns true if the user `client` may send requests to a process of the user `server`.
+const fn may_command(client: u32, server: u32) -> bool {
+    client == server || client == ROOT
+}
+
+/// Binds the control socket, and spawns a task that serves requests until the process exits. The caller must hold the lock of `dir`.
 pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
-    let place = SocketDir::of(dir)?;
-    let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
-    let listener = UnixListener::bind(place.path())?;
-    fs::set_permissions(place.path(), Permissions::from_mode(0o600))?;
+    let mut acceptor = Acceptor::new(Listener::on_disk(dir).or_else(|error| {
+        tracing::debug!("cannot create .sync/control, so an abstract socket is used: {error}");
+        Listener::in_abstract_namespace(dir)
+    })?);
     tokio::spawn(async move {
-        while let Ok((stream, _)) = listener.accept().await {
+        let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_CLIENTS)));
+        loop {
+            let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
+            let (stream, ()) = acceptor.next().await;
             let to_engine = to_engine.clone();
             tokio::spawn(async move {
                 if let Err(error) = serve_connection(stream, &to_engine).await {
                     tracing::debug!("cannot answer a request of another command: {error}");
                 }
+                drop(turn);
             });
         }
     });
     Ok(())
 }
 
-async fn serve_connection(stream: UnixStream, to_engine: &Sender<Input>) -> io::Result<()> {
+async fn serve_connection(stream: TcpStream, to_engine: &Sender<Input>) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
     let (mut reads, mut line) = (BufReader::new(reads.take(MAX_REQUEST_BYTES)), Vec::new());
     reads.read_until(b'\n', &mut line).await?;
@@ -66,22 +181,58 @@ async fn serve_connection(stream: UnixStream, to_engine: &Sender<Input>) -> io::
     writes.write_all(&text).await
 }
 
-/// Sends a request to the process that synchronises `dir`. Returns `None` if no such process runs.
-pub(super) async fn send(dir: &Path, request: &Request) -> io::Result<Option<Response>> {
+/// Connects to the socket of `dir`. Returns `None` if no process listens.
+async fn connect(dir: &Path) -> Result<Option<UnixStream>, SendError> {
+    let is_absent = |error: &io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused);
     let place = SocketDir::of(dir)?;
-    let mut stream = match UnixStream::connect(place.path()).await {
-        Err(error) if matches!(error.kind(), io::ErrorKind::NotFound | io::ErrorKind::ConnectionRefused) => {
-            return Ok(None);
-        }
+    let error = match UnixStream::connect(place.path()).await {
+        Ok(stream) => return Ok(Some(stream)),
+        Err(error) => error,
+    };
+    let record: AbstractSocket = match fs::read(AbstractSocket::file(dir)) {
+        Ok(text) => match serde_json::from_slice(&text) {
+            Ok(record) => record,
+            Err(_) => return Ok(None), // the next process replaces the damaged file
+        },
+        Err(absent) if is_absent(&absent) => return if is_absent(&error) { Ok(None) } else { Err(error.into()) },
+        Err(unreadable) => return Err(unreadable.into()),
+    };
+    // The record outlives its process, and another program may have taken the name since.
+    if !home::is_locked(dir) {
+        return Ok(None);
+    }
+    let stream = match UnixStream::connect(record.path()).await {
+        Err(error) if is_absent(&error) => return Ok(None),
         stream => stream?,
     };
+    match stream.peer_cred()?.uid() {
+        server if server != record.uid => Ok(None),
+        server if may_command(own_uid(), server) => Ok(Some(stream)),
+        server => Err(SendError::OtherUser(server)),
+    }
+}
+
+/// Sends a request to the process that synchronises `dir`. Returns `None` if no process holds the lock of `dir`.
+pub(super) async fn send(dir: &Path, request: &Request) -> Result<Option<Response>, SendError> {
+    let deadline = Instant::now() + START_TIMEOUT;
+    loop {
+        match connect(dir).await? {
+            Some(stream) => return Ok(Some(exchange(stream, request).await?)),
+            None if !home::is_locked(dir) => return Ok(None),
+            None if Instant::now() >= deadline => return Err(SendError::NoSocket),
+            None => sleep(RETRY_INTERVAL).await,
+        }
+    }
+}
+
+async fn exchange(mut stream: UnixStream, request: &Request) -> io::Result<Response> {
     let mut text = serde_json::to_vec(request)?;
     text.push(b'\n');
     stream.write_all(&text).await?;
     let mut answer = Vec::new();
     BufReader::new(&mut stream).read_until(b'\n', &mut answer).await?;
     if answer.is_empty() {
-        return Err(io::Error::new(io::ErrorKind::UnexpectedEof, "the process stopped"));
+        return Err(io::Error::new(ErrorKind::UnexpectedEof, "the process stopped"));
     }
-    Ok(Some(serde_json::from_slice(&answer)?))
+    Ok(serde_json::from_slice(&answer)?)
 }

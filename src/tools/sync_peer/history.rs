@@ -52,6 +52,8 @@ async fn open_contents<'a>(
 ) -> Result<(Contents<'a, Disk>, &'static str), Failure> {
     const NOT_FOUND: &str = "neither this directory nor a connected peer has its content";
     const NOT_RUNNING: &str = "its content is not stored here, and only sync-peer run can fetch it from peers";
+    const UNREACHABLE: &str =
+        "its content is not stored here, and the sync-peer process of this directory cannot be reached";
     let again = || {
         let tree = history.tree().iter().map(|(path, node)| (path, &node.entry));
         Contents::new(disk, tree).map_err(read_error(&home.root))
@@ -70,9 +72,11 @@ async fn open_contents<'a>(
     tracing::info!("requesting {} from peers", counted(lacking.len() as u64, "old version"));
     let lacking: Vec<_> = lacking.into_iter().collect();
     for some in lacking.chunks(FETCH_BATCH) {
-        match send_request(home, &Request::Bring { contents: some.to_vec() }).await? {
-            Some(answer) => answer.map_err(|why| Failure::new(Kind::No, why))?,
-            None => return Ok((contents, NOT_RUNNING)),
+        match send_request(home, &Request::Bring { contents: some.to_vec() }).await {
+            Ok(Some(answer)) => answer.map_err(|why| Failure::new(Kind::No, why))?,
+            Ok(None) => return Ok((contents, NOT_RUNNING)),
+            Err(failure) if failure.kind == Kind::Unreachable => return Ok((contents, UNREACHABLE)),
+            Err(failure) => return Err(failure),
         };
     }
     Ok((again()?, NOT_FOUND))

@@ -5,9 +5,11 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
 use std::os::unix::fs::{MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use ed25519_dalek::SigningKey;
 use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
 use crate::cli::Failure;
@@ -17,6 +19,8 @@ use crate::wire::hex;
 
 /// Version of the format of all files in `.sync`.
 const FORMAT: u32 = 1;
+const LOCK_RETRIES: u32 = 200;
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
 
 /// A synchronised directory that `init` has prepared.
 #[derive(Clone)]
@@ -271,9 +275,21 @@ fn lock(root: &Path) -> Result<File, Failure> {
     let path = root.join(".sync/lock");
     let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
     let lock = lock.map_err(|error| path_error("open", &path, &error))?;
-    flock(&lock, FlockOperation::NonBlockingLockExclusive)
-        .map_err(|_| Failure::local(format!("another sync-peer process uses {}: stop it first", root.display())))?;
+    let mut retries = 0..LOCK_RETRIES;
+    while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
+        // Retry if the obstacle was only the shared lock that `is_locked` takes for a moment in another process.
+        if is_locked(root) || retries.next().is_none() {
+            return Err(Failure::local(format!("another sync-peer process uses {}: stop it first", root.display())));
+        }
+        std::thread::park_timeout(LOCK_RETRY_INTERVAL);
+    }
     Ok(lock)
+}
+
+/// Returns true if a process holds the lock of the directory.
+pub(super) fn is_locked(root: &Path) -> bool {
+    File::open(root.join(".sync/lock"))
+        .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK))
 }
 
 /// Returns true if `.sync` contains only the leftovers of an `init` that failed, for example on a full disk. `init` may then run again.

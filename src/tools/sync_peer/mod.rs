@@ -80,7 +80,7 @@ impl Tool for Args {
                 peers.insert(id, if read_only { Access::ReadOnly } else { Access::ReadWrite });
                 home.set_trusted(&peers)?;
                 name.map_or(Ok(()), |name| home.set_name(id, &name))?;
-                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
+                reload_trusted(&home).await
             }
             Command::Pair { dir, addr, listen, name, no_discovery, timeout } => {
                 let (home, wish) = (Home::open(&dir)?, pair::PairOptions { addr, listen, name, no_discovery, timeout });
@@ -95,7 +95,7 @@ impl Tool for Args {
                     return Err(Failure::new(Kind::No, why));
                 }
                 home.set_trusted(&peers)?;
-                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
+                reload_trusted(&home).await
             }
             Command::Run(run) => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
@@ -166,6 +166,12 @@ impl Tool for Args {
 fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     let id = home.id();
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
+}
+
+/// Makes a running process apply the changed list of trusted peers.
+async fn reload_trusted(home: &Home) -> Result<(), Failure> {
+    let answer = synchronise::send_quick_request(home, &Request::Trust).await;
+    answer.map(drop).inspect_err(|_| tracing::warn!("the change is saved, but open connections are not affected"))
 }
 
 /// Waits until other devices have the current files on their disks. If `reachable` is true, waits for the connected peers. Otherwise waits
@@ -242,8 +248,11 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
 }
 
 async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
-    let response = timeout(Duration::from_secs(1), synchronise::send_request(home, &Request::Status)).await;
-    let now = response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default();
+    let time = control::START_TIMEOUT + Duration::from_secs(1);
+    let now = match timeout(time, synchronise::send_request(home, &Request::Status)).await {
+        Ok(Err(failure)) if failure.kind == Kind::Unreachable => return failure,
+        response => response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default(),
+    };
     if status::is_blocked(&now, peers) {
         return synchronise::blocked_error(&now);
     }

@@ -21,7 +21,10 @@ use crate::tools::counted;
 
 pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
-    let now = send_quick_request(&home, &Request::Status).await?;
+    let (now, unreachable) = match send_quick_request(&home, &Request::Status).await {
+        Err(failure) if failure.kind == Kind::Unreachable => (None, Some(failure.to_string())),
+        now => (now?, None),
+    };
     let (runs, mut now) = (now.is_some(), now.and_then(Result::ok).unwrap_or_default());
     let tree = history.tree();
     let sizes =
@@ -50,8 +53,8 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     });
     let json = json!({
         "event": "status", "folder": home.folder, "id": home.id().to_string(), "files": files, "bytes": bytes, "conflicts": conflicts,
-        "log_bytes": log, "history_bytes": kept, "running": runs, "settled": now["settled"], "left": now["left"], "skipped": now["skipped"],
-        "trusts": trusts.collect::<Vec<_>>(),
+        "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": now["settled"], "left": now["left"], "skipped": now["skipped"],
+        "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable,
     });
     output.result(&json, || {
         let mut text = format!(
@@ -66,6 +69,7 @@ pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
         let left =
             (now["left"]["files"].as_u64().unwrap_or_default(), now["left"]["bytes"].as_u64().unwrap_or_default());
         match (runs, left) {
+            _ if let Some(why) = &unreachable => text += &format!("\n{why}"),
             (false, (0, _)) => text += "\nsync-peer run is not running for this directory",
             (false, (files, bytes)) => {
                 text += &format!(

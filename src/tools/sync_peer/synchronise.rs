@@ -17,6 +17,7 @@ use tracing::Span;
 
 use super::args::Run;
 use super::connect::Connections;
+use super::control::SendError;
 use super::engine::{self, Input, Limits};
 use super::event_output::{Event, EventPrinter};
 use super::home::{DirLock, Home};
@@ -137,8 +138,10 @@ fn spawn_error(error: &std::io::Error) -> Failure {
 /// Sends a request to the process that synchronises the directory. If no such process runs, starts a temporary engine to handle the
 /// request.
 pub(super) async fn request_or_run(home: &Home, request: Request, limits: Limits) -> Result<Response, Failure> {
-    if let Some(answer) = send_request(home, &request).await? {
-        return Ok(answer);
+    match send_request(home, &request).await {
+        Ok(Some(answer)) => return Ok(answer),
+        Err(failure) if failure.kind != Kind::Unreachable => return Err(failure),
+        Ok(None) | Err(_) => {} // if an unreachable process holds the lock, the start reports that
     }
     let mut worker = Worker::start(home, limits, None, EventPrinter::warnings_only())?;
     let (reply_to, answer) = oneshot::channel();
@@ -148,10 +151,21 @@ pub(super) async fn request_or_run(home: &Home, request: Request, limits: Limits
     Ok(answer)
 }
 
-/// Sends a request to the process that synchronises the directory. Returns `None` if no such process runs.
+/// Sends a request to the process that synchronises the directory. Returns `None` if no such process runs. Fails with
+/// `Kind::Unreachable` if a process holds the lock of the directory but cannot be reached.
 pub(super) async fn send_request(home: &Home, request: &Request) -> Result<Option<Response>, Failure> {
-    let cannot = |error| Failure::local(format!("sync-peer run for {} does not answer: {error}", home.root.display()));
-    control::send(&home.root, request).await.map_err(cannot)
+    let dir = home.root.display();
+    control::send(&home.root, request).await.map_err(|error| {
+        let remedy = match error {
+            SendError::NoSocket => "Wait until it ends, or restart it",
+            SendError::OtherUser(_) => "Run this command as that user",
+            SendError::Io(_) => return Failure::local(format!("sync-peer run for {dir} does not answer: {error}")),
+        };
+        Failure::new(
+            Kind::Unreachable,
+            format!("a sync-peer process uses {dir}, but cannot be reached: {error}. {remedy}"),
+        )
+    })
 }
 
 /// Like `send_request`, but with a time limit. For requests that get an immediate response.

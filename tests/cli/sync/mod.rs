@@ -1,6 +1,7 @@
 //! Tests of `sync-peer` with real processes and real directories.
 
 mod commands;
+mod control;
 mod copies;
 mod disks;
 mod editors;
