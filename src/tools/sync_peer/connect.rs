@@ -1,8 +1,11 @@
 //! Connections to peers: performs the handshake, then exchanges messages until one side disconnects.
+//!
+//! A dead connection must not delay a new one. The side whose network has changed closes its connections and connects again. The other side
+//! cannot see that its connection is dead, so it switches to a new connection as soon as the peer evidently uses that one.
 
 use std::collections::BTreeMap;
 use std::io;
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
 use std::sync::mpsc::Sender;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
@@ -11,17 +14,18 @@ use std::time::Duration;
 use bytes::BytesMut;
 use snow::StatelessTransportState;
 use socket2::{SockRef, TcpKeepalive};
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::io::{AsyncReadExt, AsyncWriteExt, Interest};
 use tokio::net::TcpStream;
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::mpsc::{UnboundedReceiver, unbounded_channel};
-use tokio::sync::{OwnedSemaphorePermit, Semaphore};
-use tokio::time::{Instant, timeout};
+use tokio::sync::{OwnedSemaphorePermit, Semaphore, watch};
+use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::engine::{Input, Outbox};
 use super::home::Home;
 use super::rate::RateLimiter;
+use super::roaming::Network;
 use crate::cli::{Failure, Kind};
 use crate::merge::DeviceId;
 use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
@@ -50,9 +54,15 @@ const SHORT_CONNECTION: Duration = Duration::from_secs(10);
 /// Time for which further connections with a key are rejected after two processes were found to use that key.
 const DUPLICATE_KEY_LOCKOUT: Duration = Duration::from_secs(60);
 
-#[derive(Clone, Copy)]
+/// Time within which a peer that has accepted a connection sends its first message.
+const FIRST_MESSAGE_TIMEOUT: Duration = Duration::from_secs(5);
+/// If both peers connect at once, each closes the redundant connection within this time.
+const CROSSING_TIME: Duration = Duration::from_secs(1);
+
 struct Connection {
     number: u64,
+    local: IpAddr,
+    close: CancellationToken,
     /// True if the device with the smaller id opened the connection. If both devices connect at once, this connection is kept.
     is_preferred: bool,
     since: Instant,
@@ -73,6 +83,7 @@ pub(super) struct Connections {
     /// True if any peer has ever been connected.
     has_connected: AtomicBool,
     connected: Mutex<BTreeMap<DeviceId, Connection>>,
+    network_changes: watch::Sender<()>,
 }
 
 impl Connections {
@@ -86,6 +97,7 @@ impl Connections {
             last_errors: Mutex::default(),
             has_connected: AtomicBool::new(false),
             connected: Mutex::default(),
+            network_changes: watch::Sender::new(()),
         }
     }
 
@@ -95,6 +107,24 @@ impl Connections {
 
     pub(super) fn is_connected(&self, peer: DeviceId) -> bool {
         self.connected().contains_key(&peer)
+    }
+
+    /// Closes the connections that a change of the network breaks, and notifies the tasks that open new ones. Never returns.
+    pub(super) async fn follow_network(&self) {
+        let mut network = Network::now();
+        loop {
+            let change = network.next_change().await;
+            tracing::debug!("the network has changed: {change:?}");
+            for (_, broken) in self.connected().extract_if(.., |_, connection| change.breaks(connection.local)) {
+                broken.close.cancel();
+            }
+            self.network_changes.send_replace(());
+        }
+    }
+
+    /// Returns a receiver that is notified after each change of the network, when the broken connections are closed.
+    pub(super) fn network_changes(&self) -> watch::Receiver<()> {
+        self.network_changes.subscribe()
     }
 
     fn connected(&self) -> MutexGuard<'_, BTreeMap<DeviceId, Connection>> {
@@ -130,11 +160,18 @@ impl Connections {
     /// Connects to `addr`, and reconnects forever. `is_named` is true if the user gave the address on the command line. Otherwise
     /// `sync-peer pair` stored the address earlier, and it may be outdated.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
-        let mut pause = *RECONNECT_BACKOFF.start();
+        let (mut pause, mut network_changes) = (*RECONNECT_BACKOFF.start(), self.network_changes());
         self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
         loop {
             let began = Instant::now();
-            let ended = match timeout(HANDSHAKE_TIMEOUT, tcp::dial(addr)).await {
+            let dialled = tokio::select! {
+                dialled = timeout(HANDSHAKE_TIMEOUT, tcp::dial(addr)) => dialled,
+                _ = network_changes.changed() => {
+                    pause = *RECONNECT_BACKOFF.start();
+                    continue;
+                }
+            };
+            let ended = match dialled {
                 Ok(Ok(stream)) => {
                     self.run_connection(stream, End::Dials, None).await.map_err(|error| classify_error(&error))
                 }
@@ -147,7 +184,7 @@ impl Connections {
                         .insert(addr.to_owned(), (Kind::Unreachable, "the connection was closed".to_owned()));
                     // Do not reconnect while another connection to the same peer is open.
                     while self.is_connected(peer) {
-                        tokio::time::sleep(*RECONNECT_BACKOFF.start()).await;
+                        sleep(*RECONNECT_BACKOFF.start()).await;
                     }
                     if began.elapsed() >= SHORT_CONNECTION {
                         pause = *RECONNECT_BACKOFF.start();
@@ -155,8 +192,10 @@ impl Connections {
                 }
                 Err(why) => self.record_error(addr, &why, is_named),
             }
-            tokio::time::sleep(pause).await;
-            pause = (2 * pause).min(*RECONNECT_BACKOFF.end());
+            pause = match timeout(pause, network_changes.changed()).await {
+                Ok(_) => *RECONNECT_BACKOFF.start(),
+                Err(_) => (2 * pause).min(*RECONNECT_BACKOFF.end()),
+            };
         }
     }
 
@@ -170,9 +209,17 @@ impl Connections {
         }
     }
 
-    /// Connects to a peer that discovery has found.
-    pub(super) async fn connect_discovered(&self, addr: SocketAddr) {
-        let Ok(stream) = tcp::connect_to(&[addr]).await else { return }; // the peer has exited, or is reachable at another address
+    /// Connects to a peer that discovery has found, unless another connection is faster.
+    pub(super) async fn connect_discovered(&self, peer: DeviceId, addr: SocketAddr) {
+        if self.is_connected(peer) {
+            return;
+        }
+        let Ok(Ok(stream)) = timeout(HANDSHAKE_TIMEOUT, tcp::connect_to(&[addr])).await else {
+            return; // the peer has exited, or is reachable at another address
+        };
+        if self.is_connected(peer) {
+            return;
+        }
         match self.run_connection(stream, End::Dials, None).await {
             Ok(_) => {}
             Err(HandshakeError::Broken(error)) => tracing::debug!("{addr}, which was found by discovery: {error}"),
@@ -201,8 +248,14 @@ impl Connections {
         let CompletedHandshake { state, admitted: peer, .. } =
             timeout(HANDSHAKE_TIMEOUT, shaken).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         drop(handshake_permit);
-        if let Some(connection) = self.register(peer, end) {
-            self.exchange(stream, state, peer, connection).await;
+        // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
+        let is_preferred = (self.home.id() < peer) == (end == End::Dials);
+        if !is_preferred && !self.may_replace_preferred(peer, &stream).await {
+            return Ok(peer);
+        }
+        let close = CancellationToken::new();
+        if let Some(connection) = self.register(peer, is_preferred, stream.local_addr()?.ip(), close.clone()) {
+            self.exchange(stream, state, peer, connection, close).await;
             let mut connected = self.connected();
             if connected.get(&peer).is_some_and(|current| current.number == connection) {
                 connected.remove(&peer);
@@ -211,17 +264,35 @@ impl Connections {
         Ok(peer)
     }
 
-    /// Registers a new connection and returns its number. Returns `None` if an existing connection to the peer has priority.
-    fn register(&self, peer: DeviceId, end: End) -> Option<u64> {
+    /// Returns true if `peer` has no preferred connection, or if that connection ends or proves dead while `stream` waits.
+    ///
+    /// A peer that still has the preferred connection sends nothing on `stream`, or closes `stream` a moment later.
+    async fn may_replace_preferred(&self, peer: DeviceId, stream: &TcpStream) -> bool {
+        let preferred_ends = async {
+            while self.connected().get(&peer).is_some_and(|connection| connection.is_preferred) {
+                sleep(*RECONNECT_BACKOFF.start()).await;
+            }
+        };
+        let is_used_by_peer = async {
+            if !matches!(timeout(FIRST_MESSAGE_TIMEOUT, stream.peek(&mut [0])).await, Ok(Ok(1))) {
+                return false;
+            }
+            sleep(CROSSING_TIME).await;
+            stream.ready(Interest::READABLE).await.is_ok_and(|ready| !ready.is_read_closed())
+        };
+        tokio::select! {
+            biased;
+            () = preferred_ends => true,
+            is_used = is_used_by_peer => is_used,
+        }
+    }
+
+    /// Registers a new connection in the place of an existing one, and returns its number. Returns `None` if the peer's key is duplicated.
+    fn register(&self, peer: DeviceId, is_preferred: bool, local: IpAddr, close: CancellationToken) -> Option<u64> {
         let number = self.next.fetch_add(1, Ordering::Relaxed);
-        // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
-        let is_preferred = (self.home.id() < peer) == (end == End::Dials);
         let mut connected = self.connected();
         let mut takeovers = 0;
         if let Some(before) = connected.get(&peer) {
-            if before.is_preferred && !is_preferred {
-                return None;
-            }
             if before.takeovers == MAX_TAKEOVERS && before.since.elapsed() < DUPLICATE_KEY_LOCKOUT {
                 drop(connected);
                 let why = "two running directories have this id, because one is a copy of the other, so only one of them is connected: stop \
@@ -229,11 +300,13 @@ impl Connections {
                 self.record_error(&format!("peer {peer}"), &(Kind::Peer, why.to_owned()), true);
                 return None;
             }
-            if before.is_preferred == is_preferred && before.since.elapsed() < SHORT_CONNECTION {
-                takeovers = before.takeovers + 1;
+            if before.since.elapsed() < SHORT_CONNECTION {
+                let have_crossed = is_preferred && !before.is_preferred;
+                takeovers = before.takeovers + u32::from(!have_crossed);
             }
+            before.close.cancel();
         }
-        connected.insert(peer, Connection { number, is_preferred, since: Instant::now(), takeovers });
+        connected.insert(peer, Connection { number, local, close, is_preferred, since: Instant::now(), takeovers });
         self.has_connected.store(true, Ordering::Relaxed);
         Some(number)
     }
@@ -261,11 +334,17 @@ impl Connections {
         Ok(peer)
     }
 
-    async fn exchange(&self, stream: TcpStream, state: Arc<StatelessTransportState>, peer: DeviceId, connection: u64) {
+    async fn exchange(
+        &self,
+        stream: TcpStream,
+        state: Arc<StatelessTransportState>,
+        peer: DeviceId,
+        connection: u64,
+        cut: CancellationToken,
+    ) {
         let (reads, writes) = stream.into_split();
         let (messages, queue) = unbounded_channel();
         let bytes = Arc::new(AtomicUsize::new(0));
-        let cut = CancellationToken::new();
         let outbox = Outbox { connection, messages, bytes: Arc::clone(&bytes), disconnect: cut.clone() };
         if self.to_engine.send(Input::Joined { peer, outbox }).is_err() {
             return; // the engine has stopped

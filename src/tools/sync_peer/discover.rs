@@ -9,7 +9,7 @@ use std::time::Duration;
 use ed25519_dalek::VerifyingKey;
 use socket2::{Domain, Protocol, SockRef, Socket, Type};
 use tokio::net::UdpSocket;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::connect::Connections;
 use crate::datagram::socket::{own_addresses, own_interfaces};
@@ -23,6 +23,10 @@ const GROUP_V6: Ipv6Addr = Ipv6Addr::new(0xff12, 0, 0, 0, 0, 0, 0x6e62, 0x7331);
 const PORT: u16 = 27182;
 /// Minimum and maximum interval between announcements. The interval starts short, so that peers connect quickly, and then doubles.
 const ANNOUNCE_INTERVALS: std::ops::RangeInclusive<Duration> = Duration::from_millis(500)..=Duration::from_secs(20);
+/// Time for which the peer with the larger id leaves it to the other peer to connect.
+const SECOND_DIALLER_DELAY: Duration = Duration::from_secs(1);
+/// An address counts as new if no announcement has come from it for this time, which is longer than the longest interval.
+const ADDRESS_LIFETIME: Duration = Duration::from_secs(30);
 
 pub(super) struct Group {
     v4: Option<UdpSocket>,
@@ -92,14 +96,29 @@ async fn wait_readable(socket: Option<&UdpSocket>) {
     }
 }
 
-/// Announces that this peer listens on `port`, and connects to the peers that it discovers. When two peers discover each other, only the
-/// peer with the smaller id opens a connection.
+/// Announces that this peer listens on `port`, and connects to the peers that it discovers. When two peers discover each other, the peer
+/// with the smaller id connects first. The other peer connects if that does not happen, because the first may hold a dead connection.
 pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
     let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);
     let (mut last_dialled, mut has_warned) = (BTreeMap::new(), false);
+    let (mut sightings, mut network_changes) = (Sightings::default(), connections.network_changes());
+    let dial = |peer: DeviceId, addr: SocketAddr, delay: Duration| {
+        let connections = Arc::clone(&connections);
+        tokio::spawn(async move {
+            sleep(delay).await;
+            connections.connect_discovered(peer, addr).await;
+        });
+    };
     loop {
         tokio::select! {
+            _ = network_changes.changed() => {
+                (pause, next) = (*ANNOUNCE_INTERVALS.start(), Instant::now());
+                // A peer that has not noticed the change has no reason to announce itself soon.
+                for (peer, addr) in &sightings.latest {
+                    dial(*peer, *addr, Duration::ZERO);
+                }
+            }
             () = sleep_until(next) => {
                 group.announce(&beacon(&connections).announce(port, nonce())).await;
                 next = Instant::now() + pause;
@@ -116,21 +135,33 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
                     }
                     continue;
                 }
-                if connections.is_connected(peer) {
-                    continue;
+                let (addr, is_connected, is_first) = (with_port(from, at), connections.is_connected(peer), connections.home().id() < peer);
+                // Answer soon, so that the peer can connect to this device. A peer at a new address may have lost its connection.
+                if sightings.record(peer, addr) || !is_connected && !is_first {
+                    next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start());
                 }
-                if connections.home().id() < peer {
-                    // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.
-                    if last_dialled.insert(peer, Instant::now()).is_some_and(|last| last.elapsed() < *ANNOUNCE_INTERVALS.start() / 2) {
-                        continue;
-                    }
-                    let (connections, addr) = (Arc::clone(&connections), with_port(from, at));
-                    tokio::spawn(async move { connections.connect_discovered(addr).await });
-                } else {
-                    next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start()); // send the next announcement soon, so that the peer can connect to this device
+                // Skip duplicates, because each announcement arrives over both IPv4 and IPv6.
+                if !is_connected && last_dialled.insert(peer, Instant::now()).is_none_or(|last| last.elapsed() >= *ANNOUNCE_INTERVALS.start() / 2) {
+                    dial(peer, addr, if is_first { Duration::ZERO } else { SECOND_DIALLER_DELAY });
                 }
             }
         }
+    }
+}
+
+/// The addresses from which peers have announced themselves.
+#[derive(Default)]
+struct Sightings {
+    latest: BTreeMap<DeviceId, SocketAddr>,
+    recent: BTreeMap<(DeviceId, SocketAddr), Instant>,
+}
+
+impl Sightings {
+    /// Records an announcement. Returns true if `addr` is a new address of `peer`.
+    fn record(&mut self, peer: DeviceId, addr: SocketAddr) -> bool {
+        self.latest.insert(peer, addr);
+        self.recent.retain(|_, at| at.elapsed() < ADDRESS_LIFETIME);
+        self.recent.insert((peer, addr), Instant::now()).is_none()
     }
 }
 

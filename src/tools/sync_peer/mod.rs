@@ -34,6 +34,7 @@ mod rate;
 mod recent_notices;
 mod report;
 mod request;
+mod roaming;
 mod status;
 mod synchronise;
 mod top;

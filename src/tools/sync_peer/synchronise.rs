@@ -376,6 +376,8 @@ fn start_connections(connections: &Arc<Connections>, run: &Run, port: u16, mut a
             }
         });
     }
+    let roaming = Arc::clone(connections);
+    tokio::spawn(async move { roaming.follow_network().await });
     let connections = Arc::clone(connections);
     tokio::spawn(async move {
         let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_HANDSHAKES)));
