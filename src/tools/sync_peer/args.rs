@@ -7,7 +7,6 @@ use std::time::Duration;
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 
 use crate::cli::{Common, args};
-use crate::merge::DeviceId;
 use crate::sync::{Copies, Keep};
 
 /// Keep directories on several machines the same, without a server
@@ -62,8 +61,8 @@ pub(super) enum Command {
     Trust {
         /// Synchronised directory
         dir: PathBuf,
-        /// Id of the peer, as sync-peer id prints it there
-        id: DeviceId,
+        /// Id of the peer, as sync-peer id prints it there, or the name of a trusted peer
+        id: String,
         /// Send everything to this peer, but ignore the changes that it makes
         #[arg(long)]
         read_only: bool,
@@ -98,8 +97,8 @@ pub(super) enum Command {
     Untrust {
         /// Synchronised directory
         dir: PathBuf,
-        /// Id of the peer
-        id: DeviceId,
+        /// Name or id of the peer
+        id: String,
     },
     /// Keep a directory synchronised until a signal stops the process
     Run(Run),
@@ -115,9 +114,9 @@ pub(super) enum Command {
     Wait {
         /// Synchronised directory, for which sync-peer run must be running
         dir: PathBuf,
-        /// Wait for this peer only; repeatable
+        /// Wait for the peer with this name or id only; repeatable
         #[arg(long, value_name = "ID")]
-        peer: Vec<DeviceId>,
+        peer: Vec<String>,
         /// Wait only for peers that are connected
         #[arg(long, conflicts_with = "peer")]
         reachable: bool,
@@ -178,9 +177,9 @@ pub(super) enum Command {
         /// Time or event, as for restore [default: now]
         #[arg(long, value_name = "TIME|EVENT")]
         at: Option<String>,
-        /// List the files that this peer has, if it is in sync, or had when it last changed a file
+        /// List the files of the peer with this name or id; its last known files if it is offline or not in sync
         #[arg(long, value_name = "ID", conflicts_with = "at")]
-        remote: Option<DeviceId>,
+        remote: Option<String>,
     },
     /// Show the differences between two points in time
     Diff {

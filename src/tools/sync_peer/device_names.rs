@@ -1,4 +1,4 @@
-//! Formats device names, event ids and times for display.
+//! Finds peers by name, and formats device names, event ids and times for display.
 
 use std::collections::BTreeMap;
 
@@ -31,6 +31,30 @@ impl DeviceNames {
     /// Formats the author, the time and the short id of an event.
     pub(super) fn author_and_time(&self, event: &Event) -> String {
         format!("{}, {} ({})", self.name(&event.author.device), format_time(event.time), short_id(&event.id))
+    }
+}
+
+/// Returns the device that a command's argument names: by its id, or, if it is trusted, by its name or by at least 8 digits of its id.
+pub(super) fn find_peer(home: &Home, given: &str) -> Result<DeviceId, Failure> {
+    let not_an_id = match given.parse() {
+        Ok(id) => return Ok(id),
+        Err(error) => error,
+    };
+    let mut found: Vec<_> = home.names()?.into_iter().filter(|(_, name)| name == given).map(|(id, _)| id).collect();
+    if found.is_empty() && given.len() >= 8 {
+        found.extend(home.trusted()?.into_keys().filter(|id| id.to_string().starts_with(given)));
+    }
+    let dir = home.root.display();
+    match found[..] {
+        [id] => Ok(id),
+        [] => Err(Failure::usage(format!(
+            "{not_an_id}. No peer has this name either: sync-peer status {dir} lists the peers"
+        ))),
+        _ => Err(Failure::usage(format!(
+            "'{}' matches {} peers: pass one of the ids that sync-peer status {dir} lists",
+            given.escape_debug(),
+            found.len()
+        ))),
     }
 }
 

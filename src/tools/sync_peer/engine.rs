@@ -15,6 +15,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::event_output::Event;
 use super::home::Home;
+use super::last_in_sync::LastInSync;
 use super::paths::put_path;
 use super::recent_notices::RecentNotices;
 use super::request::{PendingRequest, Request, Response};
@@ -121,6 +122,7 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
     let mut recent = RecentNotices::default();
+    let mut last_in_sync = LastInSync::read(home);
     let mut scan_began = Some(epoch);
     let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);
@@ -166,6 +168,10 @@ pub(super) fn run(
             }
         }
         let now = (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys()));
+        if is_idle {
+            last_in_sync
+                .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
+        }
         pending_requests.retain_mut(|request| !request.try_respond(now.as_ref().filter(|_| is_idle)));
         if let Some(now) = now {
             status_at = Instant::now() + STATUS_INTERVAL;

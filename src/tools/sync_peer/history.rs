@@ -13,17 +13,18 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 
 use serde_json::{Value, json};
 
-use super::device_names::{DeviceNames, format_time, short_id};
+use super::device_names::{DeviceNames, find_peer, format_time, short_id};
 use super::home::{Home, path_error};
+use super::last_in_sync::LastInSync;
 use super::lines;
 use super::log::read_log;
 use super::paths::{path_event, put_path};
 use super::report::unknown_path_error;
 use super::request::{Request, parse_moment};
-use super::synchronise::send_request;
+use super::synchronise::{send_quick_request, send_request};
 use crate::cli::{Failure, Kind, Output, escape};
 use crate::folder::{Contents, Disk, IgnoreRules};
-use crate::merge::{DeviceId, Entry, Event, EventId, History, Node, RelPath, Rule, Tree, WallTime, Why};
+use crate::merge::{Entry, Event, EventId, History, Moment, Node, RelPath, Rule, Tree, WallTime, Why};
 use crate::tools::counted;
 
 /// Maximum size of a file that is compared line by line.
@@ -92,8 +93,35 @@ fn why_not_text(contents: &Contents<'_, Disk>, entry: &Entry, missing_reason: &'
 }
 
 pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) -> Result<(), Failure> {
-    let history = read_log(dir, false)?;
-    let tree = tree_at(&history, at)?;
+    list(&tree_at(&read_log(dir, false)?, at)?, path, output)
+}
+
+/// Lists the files that `peer` has if it is in sync, and otherwise its last known files.
+pub(super) async fn ls_remote(dir: &Path, path: &RelPath, peer: &str, output: &Output) -> Result<(), Failure> {
+    let home = Home::open(dir)?;
+    let device = find_peer(&home, peer)?;
+    // A process of an earlier release does not record which peers are in sync, so ask it.
+    let now = send_quick_request(&home, &Request::Status).await;
+    let is_in_sync = matches!(now, Ok(Some(Ok(now))) if now["peers"][device.to_string()] == true);
+    let (recorded, history) = (LastInSync::read(&home).events(device), read_log(dir, false)?);
+    if is_in_sync {
+        return list(history.tree(), path, output);
+    }
+    let last_change = history.events_from(recorded.unwrap_or(0)).filter(|event| event.author.device == device).last();
+    let moment = match (last_change, recorded) {
+        (Some(event), _) => Some(Moment::After(event.id)),
+        (None, Some(events)) => history.events_from(events).next().map(|event| Moment::Before(event.id)),
+        (None, None) => {
+            let why =
+                format!("the files of peer {peer} are unknown, because it was never in sync and never changed a file");
+            return Err(Failure::new(Kind::No, why));
+        }
+    };
+    tracing::info!("peer {peer} is offline or not in sync: these are its last known files");
+    list(moment.and_then(|moment| history.past(moment)).as_ref().unwrap_or(history.tree()), path, output)
+}
+
+fn list(tree: &Tree, path: &RelPath, output: &Output) -> Result<(), Failure> {
     let itself = tree.at(path).filter(|node| !node.entry.is_directory()).map(|node| (path, node));
     if tree.at(path).is_none() && !path.is_root() {
         return Err(Failure::new(
@@ -121,25 +149,6 @@ pub(super) fn ls(dir: &Path, path: &RelPath, at: Option<&str>, output: &Output) 
         format!("{mode:>3}  {size:>12}  {time:<20}  {path}{mark}{target}")
     };
     output.results(itself.into_iter().chain(tree.below(path)), json, text)
-}
-
-/// Returns the id of the last change that the peer `device` made. `ls` shows that peer's files as they were after this change. Returns
-/// `None` if the peer is in sync, because the peer then has the current files.
-pub(super) async fn last_event_of(dir: &Path, device: DeviceId) -> Result<Option<String>, Failure> {
-    let home = Home::open(dir)?;
-    if let Some(Ok(now)) = send_request(&home, &Request::Status).await?
-        && now["peers"][device.to_string()] == true
-    {
-        return Ok(None);
-    }
-    let history = read_log(dir, false)?;
-    let last = history.events().filter(|event| event.author.device == device).last();
-    last.map(|event| Some(event.id.to_string())).ok_or_else(|| {
-        Failure::new(
-            Kind::No,
-            format!("the files of peer {device} are unknown, because it is not in sync and never changed a file"),
-        )
-    })
 }
 
 /// Prints the differences between two points in time.

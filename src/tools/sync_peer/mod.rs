@@ -24,6 +24,7 @@ mod engine;
 mod event_output;
 mod history;
 mod home;
+mod last_in_sync;
 mod lines;
 mod log;
 mod pair;
@@ -43,6 +44,7 @@ mod verify;
 
 pub use args::Args;
 use args::Command;
+use device_names::find_peer;
 use engine::Limits;
 use home::Home;
 use paths::display_path;
@@ -71,6 +73,7 @@ impl Tool for Args {
             Command::Id { dir } => print_id(&Home::open(&dir)?, output),
             Command::Trust { dir, id, read_only, name } => {
                 let home = Home::open(&dir)?;
+                let id = find_peer(&home, &id)?;
                 if id == home.id() {
                     return Err(Failure::usage(format!(
                         "{id} is the id of {} itself: pass the id of the peer",
@@ -89,7 +92,7 @@ impl Tool for Args {
             }
             Command::Untrust { dir, id } => {
                 let home = Home::open(&dir)?;
-                let mut peers = home.trusted()?;
+                let (id, mut peers) = (find_peer(&home, &id)?, home.trusted()?);
                 if peers.remove(&id).is_none() {
                     let dir = dir.display();
                     let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
@@ -111,7 +114,8 @@ impl Tool for Args {
             }
             Command::Wait { dir, peer, reachable, yes_delete, timeout } => {
                 let home = Home::open(&dir)?;
-                signals::interruptible(wait(&home, &peer, reachable, yes_delete, timeout, output)).await
+                let peers = peer.iter().map(|peer| find_peer(&home, peer)).collect::<Result<Vec<_>, _>>()?;
+                signals::interruptible(wait(&home, &peers, reachable, yes_delete, timeout, output)).await
             }
             Command::Top { dir } => {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
@@ -135,8 +139,10 @@ impl Tool for Args {
             Command::Why { dir, path } => history::why(&dir, &path_in(&dir, &path)?, output),
             Command::Ls { dir, path, at, remote } => {
                 let path = path.map_or(Ok(RelPath::root()), |path| path_in(&dir, &path))?;
-                let at = if let Some(device) = remote { history::last_event_of(&dir, device).await? } else { at };
-                history::ls(&dir, &path, at.as_deref(), output)
+                match remote {
+                    Some(peer) => history::ls_remote(&dir, &path, &peer, output).await,
+                    None => history::ls(&dir, &path, at.as_deref(), output),
+                }
             }
             Command::Diff { dir, from, to, patch } => {
                 signals::interruptible(history::diff(&dir, &from, to.as_deref(), patch, output)).await

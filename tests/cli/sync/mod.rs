@@ -11,6 +11,7 @@ mod logs;
 mod names;
 mod output;
 mod past;
+mod peer_names;
 mod roaming;
 mod several;
 mod top;

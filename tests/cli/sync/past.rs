@@ -215,6 +215,8 @@ fn ls_subcommand_shows_last_known_files_of_offline_peer() {
     let ls = |id: &str, code| sync(&["ls", dir.to_str().unwrap(), "--remote", id]).expect(code);
     assert_eq!(ls(&ben, 0).stdout.lines().count(), 1, "both have the same now");
     drop(peers);
+    assert_eq!(ls(&ben, 0).stdout.lines().count(), 1, "it was in sync when it stopped");
+    fs::remove_file(dir.join(".sync/in-sync")).unwrap(); // as in a directory of an earlier release
     assert_eq!(ls(&ben, 0).stdout.lines().count(), 3, "it changed the list when there was a directory, too");
     assert!(ls(&"7".repeat(64), 1).stderr.contains("are unknown"));
 }
