@@ -24,6 +24,7 @@ mod engine;
 mod event_output;
 mod history;
 mod home;
+mod last_in_sync;
 mod lines;
 mod log;
 mod pair;
@@ -34,6 +35,7 @@ mod rate;
 mod recent_notices;
 mod report;
 mod request;
+mod roaming;
 mod status;
 mod synchronise;
 mod top;
@@ -43,6 +45,7 @@ mod watch;
 
 pub use args::Args;
 use args::Command;
+use device_names::find_peer;
 use engine::Limits;
 use home::Home;
 use paths::display_path;
@@ -71,6 +74,7 @@ impl Tool for Args {
             Command::Id { dir } => print_id(&Home::open(&dir)?, output),
             Command::Trust { dir, id, read_only, name } => {
                 let home = Home::open(&dir)?;
+                let id = find_peer(&home, &id)?;
                 if id == home.id() {
                     return Err(Failure::usage(format!(
                         "{id} is the id of {} itself: pass the id of the peer",
@@ -81,7 +85,7 @@ impl Tool for Args {
                 peers.insert(id, if read_only { Access::ReadOnly } else { Access::ReadWrite });
                 home.set_trusted(&peers)?;
                 name.map_or(Ok(()), |name| home.set_name(id, &name))?;
-                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
+                reload_trusted(&home).await
             }
             Command::Pair { dir, addr, listen, name, no_discovery, timeout } => {
                 let (home, wish) = (Home::open(&dir)?, pair::PairOptions { addr, listen, name, no_discovery, timeout });
@@ -89,14 +93,14 @@ impl Tool for Args {
             }
             Command::Untrust { dir, id } => {
                 let home = Home::open(&dir)?;
-                let mut peers = home.trusted()?;
+                let (id, mut peers) = (find_peer(&home, &id)?, home.trusted()?);
                 if peers.remove(&id).is_none() {
                     let dir = dir.display();
                     let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
                     return Err(Failure::new(Kind::No, why));
                 }
                 home.set_trusted(&peers)?;
-                synchronise::send_quick_request(&home, &Request::Trust).await.map(drop)
+                reload_trusted(&home).await
             }
             Command::Run(run) => {
                 let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
@@ -111,7 +115,8 @@ impl Tool for Args {
             }
             Command::Wait { dir, peer, reachable, yes_delete, timeout } => {
                 let home = Home::open(&dir)?;
-                signals::interruptible(wait(&home, &peer, reachable, yes_delete, timeout, output)).await
+                let peers = peer.iter().map(|peer| find_peer(&home, peer)).collect::<Result<Vec<_>, _>>()?;
+                signals::interruptible(wait(&home, &peers, reachable, yes_delete, timeout, output)).await
             }
             Command::Top { dir } => {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
@@ -135,8 +140,10 @@ impl Tool for Args {
             Command::Why { dir, path } => history::why(&dir, &path_in(&dir, &path)?, output),
             Command::Ls { dir, path, at, remote } => {
                 let path = path.map_or(Ok(RelPath::root()), |path| path_in(&dir, &path))?;
-                let at = if let Some(device) = remote { history::last_event_of(&dir, device).await? } else { at };
-                history::ls(&dir, &path, at.as_deref(), output)
+                match remote {
+                    Some(peer) => history::ls_remote(&dir, &path, &peer, output).await,
+                    None => history::ls(&dir, &path, at.as_deref(), output),
+                }
             }
             Command::Diff { dir, from, to, patch } => {
                 signals::interruptible(history::diff(&dir, &from, to.as_deref(), patch, output)).await
@@ -167,6 +174,12 @@ impl Tool for Args {
 fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
     let id = home.id();
     output.result(&json!({ "event": "id", "id": id.to_string(), "folder": home.folder }), || id.to_string())
+}
+
+/// Makes a running process apply the changed list of trusted peers.
+async fn reload_trusted(home: &Home) -> Result<(), Failure> {
+    let answer = synchronise::send_quick_request(home, &Request::Trust).await;
+    answer.map(drop).inspect_err(|_| tracing::warn!("the change is saved, but open connections are not affected"))
 }
 
 /// Waits until other devices have the current files on their disks. If `reachable` is true, waits for the connected peers. Otherwise waits
@@ -243,8 +256,11 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
 }
 
 async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
-    let response = timeout(Duration::from_secs(1), synchronise::send_request(home, &Request::Status)).await;
-    let now = response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default();
+    let time = control::START_TIMEOUT + Duration::from_secs(1);
+    let now = match timeout(time, synchronise::send_request(home, &Request::Status)).await {
+        Ok(Err(failure)) if failure.kind == Kind::Unreachable => return failure,
+        response => response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default(),
+    };
     if status::is_blocked(&now, peers) {
         return synchronise::blocked_error(&now);
     }

@@ -1,6 +1,7 @@
 //! Tests of `sync-peer` with real processes and real directories.
 
 mod commands;
+mod control;
 mod copies;
 mod disks;
 mod editors;
@@ -10,6 +11,8 @@ mod logs;
 mod names;
 mod output;
 mod past;
+mod peer_names;
+mod roaming;
 mod several;
 mod top;
 mod unusual;

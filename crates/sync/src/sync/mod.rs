@@ -77,6 +77,8 @@ use disclosure::Secrets;
 use fetch::Fetches;
 use guard::Guard;
 use index::Index;
+#[doc(hidden)]
+pub use index::fuzzing;
 use install::{Available, Installer};
 use late::LateWrites;
 use log::Log;
