@@ -25,7 +25,7 @@ use tokio_util::sync::CancellationToken;
 use super::engine::{Input, Outbox};
 use super::home::Home;
 use super::rate::RateLimiter;
-use super::roaming::Network;
+use super::roaming::{Network, NetworkChange};
 use crate::cli::{Failure, Kind};
 use crate::merge::DeviceId;
 use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
@@ -83,7 +83,7 @@ pub(super) struct Connections {
     /// True if any peer has ever been connected.
     has_connected: AtomicBool,
     connected: Mutex<BTreeMap<DeviceId, Connection>>,
-    network_changes: watch::Sender<()>,
+    network_changes: watch::Sender<NetworkChange>,
 }
 
 impl Connections {
@@ -97,7 +97,7 @@ impl Connections {
             last_errors: Mutex::default(),
             has_connected: AtomicBool::new(false),
             connected: Mutex::default(),
-            network_changes: watch::Sender::new(()),
+            network_changes: watch::Sender::default(),
         }
     }
 
@@ -118,12 +118,12 @@ impl Connections {
             for (_, broken) in self.connected().extract_if(.., |_, connection| change.breaks(connection.local)) {
                 broken.close.cancel();
             }
-            self.network_changes.send_replace(());
+            self.network_changes.send_replace(change);
         }
     }
 
     /// Returns a receiver that is notified after each change of the network, when the broken connections are closed.
-    pub(super) fn network_changes(&self) -> watch::Receiver<()> {
+    pub(super) fn network_changes(&self) -> watch::Receiver<NetworkChange> {
         self.network_changes.subscribe()
     }
 
@@ -242,19 +242,23 @@ impl Connections {
             .with_retries(3);
         SockRef::from(&stream).set_tcp_keepalive(&keepalive)?;
         SockRef::from(&stream).set_tcp_user_timeout(Some(SEND_TIMEOUT))?;
+        let (local, mut network_changes) = (stream.local_addr()?.ip(), self.network_changes());
         let own = Introduction { protocol: PROTOCOL, key: &self.home.key, hello: self.home.folder.as_bytes() };
         let shaken =
             shake_hands(&mut stream, end, &own, |key, folder| self.admit(DeviceId(key.to_bytes()), folder, end));
+        let shaken = unless_broken(&mut network_changes, local, timeout(HANDSHAKE_TIMEOUT, shaken)).await?;
         let CompletedHandshake { state, admitted: peer, .. } =
-            timeout(HANDSHAKE_TIMEOUT, shaken).await.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
+            shaken.map_err(|_| io::Error::from(io::ErrorKind::TimedOut))??;
         drop(handshake_permit);
         // If both peers connect at the same time, both keep the connection that the peer with the smaller id opened.
         let is_preferred = (self.home.id() < peer) == (end == End::Dials);
-        if !is_preferred && !self.may_replace_preferred(peer, &stream).await {
+        if !is_preferred
+            && !unless_broken(&mut network_changes, local, self.may_replace_preferred(peer, &stream)).await?
+        {
             return Ok(peer);
         }
         let close = CancellationToken::new();
-        if let Some(connection) = self.register(peer, is_preferred, stream.local_addr()?.ip(), close.clone()) {
+        if let Some(connection) = self.register(peer, is_preferred, local, close.clone()) {
             self.exchange(stream, state, peer, connection, close).await;
             let mut connected = self.connected();
             if connected.get(&peer).is_some_and(|current| current.number == connection) {
@@ -417,6 +421,20 @@ impl Connections {
             }
             self.rates[1].take(read).await;
         }
+    }
+}
+
+/// Runs `step`, and fails if a change of the network breaks the connections with the address `local` first.
+async fn unless_broken<T>(
+    changes: &mut watch::Receiver<NetworkChange>,
+    local: IpAddr,
+    step: impl Future<Output = T>,
+) -> io::Result<T> {
+    let broken = async { while changes.changed().await.is_ok() && !changes.borrow().breaks(local) {} };
+    tokio::select! {
+        biased;
+        () = broken => Err(io::Error::new(io::ErrorKind::NetworkDown, "the network of this machine has changed")),
+        result = step => Ok(result),
     }
 }
 

@@ -13,7 +13,7 @@ const POLL_INTERVAL: Duration = Duration::from_secs(1);
 /// A shorter suspension leaves the connections open.
 const MIN_SUSPENSION: Duration = Duration::from_secs(5);
 
-#[derive(Debug, PartialEq, Eq)]
+#[derive(Debug, Default)]
 pub(super) struct NetworkChange {
     lost_addresses: BTreeSet<IpAddr>,
     /// True if the machine was suspended. Peers and routers may have dropped its connections, even if it has the same addresses.

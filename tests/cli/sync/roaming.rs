@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::{Folder, save};
 use crate::common::net::Net;
-use crate::common::{Server, sync_peer, within};
+use crate::common::{Server, eventually, sync_peer, within};
 
 /// Well below the 25 s after which TCP gives up a dead connection.
 const RECONNECT_TIMEOUT: Duration = Duration::from_secs(15);
@@ -17,6 +17,11 @@ fn ip(net: &Net, host: u8, arguments: &str) {
 
 fn start(net: &Net, host: u8, folder: &Folder, peer: usize, options: &[&str]) -> Server {
     Server::start(net.on(host, sync_peer().arg("run").arg(folder.dir(peer)).arg("--json").args(options)))
+}
+
+fn start_with_address_of_other(net: &Net, host: u8, folder: &Folder, peer: usize) -> Server {
+    let other = format!("{}:7000", Net::addr(3 - host));
+    start(net, host, folder, peer, &["--no-discovery", "--listen", "0.0.0.0:7000", "--peer", &other])
 }
 
 /// Returns the index of the peer with the smaller id, and that of the other peer. The ids decide which connection the peers prefer.
@@ -58,13 +63,31 @@ fn connection_from_new_address_replaces_dead_preferred_connection() {
     let Some(net) = Net::of(2, &[]) else { return };
     let folder = Folder::of(2);
     let [smaller, larger] = by_id(&folder);
-    let start = |host: u8, peer: usize| {
-        let other = format!("{}:7000", Net::addr(3 - host));
-        start(&net, host, &folder, peer, &["--no-discovery", "--listen", "0.0.0.0:7000", "--peer", &other])
-    };
-    let laptop = start(2, larger);
-    let _server = start(1, smaller);
+    let laptop = start_with_address_of_other(&net, 2, &folder, larger);
+    let _server = start_with_address_of_other(&net, 1, &folder, smaller);
     expect_exchange(&folder, "before");
+    move_host(&net, 2, &laptop);
+    expect_exchange(&folder, "after");
+}
+
+/// Both peers have the other's address, so the laptop opens a second connection, which waits behind the preferred one when the laptop moves.
+#[test]
+fn redundant_connection_from_lost_address_is_not_used() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let folder = Folder::of(2);
+    let [smaller, larger] = by_id(&folder);
+    let laptop = start_with_address_of_other(&net, 2, &folder, larger);
+    laptop.process.err.line_with("cannot connect");
+    // The laptop's own attempts fail until the server has connected.
+    ip(&net, 2, "rule add dport 7000 prohibit");
+    let _server = start_with_address_of_other(&net, 1, &folder, smaller);
+    expect_exchange(&folder, "before");
+    ip(&net, 2, "rule del dport 7000 prohibit");
+    eventually("two connections", || {
+        let sockets = net.on(2, Command::new("ss").args(["-Htn", "state", "established"])).output().unwrap().stdout;
+        let sockets = String::from_utf8(sockets).unwrap();
+        if sockets.lines().count() == 2 { Ok(()) } else { Err(sockets) }
+    });
     move_host(&net, 2, &laptop);
     expect_exchange(&folder, "after");
 }
