@@ -122,7 +122,7 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
     let mut recent = RecentNotices::default();
-    let mut last_in_sync = LastInSync::read(home);
+    let mut last_in_sync = LastInSync::open(home);
     let mut scan_began = Some(epoch);
     let (mut rescan_at, mut clean_at, mut status_at) =
         (epoch + RESCAN_INTERVAL, epoch + FIRST_CLEAN_DELAY, epoch + STATUS_INTERVAL);

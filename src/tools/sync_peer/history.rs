@@ -15,7 +15,7 @@ use serde_json::{Value, json};
 
 use super::device_names::{DeviceNames, find_peer, format_time, short_id};
 use super::home::{Home, path_error};
-use super::last_in_sync::LastInSync;
+use super::last_in_sync;
 use super::lines;
 use super::log::read_log;
 use super::paths::{path_event, put_path};
@@ -103,7 +103,7 @@ pub(super) async fn ls_remote(dir: &Path, path: &RelPath, peer: &str, output: &O
     // A process of an earlier release does not record which peers are in sync, so ask it.
     let now = send_quick_request(&home, &Request::Status).await;
     let is_in_sync = matches!(now, Ok(Some(Ok(now))) if now["peers"][device.to_string()] == true);
-    let (recorded, history) = (LastInSync::read(&home).events(device), read_log(dir, false)?);
+    let (recorded, history) = (last_in_sync::read(&home).remove(&device), read_log(dir, false)?);
     if is_in_sync {
         return list(history.tree(), path, output);
     }
