@@ -134,7 +134,7 @@ pub(super) fn run(
 ) -> io::Result<()> {
     let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
     let mut recent = RecentNotices::default();
-    let mut last_in_sync = LastInSync::read(home);
+    let mut last_in_sync = LastInSync::open(home);
     let mut scan_began = Some(epoch);
     let (rules, mut watched_rules) = engine.ignore_rules();
     to_watcher.send(rules);
