@@ -6,6 +6,8 @@ mod copies;
 mod disks;
 mod editors;
 mod hostile;
+mod ignoring;
+mod in_sync;
 mod kills;
 mod logs;
 mod names;

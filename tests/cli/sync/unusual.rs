@@ -181,26 +181,6 @@ fn fifos_and_sockets_do_not_block_other_files() {
 }
 
 #[test]
-fn invalid_syncignore_does_not_stop_synchronisation() {
-    let folder = Folder::of(2);
-    let (a, b) = (folder.dir(0), folder.dir(1));
-    save(&a, &[(".syncignore", "*.o\n"), ("a.o", "1"), ("a", "1")]);
-    let (first, mut second) = folder.start_two();
-    eventually("the rest", || fs::read(b.join("a")));
-    save(&a, &[(".syncignore", &"# much\n".repeat(50_000))]);
-    second.process.out.line_with("bad_rule");
-    save(&b, &[("b", "2"), ("b.o", "2")]);
-    eventually("what is saved then", || fs::read(a.join("b")));
-    assert!(!a.join("b.o").exists(), "the last rules hold on");
-    fs::remove_file(a.join(".syncignore")).unwrap();
-    fs::create_dir(a.join(".syncignore")).unwrap();
-    eventually("a directory", || if b.join(".syncignore").is_dir() { Ok(()) } else { Err("it is none") });
-    second.stop();
-    let _second = folder.start(1, &[&first]);
-    folder.agree("both to have all", |tree| texts(tree).len() == 4);
-}
-
-#[test]
 fn local_ignore_rules_are_reloaded_on_change() {
     let folder = Folder::of(2);
     let (a, b) = (folder.dir(0), folder.dir(1));

@@ -7,8 +7,8 @@ const TABLE: &str = r"^n([0-9]) 127\.0\.0\.1:700([0-9]) (?:follower|leader) ([0-
 
 #[test]
 fn sync_peer_manual_matches_real_output() {
-    // Event IDs vary. The byte counts vary too, because a slow peer may skip some versions of a file.
-    let varies = &[r"\b([0-9a-f]{8})\b", "([0-9]+) bytes of log, ([0-9]+) of old", "([0-9]+) bytes of history"];
+    // Event IDs vary.
+    let varies = &[r"\b([0-9a-f]{8})\b"];
     runs_as_written(&Page { path: "docs/sync-peer.md", varies, ..Page::default() });
 }
 

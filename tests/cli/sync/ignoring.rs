@@ -1,0 +1,94 @@
+//! Ignored files stay on their machine, and use no watches.
+
+use std::fs;
+use std::os::unix::fs::symlink;
+
+use super::{Folder, save, sync, texts, tree};
+use crate::common::{Server, eventually};
+
+fn names(folder: &Folder, peer: usize) -> String {
+    texts(&tree(&folder.dir(peer))).into_keys().collect::<Vec<_>>().join(" ")
+}
+
+fn wait(folder: &Folder, peer: usize) {
+    sync(&["wait", folder.dir(peer).to_str().unwrap(), "--timeout", "170s"]).expect(0);
+}
+
+fn watches(server: &Server) -> usize {
+    let descriptors = fs::read_dir(format!("/proc/{}/fdinfo", server.process.pid())).unwrap().flatten();
+    descriptors.map(|info| fs::read_to_string(info.path()).unwrap_or_default().matches("inotify wd:").count()).sum()
+}
+
+#[test]
+fn linked_and_nested_rules_and_editor_files_apply_on_both_peers() {
+    let folder = Folder::of(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    save(
+        &a,
+        &[(".gitignore", ".*\n"), ("p/.syncignore", "key\r"), (".env", "1"), ("p/key", "2"), ("a", "3"), ("a~", "4")],
+    );
+    symlink(".gitignore", a.join(".syncignore")).unwrap();
+    save(&b, &[(".netrc", "5"), ("p/d/key", "6"), ("#b#", "7")]);
+    let _peers = folder.start_two();
+    wait(&folder, 0);
+    assert_eq!(names(&folder, 0), ".env .gitignore a a~ p/.syncignore p/key");
+    assert_eq!(names(&folder, 1), "#b# .gitignore .netrc a p/.syncignore p/d/key");
+    let why = sync(&["why", b.to_str().unwrap(), "p/d/key"]).expect(0).stdout;
+    assert_eq!(why, "p/d/key is ignored here by the rule 'key' in p/.syncignore\n");
+}
+
+#[test]
+fn unreadable_rules_stop_synchronisation_until_they_are_mended() {
+    let folder = Folder::of(2);
+    let (a, b) = (folder.dir(0), folder.dir(1));
+    save(&a, &[(".syncignore", &"# much\n".repeat(50_000)), ("a.o", "1"), ("a", "1")]);
+    let stopped = sync(&["status", a.to_str().unwrap()]).expect(0).stdout;
+    assert!(stopped.contains(".syncignore: it has 350000 bytes"), "{stopped}");
+    let (_first, second) = folder.start_two();
+    second.process.out.line_with("bad_rule");
+    sync(&["wait", a.to_str().unwrap()])
+        .expect(1)
+        .expect_stderr(&[".syncignore: it has 350000 bytes", "rules are unknown"]);
+    assert_eq!(names(&folder, 1), ".syncignore");
+    save(&b, &[(".syncignore", "*.o\n")]);
+    wait(&folder, 0);
+    assert_eq!(names(&folder, 1), ".syncignore a");
+    fs::remove_file(a.join(".syncignore")).unwrap();
+    fs::create_dir(a.join(".syncignore")).unwrap();
+    wait(&folder, 0);
+    assert_eq!(names(&folder, 1), "a a.o", "a directory has no rules");
+}
+
+#[test]
+fn forget_of_ignored_file_deletes_it_on_peer_only() {
+    let folder = Folder::of(2);
+    let a = folder.dir(0);
+    save(&a, &[(".env", "secret")]);
+    let _peers = folder.start_two();
+    wait(&folder, 0);
+    save(&a, &[(".syncignore", ".env")]);
+    wait(&folder, 0);
+    let output = sync(&["forget", a.to_str().unwrap(), ".env"]).expect(0).stdout;
+    assert_eq!(output, ".env\n.env stays in this directory, because it is ignored\n");
+    wait(&folder, 0);
+    assert_eq!([0, 1].map(|peer| names(&folder, peer)), [".env .syncignore", ".syncignore"]);
+}
+
+#[test]
+fn watches_follow_the_rules() {
+    let folder = Folder::of(2);
+    let a = folder.dir(0);
+    (0..300).for_each(|number| fs::create_dir_all(a.join(format!("p/modules/{number}"))).unwrap());
+    save(&a, &[("p/.syncignore", "modules\n")]);
+    let (first, _second) = folder.start_two();
+    let has_watches = |range: std::ops::Range<usize>| {
+        eventually("the watches", || Some(watches(&first)).filter(|count| range.contains(count)).ok_or(watches(&first)))
+    };
+    has_watches(2..100);
+    save(&a, &[("p/.syncignore", "other\n")]);
+    has_watches(300..400);
+    save(&a, &[("p/modules/7/a", "1")]);
+    eventually("the file", || fs::read(folder.dir(1).join("p/modules/7/a")));
+    save(&a, &[(".sync/ignore", "modules/\n")]);
+    has_watches(2..100);
+}
