@@ -26,7 +26,9 @@ impl<F: FileSystem> Shared<F> {
         let indexed = from.into_iter().chain([path]).filter_map(|at| self.index.get(at).or(self.index.dormant(at)));
         let logged = self.history.tree().at(path).map(|node| &node.entry);
         let versions = indexed.map(|known| &known.on_disk.entry).chain(logged);
-        let known = versions.filter(|other| other.is_directory() == entry.is_directory()).find_map(mode_of);
+        let versions = versions.filter(|other| other.is_directory() == entry.is_directory());
+        // A temporary file with the default mode may have replaced a private file.
+        let known = versions.min_by_key(|other| has_default_mode(other)).and_then(mode_of);
         match &mut entry {
             Entry::File { mode, .. } => *mode = known.unwrap_or(FILE_MODE),
             Entry::Directory { mode } => *mode = known.unwrap_or(DIRECTORY_MODE),

@@ -80,7 +80,11 @@ impl<F: FileSystem> Engine<F> {
 
     pub(super) fn poll_if_due(&mut self) {
         if self.polling.next_at().is_some_and(|at| self.shared.clock.now >= at) {
-            self.poll();
+            if self.shared.todo.listings.is_empty() {
+                self.poll();
+            } else {
+                self.polling.at = self.shared.clock.now + POLL_INTERVAL; // starting again would keep a slow scan from ever ending
+            }
         }
     }
 

@@ -78,7 +78,6 @@ impl<F: FileSystem> Engine<F> {
                 }
                 if garbage.is_empty() {
                     let Cleaning { removed: contents, bytes, total_bytes, .. } = cleaning;
-                    self.shared.guard.on_clean_up();
                     if contents > 0 && !cleaning.is_dry {
                         self.shared.troubles.retry_all(now);
                     }

@@ -42,8 +42,8 @@ pub(super) struct Guard {
     confirmed: BTreeSet<RelPath>,
     /// Number of files that may still be deleted without confirmation.
     allowance: usize,
-    /// Total size of the files that peers have deleted since the last clean-up of old versions.
-    deleted_bytes: u64,
+    /// Total size of the files that peers have deleted without a pause of `WINDOW`, and the time of the last such deletion.
+    deleted_bytes: (u64, Time),
 }
 
 impl Guard {
@@ -82,8 +82,13 @@ impl Guard {
         self.confirmed.remove(path);
     }
 
-    pub(super) const fn on_clean_up(&mut self) {
-        self.deleted_bytes = 0;
+    /// Notes that the engine has removed a file of `bytes` for a peer.
+    pub(super) fn on_removed(&mut self, now: Time, bytes: u64) {
+        self.deleted_bytes = (self.recently_deleted(now).saturating_add(bytes), now);
+    }
+
+    fn recently_deleted(&self, now: Time) -> u64 {
+        if now < self.deleted_bytes.1 + WINDOW { self.deleted_bytes.0 } else { 0 }
     }
 
     /// Decides whether the user must confirm the deletion of the files in `lost`. `files` is the total number of files before the deletion.
@@ -144,7 +149,8 @@ impl<F: FileSystem> Shared<F> {
 
     /// Decides whether the user must confirm the deletions in `steps`, which come from peers.
     pub(super) fn judge_removals(&mut self, steps: &[Step]) -> Verdict {
-        let (mut removed, mut arriving, mut bytes) = (BTreeSet::new(), BTreeSet::new(), self.guard.deleted_bytes);
+        let (mut removed, mut arriving, mut bytes) =
+            (BTreeSet::new(), BTreeSet::new(), self.guard.recently_deleted(self.clock.now));
         for step in steps {
             match step {
                 Step::Remove { path, was } => {
@@ -156,7 +162,6 @@ impl<F: FileSystem> Shared<F> {
             }
         }
         if self.keep.age >= SAFE_AGE && bytes <= self.keep.bytes && !self.was_held(&removed) {
-            self.guard.deleted_bytes = bytes;
             return Verdict::Delete;
         }
         let lost = self.lost_files(&removed, &arriving, |head| self.history.tree().at(head).is_some());

@@ -36,6 +36,24 @@ impl<F: FileSystem> Shared<F> {
         });
     }
 
+    /// Call this before another version takes `path`. If the path's dormant version has lost a conflict, its entry moves to the copy.
+    pub(super) fn pass_on_dormant(&mut self, path: &RelPath) {
+        let Some(known) = self.index.dormant(path).cloned() else { return };
+        let tree = self.history.tree();
+        let is_its_copy = |(copy, of): &(&RelPath, &RelPath)| {
+            *of == path && tree.at(copy).is_some_and(|node| node.entry.is_alike(&known.on_disk.entry))
+        };
+        if let Some((copy, _)) = tree.conflicts().find(is_its_copy).filter(|(copy, _)| self.index.get(copy).is_none()) {
+            self.index.put_dormant(copy.clone(), known);
+        }
+    }
+
+    /// Queues the removal of the directories above `path` that a peer has deleted, and that only ignored files have kept here.
+    pub(super) fn retry_deleted_parents(&mut self, path: &RelPath) {
+        let is_left = |at: &RelPath| self.index.get(at).is_some() && self.history.tree().at(at).is_none();
+        self.todo.wanted.extend(path.ancestors().filter(is_left));
+    }
+
     /// Creates dormant entries for the ignored files that this directory once had. Earlier releases kept no such entries.
     pub(super) fn adopt_ignored(&mut self) {
         let tree = self.history.tree();
@@ -99,6 +117,8 @@ impl<F: FileSystem> Engine<F> {
                 todo.wanted.wake(path);
                 todo.wanted.insert(path.clone());
             }
+            let left = index.range(&directory).map(|(path, _)| path).filter(|path| history.tree().at(path).is_none());
+            todo.wanted.extend(left.cloned());
             self.shared.refresh_rules();
             self.scan(directory);
         }
@@ -152,18 +172,22 @@ impl<F: FileSystem> Engine<F> {
     /// Publishes the deletion of each version that the user deleted here while it was ignored, and that no peer can send either. Returns
     /// true if there was one. Call this only while all trusted peers are connected and idle.
     pub(super) fn drop_lost_versions(&mut self) -> io::Result<bool> {
+        let (tree, index) = (self.shared.history.tree(), &self.shared.index);
         let tombstone = |path: &RelPath| {
-            let (base, replaces) =
-                (&self.shared.index.dormant(path)?.on_disk.base, self.shared.history.tree().heads(path));
+            let node = tree.at(path)?;
+            let is_it =
+                |at: &&RelPath| index.dormant(at).is_some_and(|known| known.on_disk.entry.is_alike(&node.entry));
+            let dormant = [path].into_iter().chain(&node.copy_of).find(is_it)?;
+            let mut replaces = tree.heads(path);
+            replaces.retain(|head| index.dormant(dormant).is_some_and(|known| known.on_disk.base.contains(head)));
             let change = Change { path: path.clone(), entry: None, replaces, moved_from: None, forgets: false };
-            (!change.replaces.is_empty() && change.replaces.iter().all(|head| base.contains(head))).then_some(change)
+            (!change.replaces.is_empty()).then(|| (dormant.clone(), change))
         };
-        let changes: Vec<_> = self.fetches.unavailable.iter().filter_map(tombstone).collect();
-        let paths: Vec<_> = changes.iter().map(|change| change.path.clone()).collect();
+        let (dormant, changes): (Vec<_>, Vec<_>) = self.fetches.unavailable.iter().filter_map(tombstone).unzip();
         if changes.is_empty() || self.shared.publish_before_install(changes)?.is_err() {
             return Ok(false);
         }
-        paths.iter().for_each(|path| drop(self.shared.index.remove(path)));
+        dormant.iter().for_each(|path| drop(self.shared.index.remove(path)));
         Ok(true)
     }
 }

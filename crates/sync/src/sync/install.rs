@@ -328,6 +328,7 @@ impl Installer {
             return Ok(StepOutcome::NeedsScan(path.clone()));
         }
         self.record_removed(shared, path)?;
+        shared.guard.on_removed(shared.clock.now, before.stamp.map_or(0, |stamp| stamp.size));
         self.keep_old(shared, path, temp, before, None);
         Ok(StepOutcome::Applied)
     }
@@ -397,6 +398,7 @@ impl Installer {
         let is_racy = ready.is_some_and(|ready| !ready.equals_except_ctime(&stamp)) && !entry.is_directory();
         let on_disk = OnDisk { entry: entry.clone(), base: heads.to_vec() };
         shared.guard.on_return(path);
+        shared.pass_on_dormant(path);
         shared
             .index
             .put(path.clone(), IndexEntry { on_disk, stamp: Some(stamp), is_racy, is_unflushed: true, is_held: false });

@@ -27,7 +27,7 @@ fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec
         Entry::Directory { .. } | Entry::Symlink { .. } => None,
     };
     let Entry::File { mode, mtime, .. } = tree.at(path).filter(|_| !copies.is_empty())?.entry else { return None };
-    let merged = copies.iter().try_fold(text(path)?.to_vec(), |winner, copy| union(winner, &text(copy)?))?;
+    let merged = copies.iter().try_fold(text(path)?.to_vec(), |winner, copy| union(&winner, &text(copy)?))?;
     let change = |path: &RelPath, entry| Change {
         path: path.clone(),
         entry,
@@ -43,19 +43,21 @@ fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec
     store(shared, content, &merged, mtime).ok().map(|()| changes)
 }
 
-/// Appends the lines that `winner` lacks. Returns `None` if one of them is a negation, which could end a rule of the winner.
-fn union(mut winner: Vec<u8>, loser: &[u8]) -> Option<Vec<u8>> {
+/// Appends the lines that `winner` lacks. Returns `None` if a negation follows the first difference, because the order of the lines then
+/// decides what is ignored.
+fn union(winner: &[u8], loser: &[u8]) -> Option<Vec<u8>> {
     let is_end = |byte: &u8| matches!(byte, b'\n' | b'\r');
-    for line in loser.split(is_end).filter(|line| !line.is_empty()) {
-        if !winner.split(is_end).any(|other| other == line) {
-            if line.starts_with(b"!") {
-                return None;
-            }
-            let end = if winner.last().is_none_or(is_end) { "" } else { "\n" };
-            winner.extend([end.as_bytes(), line, b"\n"].concat());
-        }
+    let [ours, theirs] =
+        [winner, loser].map(|text| text.split(is_end).filter(|line| !line.is_empty()).collect::<Vec<_>>());
+    let common = ours.iter().zip(&theirs).take_while(|(a, b)| a == b).count();
+    let (ours, theirs) = (&ours[common..], &theirs[common..]);
+    let mut merged = winner.to_vec();
+    for line in theirs.iter().filter(|line| !ours.contains(line)) {
+        let end = if merged.last().is_none_or(is_end) { "" } else { "\n" };
+        merged.extend([end.as_bytes(), line, b"\n"].concat());
     }
-    (winner.len() as u64 <= WHOLE).then_some(winner)
+    let has_negation = ours.iter().chain(theirs).any(|line| line.starts_with(b"!"));
+    (!has_negation && merged.len() as u64 <= WHOLE).then_some(merged)
 }
 
 /// Puts the merged text among the old versions, from where the engine installs it and sends it to peers.

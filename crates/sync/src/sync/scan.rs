@@ -11,6 +11,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::time::Duration;
 
+use rustix::io::Errno;
+
 use super::Notice;
 use super::index::{IndexEntry, Stamp};
 use super::leftovers::crash_leftover;
@@ -116,6 +118,7 @@ impl<F: FileSystem> Scanner<F> {
         stamp: Stamp,
         is_racy: bool,
     ) {
+        shared.pass_on_dormant(path);
         if !on_disk.entry.is_directory() {
             for below in shared.with_all_below(path).split_off(1) {
                 shared.index.remove(&below);
@@ -146,7 +149,12 @@ impl<F: FileSystem> Scanner<F> {
         let check = Check::at(now, Writer::Unknown);
         let names = match shared.disk.list(directory) {
             Ok(names) => names,
-            Err(error) if directory.is_root() => return Err(error),
+            Err(error)
+                if directory.is_root()
+                    && !matches!(Errno::from_io_error(&error), Some(Errno::MFILE | Errno::NFILE)) =>
+            {
+                return Err(error);
+            }
             Err(error) if is_absent(&error) => {
                 shared.todo.checks.insert(directory.clone(), check);
                 return Ok(());
@@ -490,7 +498,7 @@ impl<F: FileSystem> Scanner<F> {
         if shared.rules.has_level(path) {
             shared.rules.touch_level(path.clone());
         }
-        if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) {
+        if self.is_held_back(shared, path, check) || self.is_below_unlisted(path) || shared.rules.is_paused(path) {
             return;
         }
         // If `stat` succeeds, the file may exist under another spelling of its name. List its directory to find that spelling.
@@ -504,9 +512,10 @@ impl<F: FileSystem> Scanner<F> {
             let created: Vec<_> =
                 created.filter(|(_, found)| found.entry.is_some()).map(|(at, _)| at.clone()).collect();
             created.iter().for_each(|at| drop(shared.todo.unpublished.remove(at)));
+            shared.retry_deleted_parents(path);
             return self.clear_path_error(shared, path);
         };
-        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) || shared.rules.is_paused(path) {
+        if shared.rules.is_ignored(path, known.on_disk.entry.is_directory()) {
             return;
         }
         // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:

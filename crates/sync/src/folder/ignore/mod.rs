@@ -62,9 +62,10 @@ impl RuleFile {
         newer.rules.iter().all(|rule| old.next_if_eq(&rule).is_some() || !rule.is_negation()) && old.peek().is_none()
     }
 
-    /// Returns true if this file has a rule that `older` lacks. Negations do not count.
+    /// Returns true if this file has a rule that `older` lacks, or lacks one of its negations.
     pub(crate) fn adds_to(&self, older: &Self) -> bool {
         self.rules.iter().any(|rule| !rule.is_negation() && !older.rules.contains(rule))
+            || !self.rules.is_empty() && older.rules.iter().any(|rule| rule.is_negation() && !self.rules.contains(rule))
     }
 }
 
@@ -224,7 +225,8 @@ fn derived_from(name: &[u8]) -> Vec<Vec<u8>> {
     let swapped =
         [b".swp", b".swo"].iter().find_map(|end| name.strip_suffix(*end)).filter(|rest| rest.starts_with(b"."));
     let autosaved = name.strip_prefix(b"#").and_then(|rest| rest.strip_suffix(b"#"));
-    let editors = [name.strip_suffix(b"~"), autosaved, swapped, swapped.map(|hidden| &hidden[1..])];
+    let backup = [&b"~"[..], b".bak", b".orig"].iter().find_map(|end| name.strip_suffix(*end));
+    let editors = [backup, autosaved, swapped, swapped.map(|hidden| &hidden[1..])];
     editors
         .into_iter()
         .flatten()

@@ -75,7 +75,7 @@ fn links_and_conflict_copies_provide_rules() {
 
 #[test]
 fn copies_of_ignored_file_are_ignored() {
-    let copies = "key.sync-conflict-1a2b3c4d-5e6f7a8.pem key.pem~ .key.pem.swp #key.pem# d/.env.swp";
+    let copies = "key.sync-conflict-1a2b3c4d-5e6f7a8.pem key.pem~ .env.bak .key.pem.swp #key.pem# d/.env.swp";
     assert_eq!(ignored(&[(".syncignore", b"key.pem\n.env")], &format!("{copies} other~")), copies);
 }
 

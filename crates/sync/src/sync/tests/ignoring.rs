@@ -240,3 +240,21 @@ fn ignored_directory_in_place_of_a_file_deletes_the_file() {
     net.run(AGES);
     assert_eq!(net.agreed()["build"], "again");
 }
+
+#[test]
+fn deleted_negation_protects_its_file_on_both_peers() {
+    for has_conflict in [false, true] {
+        let mut net = net_with(&[(".syncignore", "*.env\n!prod.env\n")]);
+        net.stop(1, true);
+        net.save(1, ".syncignore", "*.env\n");
+        (0..2).for_each(|peer| net.save(peer, "prod.env", &format!("secret {peer}")));
+        if has_conflict {
+            net.save(0, ".syncignore", "*.env\n!prod.env\n*.o\n");
+        }
+        net.run(SHORT);
+        net.start(1);
+        net.connect(0, 1);
+        net.run(AGES);
+        assert!(!has_text(&net, 1, "secret 0") && !has_text(&net, 0, "secret 1"), "conflict: {has_conflict}");
+    }
+}

@@ -119,3 +119,16 @@ fn equal_trees_keep_original_dates_and_modes_at_first_meeting() {
         assert_eq!(attributes(&net, 2), (0o700, 0o644, WallTime(THEN.0 + 1_000_000_000_000)));
     }
 }
+
+#[test]
+fn repeated_builds_are_not_held_by_peer_that_can_keep_each_of_them() {
+    let mut net = net_with_files("target", &["Makefile"]);
+    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::MAX, bytes: 4000 });
+    for build in 0..3 {
+        net.remove(0, "target");
+        net.run(SHORT);
+        assert_eq!(net.agreed().len(), 1, "{build}");
+        (0..300).for_each(|number| net.save(0, &format!("target/{number}"), &format!("{build} {number}")));
+        net.run(4 * LONG);
+    }
+}
