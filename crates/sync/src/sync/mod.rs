@@ -355,6 +355,7 @@ impl<F: FileSystem> Engine<F> {
     /// Performs housekeeping while no other work is ready. Returns true if the housekeeping created more work.
     fn do_idle_work(&mut self) -> io::Result<bool> {
         let now = self.shared.clock.now;
+        self.queue_tree_changes(); // while installs are delayed, the new events would otherwise count as applied
         let has_scanned_all =
             self.shared.todo.checks.values().all(|check| check.tries > 0) && !self.shared.rules.has_pause();
         if has_scanned_all && self.shared.recovery.on_scan_complete() {

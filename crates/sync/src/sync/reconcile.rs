@@ -81,7 +81,7 @@ impl<F: FileSystem> Engine<F> {
     }
 
     /// Queues the paths that new events have changed, so that they are updated on the disk.
-    fn queue_tree_changes(&mut self) {
+    pub(super) fn queue_tree_changes(&mut self) {
         for path in self.shared.history.take_changed() {
             self.installer.received_at.entry(path.clone()).or_insert(self.shared.clock.now);
             self.shared.todo.wanted.wake(&path);

@@ -262,7 +262,10 @@ impl Rules {
             let grace = if by == Editor::Peer && !adds_rules(Some(&level), file) { PEER_GRACE } else { GRACE };
             Removed { file: Arc::clone(file), by, until: Some(now + grace) }
         }));
-        removed.retain(|old| !level.files.iter().any(|new| old.file.is_covered_by(new)));
+        // A conflict copy can vanish with the change of its original, so it cannot stand in for that file.
+        let covers =
+            |new: &RuleFile, old: &RuleFile| (!is_copy(new) || new.path() == old.path()) && old.is_covered_by(new);
+        removed.retain(|old| !level.files.iter().any(|new| covers(new, &old.file)));
         if !removed.is_empty() && is_gone(disk, directory) {
             // No local file needs these rules, so their removal need not be held back.
             removed.retain(|removed| removed.until.is_some());
@@ -370,7 +373,11 @@ fn explained(Unreadable { path, why }: Unreadable) -> Unreadable {
 }
 
 fn adds_rules(level: Option<&Level>, older: &RuleFile) -> bool {
-    level.is_some_and(|level| level.files.iter().any(|new| new.adds_to(older)))
+    level.is_some_and(|level| level.files.iter().any(|new| !is_copy(new) && new.adds_to(older)))
+}
+
+fn is_copy(file: &RuleFile) -> bool {
+    original_of(file.path()).is_some()
 }
 
 fn is_gone<F: FileSystem>(disk: &F, directory: &RelPath) -> bool {

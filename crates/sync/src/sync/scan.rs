@@ -260,7 +260,7 @@ impl<F: FileSystem> Scanner<F> {
             let is_replaced =
                 shared.index.get(path).is_some_and(|known| known.on_disk.entry.is_directory() != is_directory);
             if is_replaced && !shared.is_excluded(path, !is_directory) {
-                shared.delete(shared.with_all_below(path).into_iter().collect());
+                self.queue_deletions(shared, shared.with_all_below(path).into_iter().collect());
             }
             self.clear_path_error(shared, path);
             return Ok(());
@@ -521,7 +521,7 @@ impl<F: FileSystem> Scanner<F> {
         // An indexed path is missing. Normally this is published as a deletion, but not in these two cases:
         // - An incomplete backup or a power failure may have lost the file. It is then downloaded again.
         // - Peers have already deleted the path, and have not kept the local version as a conflict copy.
-        let is_lost = shared.recovery.is_copy() || shared.recovery.may_have_lost_writes() && known.is_unflushed;
+        let is_lost = shared.recovery.is_copy() || may_be_lost(shared, path, known);
         if is_lost || tree.at(path).is_none() && !shared.is_live_version(known) {
             // Peers receive no deletion for this path. The user may still have deleted paths below it, so check each of those separately.
             for below in shared.with_all_below(path).split_off(1) {
@@ -647,10 +647,14 @@ impl<F: FileSystem> Scanner<F> {
                 }
             }
         }
-        // After a power failure, a missing file that was never flushed may be lost rather than deleted, so download it again.
+        self.queue_deletions(shared, deleted);
+        Ok(())
+    }
+
+    /// Queues the deletion of missing paths. Those that a power failure may have lost are downloaded again instead.
+    fn queue_deletions(&mut self, shared: &mut Shared<F>, mut deleted: BTreeSet<RelPath>) {
         let is_lost = |path: &RelPath| {
-            shared.recovery.may_have_lost_writes()
-                && shared.index.get(path).is_some_and(|known| known.is_unflushed)
+            shared.index.get(path).is_some_and(|known| may_be_lost(shared, path, known))
                 && !shared.todo.unpublished.contains_key(path)
         };
         for path in deleted.extract_if(.., is_lost).collect::<Vec<_>>() {
@@ -658,7 +662,6 @@ impl<F: FileSystem> Scanner<F> {
             shared.todo.wanted.insert(path);
         }
         shared.delete(deleted);
-        Ok(())
     }
 
     fn check_later(&mut self, shared: &mut Shared<F>, path: RelPath, after: Duration, check: Check) {
@@ -673,6 +676,13 @@ impl<F: FileSystem> Scanner<F> {
             && shared.todo.unpublished.is_empty()
             && shared.todo.checks.values().all(is_busy)
     }
+}
+
+/// Returns true if a missing path must not count as deleted after a power failure. Either the file was not flushed, or the index may have
+/// lost the installation of a newer version. In that case, a deletion would remove the indexed version from its conflict copy.
+fn may_be_lost<F: FileSystem>(shared: &Shared<F>, path: &RelPath, known: &IndexEntry) -> bool {
+    let is_outdated = || shared.history.tree().at(path).is_some_and(|node| !node.entry.is_alike(&known.on_disk.entry));
+    shared.recovery.may_have_lost_writes() && (known.is_unflushed || is_outdated())
 }
 
 fn missing_sync_dir_error() -> io::Error {

@@ -105,7 +105,8 @@ impl<F: FileSystem> Shared<F> {
 
     /// Like `record_error`, but takes a message instead of an I/O error.
     pub(super) fn record_error_message(&mut self, path: RelPath, why: impl Into<String>) {
-        let is_difference = !path.is_private();
+        // Events of peers are dropped while the log cannot be written.
+        let is_difference = !path.is_private() || path == RelPath::private("events.jsonl");
         self.record_trouble(path, why.into(), is_difference);
     }
 

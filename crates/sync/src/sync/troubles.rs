@@ -14,7 +14,7 @@ const MAX_BACKOFF: Duration = Duration::from_secs(60);
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Trouble {
     pub why: String,
-    /// False for what is never synchronised, such as a socket, and for the engine's own files.
+    /// False for what is never synchronised, such as a socket, and for the engine's own files except the log.
     is_difference: bool,
     backoff: Duration,
     retry_at: Time,

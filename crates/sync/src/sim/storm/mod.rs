@@ -595,9 +595,9 @@ impl Storm {
             |peer: &Peer| peer.engine.iter().flat_map(Engine::waiting).map(ToString::to_string).collect();
         let waiting: Vec<BTreeSet<String>> = self.net.peers.iter().map(waiting_paths).collect();
         let has_been = |kind| self.tally.of(kind) > 0;
-        // Peers never apply remote changes below the mount point `m`, so a path there may be missing. This is allowed only after a backup
-        // has been restored, because no other peer changes such a path before then.
-        let is_mounted = |path: &str| has_been(RESTORE) && path.starts_with("m/");
+        // Peers never apply remote changes below the mount point `m`, so a path there may be missing. This is allowed only after a restore,
+        // or if the path was ignored for a while, because no other peer changes such a path.
+        let is_mounted = |path: &str| (has_been(RESTORE) || has_been(RULES)) && path.starts_with("m/");
         let may_wait = has_been(POWER) || has_been(RESTORE);
         // A peer may lack a path if its disk cannot store the name. Either the disk ignores case and already has a colliding name, or the
         // disk would apply Unicode normalisation to a directory name in the path.

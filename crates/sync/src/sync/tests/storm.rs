@@ -38,3 +38,23 @@ fn deleting_directory_keeps_file_that_user_never_saw() {
 fn unsupported_directory_name_does_not_affect_other_files() {
     storm(1432, 3);
 }
+
+/// Each of these seeds needs a safeguard that few others reach.
+#[test]
+fn rare_combinations_with_rules_and_open_files_hold() {
+    for (seed, what) in [
+        (160, "one of two concurrent versions is deleted while it is ignored"),
+        (173, "a version that is deleted while it is ignored loses a conflict"),
+        (214, "the last ignored file leaves a deleted directory"),
+        (217, "a disk alters a name in a paused directory"),
+        (721, "events arrive while installs are delayed"),
+        (935, "a power failure reverts the index to the loser of a conflict"),
+        (1911, "an ignored directory replaces a file that a power failure has lost"),
+        (2884, "rules are emptied for a moment while a conflict copy has them"),
+        (3058, "a full disk drops the events of a peer"),
+    ] {
+        if let Err(violation) = Storm::run(seed, &Plan { nodes: 3, ..Plan::default() }) {
+            panic!("{what}: {violation} (netsim sync --seed {seed})");
+        }
+    }
+}
