@@ -19,8 +19,8 @@ use super::last_in_sync::LastInSync;
 use super::paths::put_path;
 use super::recent_notices::RecentNotices;
 use super::request::{PendingRequest, Request, Response};
+use super::rules_channel::RulesSender;
 use super::status::SyncStatus;
-use super::watch::RulesSender;
 
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
@@ -299,7 +299,7 @@ fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a Dev
         skipped
     });
     let doubtful = engine.doubtful_deletes().map(|files| {
-        let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete";
+        let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete; to undo it, sync-peer restore DIR .";
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
     SyncStatus {

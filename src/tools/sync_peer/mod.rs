@@ -36,6 +36,7 @@ mod recent_notices;
 mod report;
 mod request;
 mod roaming;
+mod rules_channel;
 mod status;
 mod synchronise;
 mod top;

@@ -12,7 +12,7 @@ use super::event_output;
 use super::paths::path_event;
 use super::recent_notices::RecentNotices;
 use super::status::SyncStatus;
-use crate::folder::Disk;
+use crate::folder::{Disk, IgnoreRules};
 use crate::merge::{ContentId, DeviceId, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{Engine, Keep, Notice};
 use crate::wire::hex;
@@ -308,7 +308,10 @@ fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelP
     let moment = at.map_or(Ok(last), |at| parse_moment(history, at))?;
     let past = history.past(moment).ok_or("the log does not have this event")?;
     let here = past.at(&path).map(|node| (path.clone(), node.entry.clone()));
-    let below = past.below(&path).map(|(path, node)| (path.clone(), node.entry.clone()));
+    // Older rules would release ignored files, so a current file with rules is restored only if it is named.
+    let has_rules = |path: &RelPath| IgnoreRules::are_at(path) && history.tree().at(path).is_some();
+    let below =
+        past.below(&path).filter(|(path, _)| !has_rules(path)).map(|(path, node)| (path.clone(), node.entry.clone()));
     let versions: Vec<_> = here.into_iter().chain(below).collect();
     if versions.is_empty() {
         return Err(format!("'{path}' did not exist at this time: sync-peer log lists its changes"));

@@ -2,15 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::io;
-use std::os::fd::OwnedFd;
-use std::sync::Arc;
-use std::sync::mpsc::{Receiver, Sender, channel};
-use std::time::{Duration, Instant};
+use std::sync::mpsc::Sender;
+use std::time::Duration;
 
-use rustix::event::{EventfdFlags, PollFd, PollFlags, Timespec, eventfd, poll};
+use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use rustix::io::Errno;
+use tokio::time::Instant;
 
 use super::engine::{Input, wall_time};
+use super::rules_channel::RulesReceiver;
 use crate::folder::{Change, Disk, IgnoreRules, Store, Watcher};
 use crate::merge::RelPath;
 
@@ -20,33 +20,9 @@ const RETRY_INTERVAL: Duration = Duration::from_secs(60);
 const FLOOD_READS: u32 = 20;
 const FLOOD_PAUSE: Duration = Duration::from_millis(10);
 
-/// Passes the rules in force from the engine to the watcher, which does not watch ignored directories.
-pub(super) struct RulesSender(Sender<IgnoreRules>, Arc<OwnedFd>);
-pub(super) struct RulesReceiver(Receiver<IgnoreRules>, Arc<OwnedFd>);
-
-pub(super) fn rules_channel() -> io::Result<(RulesSender, RulesReceiver)> {
-    let ((sender, receiver), bell) = (channel(), Arc::new(eventfd(0, EventfdFlags::CLOEXEC | EventfdFlags::NONBLOCK)?));
-    Ok((RulesSender(sender, Arc::clone(&bell)), RulesReceiver(receiver, bell)))
-}
-
-impl RulesSender {
-    pub(super) fn send(&self, rules: &IgnoreRules) {
-        if self.0.send(rules.clone()).is_ok() {
-            let _ = rustix::io::write(&self.1, &1_u64.to_ne_bytes()); // a full counter wakes the watcher, too
-        }
-    }
-}
-
-impl RulesReceiver {
-    fn latest(&self) -> Option<IgnoreRules> {
-        let _ = rustix::io::read(&self.1, &mut [0; 8]); // fails if the counter is 0
-        self.0.try_iter().last()
-    }
-}
-
 /// Reports changes until the engine stops. If nothing can be watched, lets the engine poll the whole directory.
 pub(super) fn watch(disk: &Disk, new_rules: &RulesReceiver, to_engine: &Sender<Input>) {
-    let Ok(mut rules) = new_rules.0.recv() else { return };
+    let Some(mut rules) = new_rules.first() else { return };
     let mut last_warning = None;
     while let Err(error) = watch_until_it_fails(disk, &mut rules, new_rules, to_engine) {
         let why = error.to_string();
@@ -90,7 +66,7 @@ fn watch_until_it_fails(
             std::thread::park_timeout(FLOOD_PAUSE);
         }
         let timeout = Timespec::try_from(RETRY_INTERVAL).ok().filter(|_| !watcher.is_complete());
-        let mut ready = [PollFd::new(&watcher, PollFlags::IN), PollFd::new(&new_rules.1, PollFlags::IN)];
+        let mut ready = [PollFd::new(&watcher, PollFlags::IN), PollFd::new(new_rules.bell(), PollFlags::IN)];
         match poll(&mut ready, timeout.as_ref()) {
             Ok(_) | Err(Errno::INTR) => {}
             Err(error) => return Err(error.into()),

@@ -64,6 +64,7 @@ fn commands_and_peers_are_accepted_after_shortage_of_descriptors() {
     let folder = Folder::of(2);
     let (a, first) = (folder.dir(0), folder.start(0, &[]));
     first.process.out.event("scan");
+    assert_eq!(status(&a)["running"], true); // the listeners read the limit when they start
     let (pid, normal) = (Pid::from_raw(first.process.pid() as i32), getrlimit(Resource::Nofile));
     prlimit(pid, Resource::Nofile, Rlimit { current: Some(3), ..normal }).unwrap();
     let mut wait = sync_peer();

@@ -75,6 +75,22 @@ fn forget_of_ignored_file_deletes_it_on_peer_only() {
 }
 
 #[test]
+fn restore_of_directory_keeps_current_rules() {
+    let folder = Folder::of(2);
+    let a = folder.dir(0);
+    let _peers = folder.start_two();
+    for text in ["old\n", "old\nnew\n"] {
+        save(&a, &[("d/.syncignore", text), ("d/a", text)]);
+        wait(&folder, 0);
+    }
+    let log = sync(&["log", a.to_str().unwrap(), "d", "--json"]).expect(0).stdout;
+    let last_old: serde_json::Value = serde_json::from_str(log.lines().nth(2).unwrap()).unwrap();
+    let restored = sync(&["restore", a.to_str().unwrap(), "d", "--at", last_old["id"].as_str().unwrap()]).expect(0);
+    assert_eq!(restored.stdout, "d\nd/a\n");
+    assert_eq!(fs::read(a.join("d/.syncignore")).unwrap(), b"old\nnew\n");
+}
+
+#[test]
 fn watches_follow_the_rules() {
     let folder = Folder::of(2);
     let a = folder.dir(0);

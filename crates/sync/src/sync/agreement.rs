@@ -6,8 +6,8 @@
 //! Earlier releases reject new message types, so all of this travels in `Message::Settled`. Such a peer reads a mark as a digest, and
 //! assumes that the two peers have different events until the next real digest arrives.
 
+use super::access::Access;
 use super::message::Message;
-use super::peer::Access;
 use crate::merge::EventId;
 
 /// How closely a peer must look at its disk before it answers.

@@ -44,11 +44,10 @@ impl<F: FileSystem> Engine<F> {
         let now = self.shared.clock.now;
         if self.cleaning.is_none()
             && let Some(shortage) = self.shared.space.take_request(now)
+            && !keep_copies::free_space(&mut self.shared)
         {
-            if !keep_copies::free_space(&mut self.shared) {
-                self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
-                self.cleaning.iter_mut().for_each(|cleaning| cleaning.shortage = Some(shortage));
-            }
+            self.clean(Keep { age: Duration::MAX, bytes: u64::MAX }, false);
+            self.cleaning.iter_mut().for_each(|cleaning| cleaning.shortage = Some(shortage));
         }
         let Some(mut cleaning) = self.cleaning.take() else { return Ok(false) };
         match &mut cleaning.phase {

@@ -1,14 +1,9 @@
-//! Decides which file contents may go to a peer.
+//! Tracks whether the ignore rules of a peer have arrived.
 //!
 //! A file can be in the log before the engine learns of a rule for it, for example if the rule was added on a disconnected peer. Therefore
 //! a peer gets no content until its own events have arrived, and a peer lists its events only after it has published its rules.
 
-use std::collections::BTreeSet;
-
-use super::shared::Shared;
-use crate::folder::FileSystem;
-use crate::merge::{Author, ContentId, DeviceId, Entry, History, Known, RelPath};
-use netbelt_machines::mutant;
+use crate::merge::{Author, History, Known};
 
 /// The state of one connection.
 #[derive(Default)]
@@ -48,61 +43,13 @@ impl Disclosure {
         }
     }
 
+    pub(super) const fn on_refused(&mut self, rules_version: u64) {
+        self.refused_at = Some((self.is_caught_up(), rules_version));
+    }
+
     /// Returns true once if content was withheld, and a new request may succeed.
     pub(super) fn take_invitation(&mut self, rules_version: u64) -> bool {
         let now = (self.is_caught_up(), rules_version);
         self.refused_at.take_if(|then| *then != now).is_some()
     }
-}
-
-/// The contents that only ignored paths ever had, for one version of the rules.
-#[derive(Default)]
-pub(super) struct Secrets(Option<(u64, BTreeSet<ContentId>)>);
-
-impl Secrets {
-    fn contains<F: FileSystem>(&mut self, shared: &Shared<F>, content: ContentId) -> bool {
-        self.0.take_if(|(version, _)| *version != shared.rules.version());
-        let (_, secrets) = self.0.get_or_insert_with(|| {
-            let is_ignored = |path: &RelPath| shared.rules.is_ignored(path, false);
-            let ignored = shared.history.file_versions().filter(|(path, _)| is_ignored(path));
-            let mut secrets: BTreeSet<_> = ignored.map(|(_, content)| content).collect();
-            for (path, content) in shared.history.file_versions() {
-                if secrets.contains(&content) && !is_ignored(path) {
-                    secrets.remove(&content);
-                }
-            }
-            (shared.rules.version(), secrets)
-        });
-        secrets.contains(&content)
-    }
-}
-
-/// Returns true if `content`, or a part of it, may be sent to the peer.
-pub(super) fn may_send<F: FileSystem>(
-    shared: &mut Shared<F>,
-    secrets: &mut Secrets,
-    to: DeviceId,
-    content: ContentId,
-) -> bool {
-    let is_caught_up = shared.peers.get(&to).is_some_and(|peer| peer.disclosure.is_caught_up());
-    let (rules, mut paths) = (&shared.rules, shared.index.with_content(content).peekable());
-    let is_allowed = (is_caught_up || mutant!("sync_sends_before_rules_arrive"))
-        && match paths.peek() {
-            Some(_) => paths.any(|path| !rules.is_paused(path) && !rules.is_ignored(path, false)),
-            None => !rules.has_pause() && !secrets.contains(shared, content),
-        };
-    drop(paths);
-    let has_it = |entry: &Entry| matches!(entry, Entry::File { content: other, .. } if *other == content);
-    let is_rule_file = |path: &RelPath| {
-        let current = shared.history.tree().at(path).map(|node| &node.entry);
-        let local = shared.index.get(path).map(|known| &known.on_disk.entry);
-        current.into_iter().chain(local).any(has_it) && !rules.is_ignored(path, false)
-    };
-    if is_allowed || rules.in_force().sources().any(is_rule_file) {
-        return true;
-    }
-    if let Some(peer) = shared.peers.get_mut(&to) {
-        peer.disclosure.refused_at = Some((is_caught_up, shared.rules.version()));
-    }
-    false
 }

@@ -114,6 +114,9 @@ fn remove_if_unchanged<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath, en
             || if entry.is_directory() { shared.disk.remove_directory(path) } else { shared.disk.remove_file(path) };
         shared.disk.write_into(&path.parent().unwrap_or_default(), remove)?;
         shared.notices.push_back(Notice::Received { path: path.clone(), bytes: None, after: Duration::ZERO });
+    } else if stat.kind != Kind::Directory {
+        let why = "a peer has run forget for this ignored file, but it stays because it was changed here".to_owned();
+        shared.notices.push_back(Notice::Skipped { path: path.clone(), why });
     }
     Ok(())
 }

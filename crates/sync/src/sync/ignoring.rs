@@ -54,8 +54,23 @@ impl<F: FileSystem> Shared<F> {
         self.todo.wanted.extend(path.ancestors().filter(is_left));
     }
 
+    /// Removes the dormant entries whose files a power failure may have changed. No scan has checked them, so a later edit must not count as
+    /// one of their versions.
+    pub(super) fn drop_doubtful_dormant(&mut self) {
+        let is_doubtful = |(path, known): &(&RelPath, &IndexEntry)| {
+            let is_intact =
+                self.disk.find(path).is_ok_and(|stat| stat.is_some_and(|stat| Some(Stamp::of(&stat)) == known.stamp));
+            known.is_unflushed && !is_intact
+        };
+        let doubtful: Vec<_> = self.index.all_dormant().filter(is_doubtful).map(|(path, _)| path.clone()).collect();
+        doubtful.iter().for_each(|path| drop(self.index.remove(path)));
+    }
+
     /// Creates dormant entries for the ignored files that this directory once had. Earlier releases kept no such entries.
     pub(super) fn adopt_ignored(&mut self) {
+        if !self.rules.is_first_start() {
+            return;
+        }
         let tree = self.history.tree();
         for (path, node) in tree.iter() {
             let Entry::File { content, size, mtime, .. } = node.entry else { continue };

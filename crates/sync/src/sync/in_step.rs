@@ -1,7 +1,8 @@
 //! Tells peers about the state of this disk, and compares it with theirs.
 
+use super::access::Access;
 use super::agreement::{Mark, Scan, incomplete};
-use super::peer::{Access, Peer};
+use super::peer::Peer;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
 use crate::merge::DeviceId;
@@ -109,7 +110,8 @@ impl<F: FileSystem> Engine<F> {
             }
             // Any mark makes a peer repeat its failed requests.
             let invites = peer.disclosure.take_invitation(shared.rules.version());
-            if (is_busy || invites) && peer.agreement.withdraw() || invites {
+            let has_withdrawn = (is_busy || invites) && peer.agreement.withdraw();
+            if has_withdrawn || invites {
                 peer.send(Mark::Busy.message());
             }
             has_invited |= invites;

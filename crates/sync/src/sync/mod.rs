@@ -10,24 +10,26 @@
 //! | `scan` | compares the disk with the `index` to find local changes |
 //! | `publish` | appends local changes to the `log` as events, and sends the events |
 //! | `permissions`, `attributes`, `rule_merge` | publish the resolutions of conflicts that need no user |
-//! | `rules`, `ignoring`, `disclosure` | keep ignored files out of the log, and their contents away from peers |
+//! | `rules`, `ignoring`, `withholding` | keep ignored files out of the log, and their contents away from peers |
 //! | `agreement` | finds out whether a peer has the same files |
 //! | `reconcile` | plans the steps that make the disk match the merged tree (the files that result from all events) |
 //! | `install` | executes these steps without overwriting unscanned local changes |
 //! | `fetch`, `serve` | download content from peers, and send content to peers |
-//! | `guard` | holds a mass deletion until the user confirms it |
+//! | `guard`, `deletions` | holds a mass deletion until the user confirms it |
 //! | `recovery`, `leftovers` | distinguish local changes from unfinished installs after a crash |
 //! | `keep_copies` | keeps copies of the current files, which later become old versions |
 //! | `restore`, `forget`, `clean` | restore or remove old versions |
 //!
 //! The modules communicate only through the state in `shared` and the queues in `todo`.
 
+mod access;
 mod agreement;
 mod assembly;
 mod attributes;
 mod changes;
 mod clean;
 mod copies;
+mod deletions;
 mod disclosure;
 mod fetch;
 mod forget;
@@ -60,6 +62,7 @@ mod space;
 mod tests;
 mod todo;
 mod troubles;
+mod withholding;
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
@@ -69,11 +72,11 @@ use ed25519_dalek::SigningKey;
 
 use crate::folder::{FileSystem, Store};
 use crate::merge::{Author, DeviceId, Entry, History, RelPath};
+pub use access::Access;
 use changes::Polling;
 use clean::Cleaning;
 pub use copies::Copies;
 use copies::OwnCopies;
-use disclosure::Secrets;
 use fetch::Fetches;
 use guard::Guard;
 use index::Index;
@@ -87,7 +90,6 @@ pub use message::{MAX_MESSAGE, Message};
 use modes::Modes;
 use netbelt_machines::protocol::Time;
 pub use notice::Notice;
-pub use peer::Access;
 use reconcile::Plan;
 use recovery_state::Recovery;
 use restore::Restorer;
@@ -100,6 +102,7 @@ use space::Space;
 use todo::{InstallQueue, Todo};
 pub use troubles::Trouble;
 use troubles::Troubles;
+use withholding::Secrets;
 
 /// Start-up parameters of the engine.
 #[derive(Clone, Copy, Debug)]
@@ -361,6 +364,7 @@ impl<F: FileSystem> Engine<F> {
         if has_scanned_all && self.shared.recovery.on_scan_complete() {
             if self.shared.recovery.lost_power() {
                 self.unindex_unreadable_paths();
+                self.shared.drop_doubtful_dormant();
             }
             self.shared.index.end_recovery();
             self.installer.last_unflushed_change = Some(now);
@@ -555,7 +559,7 @@ impl<F: FileSystem> Engine<F> {
 
     /// Returns the paths that cannot be synchronised at present, each with the reason.
     pub fn troubles(&self) -> impl Iterator<Item = (&RelPath, &str)> {
-        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.has(*path));
+        let unavailable = self.fetches.unavailable.iter().filter(|path| !self.shared.troubles.has(path));
         let errors = self
             .shared
             .troubles

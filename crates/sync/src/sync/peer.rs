@@ -10,14 +10,6 @@ use super::message::Message;
 use crate::merge::{ChunkId, ContentId, EventId};
 use netbelt_machines::protocol::Time;
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Access {
-    /// The peer receives all changes, and its own changes are accepted.
-    ReadWrite,
-    /// The peer receives all changes, but its own changes are rejected.
-    ReadOnly,
-}
-
 /// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
 /// sequence. Such a device starts another sequence only when its directory is copied or restored.
 const MAX_REJECTED_CHAINS: usize = 1000;

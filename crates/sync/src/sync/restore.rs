@@ -54,7 +54,7 @@ impl Restorer {
 impl<F: FileSystem> Engine<F> {
     /// Starts restoring `path` to the old version `entry`. The result is reported as [`Notice::Restored`] or [`Notice::NotRestored`].
     pub fn restore(&mut self, path: RelPath, entry: Entry) -> io::Result<()> {
-        if self.shared.is_excluded(&path, entry.is_directory()) {
+        if !self.is_held_back(&path) && self.shared.is_excluded(&path, entry.is_directory()) {
             let why =
                 "it is ignored, or the rules for it are unknown: sync-peer checkout writes old versions elsewhere"
                     .to_owned();

@@ -73,6 +73,7 @@ pub(super) struct Rules {
     version: u64,
     is_recorded: bool,
     has_read: bool,
+    is_first_start: bool,
 }
 
 impl Rules {
@@ -93,7 +94,13 @@ impl Rules {
             rules.touch(path, Editor::User);
         }
         rules.changed.insert(RelPath::root());
+        rules.is_first_start = rules.removed.is_empty();
         Ok(rules)
+    }
+
+    /// Returns true if no earlier run has recorded rules, for example because it was of an earlier release.
+    pub(super) const fn is_first_start(&self) -> bool {
+        self.is_first_start
     }
 
     pub(super) const fn in_force(&self) -> &IgnoreRules {

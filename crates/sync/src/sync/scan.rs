@@ -477,7 +477,7 @@ impl<F: FileSystem> Scanner<F> {
                     shared.todo.wanted.insert(below);
                 }
             } else if !shared.delete(below.into_iter().collect()) {
-                shared.guard.hold(path.clone());
+                shared.guard.hold([path.clone()]);
                 return;
             }
         }

@@ -5,11 +5,12 @@ use std::io;
 
 use bytes::Bytes;
 
+use super::access::Access;
 use super::agreement::Mark;
-use super::disclosure::{Secrets, may_send};
 use super::index::{IndexEntry, Stamp};
-use super::peer::{Access, Peer, Push, Request};
+use super::peer::{Peer, Push, Request};
 use super::shared::Shared;
+use super::withholding::{Secrets, may_send};
 use super::{Engine, Message, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, RelPath};

@@ -345,7 +345,7 @@ impl FileSystem for Disk {
     }
 
     fn keeps_modes(&self, directory: &RelPath) -> bool {
-        modes::are_kept(self, directory).unwrap_or(true)
+        self.open_at(directory, DIRECTORY).and_then(|opened| modes::are_kept(self, directory, opened)).unwrap_or(true)
     }
 
     fn set_mtime(&self, path: &RelPath, mtime: WallTime) -> io::Result<()> {

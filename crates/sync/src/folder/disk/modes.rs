@@ -1,10 +1,10 @@
 //! Finds out whether a file system stores permissions.
 
 use std::io;
+use std::os::fd::OwnedFd;
 
 use rustix::fs::fstatfs;
 
-use super::{DIRECTORY, Disk};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 
@@ -13,7 +13,8 @@ const FAT: u64 = 0x4d44;
 const EXFAT: u64 = 0x2011_bab0;
 const FUSE: u64 = 0x6573_5546;
 
-pub(super) fn are_kept(disk: &Disk, directory: &RelPath) -> io::Result<bool> {
+/// `opened` is the open `directory`.
+pub(super) fn are_kept(disk: &impl FileSystem, directory: &RelPath, opened: OwnedFd) -> io::Result<bool> {
     let (own, stat) = (RelPath::private("tmp"), disk.stat(directory)?);
     let holds = |mode| disk.set_mode(&own, mode).and_then(|()| Ok(disk.stat(&own)?.mode & 0o777 == mode));
     if stat.device == disk.stat(&RelPath::root())?.device
@@ -22,6 +23,6 @@ pub(super) fn are_kept(disk: &Disk, directory: &RelPath) -> io::Result<bool> {
         return Ok(first && second);
     }
     // A file system that is mounted inside has no place for a trial. The FUSE drivers of FAT and NTFS show 0777 for everything.
-    let kind = u64::try_from(fstatfs(disk.open_at(directory, DIRECTORY)?)?.f_type).unwrap_or_default();
+    let kind = u64::try_from(fstatfs(opened)?.f_type).unwrap_or_default();
     Ok(!(matches!(kind, FAT | EXFAT) || kind == FUSE && stat.mode & 0o777 == 0o777))
 }

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 
-use super::{IgnoreRules, Level, RuleFile, text};
+use super::matching::{IgnoreRules, Level, RuleFile};
+use super::text;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{RelPath, original_of};
 use netbelt_machines::wire::{put_sized, take_sized};
@@ -22,6 +23,34 @@ const RECORD: &str = "rules";
 pub(crate) struct Unreadable {
     pub(crate) path: RelPath,
     pub(crate) why: String,
+}
+
+impl IgnoreRules {
+    /// Reads the rules of all directories that are not ignored. The list of invalid lines is empty, because every line is a valid rule.
+    ///
+    /// # Errors
+    /// Fails if a file with rules cannot be read or understood. The caller must then send nothing to peers.
+    pub fn read<F: FileSystem>(disk: &F) -> io::Result<(Self, Vec<String>)> {
+        let (mut rules, remembered) = (Self::default(), remembered(disk)?);
+        let mut open = vec![RelPath::root(), Self::local_level()];
+        while let Some(directory) = open.pop() {
+            let names = if directory.is_private() { Vec::new() } else { disk.list(&directory).unwrap_or_default() };
+            let paths = names.iter().filter_map(|(name, stat)| Some((directory.join(name).ok()?, stat.kind)));
+            let paths: Vec<_> = paths.collect();
+            if directory.is_private() || !paths.is_empty() {
+                let (mut level, unreadable) = read_level(disk, &directory, paths.iter().map(|(path, _)| path));
+                if let Some(unreadable) = unreadable {
+                    return Err(io::Error::other(unreadable));
+                }
+                let orphans = remembered.iter().filter(|(at, _, is_orphan)| *is_orphan && *at == directory);
+                level.files.extend(orphans.map(|(_, file, _)| Arc::clone(file)));
+                rules.set_level(&directory, level);
+            }
+            let is_open = |(path, kind): &(RelPath, Kind)| *kind == Kind::Directory && !rules.is_ignored(path, true);
+            open.extend(paths.into_iter().filter(is_open).map(|(path, _)| path));
+        }
+        Ok((rules, Vec::new()))
+    }
 }
 
 /// Reads the level of `directory`, with those `candidates` that are conflict copies of its files. Also returns the first unreadable file.
@@ -98,7 +127,7 @@ type Remembered = (RelPath, Arc<RuleFile>, bool);
 pub(crate) fn remember<F: FileSystem>(disk: &F, files: &[Remembered]) -> io::Result<()> {
     let mut bytes = BytesMut::new();
     for (directory, file, is_orphan) in files {
-        [directory.as_bytes(), file.path.as_bytes(), &file.text].iter().for_each(|part| put_sized(&mut bytes, part));
+        [directory.as_bytes(), file.path().as_bytes(), file.text()].iter().for_each(|part| put_sized(&mut bytes, part));
         bytes.put_u8((*is_orphan).into());
     }
     let (temp, record) = (RelPath::private("tmp/rules"), RelPath::private(RECORD));

@@ -1,12 +1,15 @@
+use std::collections::BTreeSet;
 use std::io::Write;
+use std::path::Path;
 use std::process::{Command, Stdio};
 
 use proptest::prelude::*;
 use proptest::sample::select;
 use proptest::test_runner::RngSeed;
 
-use super::*;
-use crate::folder::Disk;
+use super::IgnoreRules;
+use crate::folder::{Disk, FileSystem};
+use crate::merge::RelPath;
 use crate::sim::disk::{Quirks, SimDisk};
 use crate::sim::net::path;
 

@@ -1,13 +1,9 @@
 //! Programs that keep files open, and the check that "in sync" is true whenever a peer reports it.
 
-use super::{NAMES, Storm};
+use super::{NAMES, OpenFile, Storm};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::RelPath;
-use crate::sim::disk::SimFile;
 use crate::sim::net::{id, path, text_of};
-
-/// A file that a program has open: its path, its inode, and the handle.
-pub(super) type OpenFile = (RelPath, u64, SimFile);
 
 impl Storm {
     /// Appends to the open file of `peer`, without closing it. Opens another file if that one has been replaced.

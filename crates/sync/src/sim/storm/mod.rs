@@ -19,7 +19,7 @@ use serde_json::json;
 
 use crate::folder::Kind as FileKind;
 use crate::merge::{DeviceId, RelPath};
-use crate::sim::disk::{Backup, Quirks};
+use crate::sim::disk::{Backup, Quirks, SimFile};
 use crate::sim::net::{Net, Peer, path, text_of};
 use crate::sync::{Engine, Notice};
 use netbelt_machines::sim::faults::{Kind, Tally};
@@ -99,6 +99,18 @@ impl fmt::Display for Figures {
     }
 }
 
+/// A file that must stay on its peer until a user removes the rule with its name.
+struct Secret {
+    peer: usize,
+    at: RelPath,
+    text: String,
+    /// True if only other peers had the rule when the file was saved.
+    relies_on_peers: bool,
+}
+
+/// A file that a program has open: its path, its inode, and the handle.
+type OpenFile = (RelPath, u64, SimFile);
+
 /// The state of one randomised simulation: the peers, the random choices, and the data for the final checks.
 pub struct Storm {
     net: Net,
@@ -118,8 +130,8 @@ pub struct Storm {
     backups: Vec<Option<(Backup, bool)>>,
     /// For each peer, the path and content of a file that its user is scheduled to save.
     scheduled_saves: Vec<Option<(RelPath, String)>>,
-    secrets: Vec<rules::Secret>,
-    open_files: Vec<Option<in_sync::OpenFile>>,
+    secrets: Vec<Secret>,
+    open_files: Vec<Option<OpenFile>>,
     is_mounted: bool,
     /// A device that used the same event sequence number twice. Such reuse fails the test, unless a backup was restored before it.
     forked_device: Option<DeviceId>,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use super::Storm;
+use super::{Secret, Storm};
 use crate::folder::{FileSystem, IgnoreRules};
 use crate::merge::RelPath;
 use crate::sim::net::path;
@@ -12,15 +12,6 @@ const SHARED: &str = ".syncignore";
 const NESTED: &str = "r/.syncignore";
 /// Rules for the paths that users edit in other actions. They come and go, and protect nothing.
 const PASSING: [&str; 4] = ["a", "/b", "d/", "d/b"];
-
-/// A file that must stay on its peer until a user removes the rule with its name.
-pub(super) struct Secret {
-    peer: usize,
-    at: RelPath,
-    text: String,
-    /// True if only other peers had the rule when the file was saved.
-    relies_on_peers: bool,
-}
 
 impl Storm {
     /// Lets the user of `peer` change rules.

@@ -214,7 +214,7 @@ impl<F: FileSystem> Index<F> {
 
     /// Marks all entries as possibly not durable. A scan then downloads a missing file again, instead of treating it as deleted.
     pub(super) fn mark_all_unflushed(&mut self) {
-        self.paths.values_mut().for_each(|known| known.is_unflushed = true);
+        self.paths.values_mut().chain(self.dormant.values_mut()).for_each(|known| known.is_unflushed = true);
     }
 
     /// Returns true if, since the index was written, the synchronised directory was copied or was restored from a backup. If a file is
@@ -383,6 +383,10 @@ impl<F: FileSystem> Index<F> {
             if self.unsaved.len() > limit {
                 return false;
             }
+        }
+        for (path, known) in self.dormant.iter_mut().filter(|(_, known)| known.is_unflushed && !is_elsewhere(known)) {
+            known.is_unflushed = false;
+            put_dormant(&mut self.unsaved, path, known);
         }
         true
     }

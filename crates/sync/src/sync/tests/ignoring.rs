@@ -258,3 +258,18 @@ fn deleted_negation_protects_its_file_on_both_peers() {
         assert!(!has_text(&net, 1, "secret 0") && !has_text(&net, 0, "secret 1"), "conflict: {has_conflict}");
     }
 }
+
+#[test]
+fn rules_are_held_with_a_mass_deletion_and_come_back_with_it() {
+    for pause in [SHORT, AGES] {
+        let mut net = net_with(&[(".syncignore", ".env"), (".env", "secret")]);
+        (0..20).for_each(|number| net.save(0, &format!("d/{number}"), &format!("text {number}")));
+        net.run(SHORT);
+        ["d", ".syncignore"].into_iter().for_each(|at| net.remove(1, at));
+        net.run(pause);
+        let engine = engine(&mut net, 1);
+        engine.held_back(&RelPath::root()).into_iter().for_each(|(at, entry)| engine.restore(at, entry).unwrap());
+        net.run(AGES);
+        assert_eq!((net.tree(1).len(), has_text(&net, 1, "secret")), (22, false), "{pause:?}");
+    }
+}

@@ -52,6 +52,7 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (1911, "an ignored directory replaces a file that a power failure has lost"),
         (2884, "rules are emptied for a moment while a conflict copy has them"),
         (3058, "a full disk drops the events of a peer"),
+        (6216, "a file becomes ignored before the scan after a power failure"),
     ] {
         if let Err(violation) = Storm::run(seed, &Plan { nodes: 3, ..Plan::default() }) {
             panic!("{what}: {violation} (netsim sync --seed {seed})");

@@ -1,0 +1,203 @@
+//! Decides whether the rules ignore a path.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsStr;
+use std::os::unix::ffi::OsStrExt;
+use std::path::Path;
+use std::sync::Arc;
+
+use super::text::{self, Rule};
+use crate::merge::{RelPath, original_name, original_of};
+
+const SHARED_FILE: &[u8] = b".syncignore";
+
+/// The rules of a directory tree.
+#[derive(Clone, Debug, Default)]
+pub struct IgnoreRules {
+    /// The levels by directory. The directory of the local level is `.sync`.
+    levels: BTreeMap<RelPath, Level>,
+    /// Each path in [`Level::paths`], with the directory of its level.
+    sources: BTreeSet<(RelPath, RelPath)>,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct Level {
+    pub(crate) files: Vec<Arc<RuleFile>>,
+    /// The files with rules and the links to them, including those that are missing or unreadable.
+    pub(crate) paths: BTreeSet<RelPath>,
+}
+
+/// One version of a file with rules.
+#[derive(Debug, PartialEq, Eq)]
+pub(crate) struct RuleFile {
+    path: RelPath,
+    text: Vec<u8>,
+    rules: Vec<Rule>,
+}
+
+impl RuleFile {
+    pub(super) fn new(path: RelPath, text: Vec<u8>) -> Arc<Self> {
+        Arc::new(Self { path, rules: text::parse(&text), text })
+    }
+
+    pub(crate) const fn path(&self) -> &RelPath {
+        &self.path
+    }
+
+    pub(super) fn text(&self) -> &[u8] {
+        &self.text
+    }
+
+    /// Returns true if `newer` has all rules of this file in the same order, and no further negation.
+    pub(crate) fn is_covered_by(&self, newer: &Self) -> bool {
+        let mut old = self.rules.iter().peekable();
+        newer.rules.iter().all(|rule| old.next_if_eq(&rule).is_some() || !rule.is_negation()) && old.peek().is_none()
+    }
+
+    /// Returns true if this file has a rule that `older` lacks, or lacks one of its negations.
+    pub(crate) fn adds_to(&self, older: &Self) -> bool {
+        self.rules.iter().any(|rule| !rule.is_negation() && !older.rules.contains(rule))
+            || !self.rules.is_empty() && older.rules.iter().any(|rule| rule.is_negation() && !self.rules.contains(rule))
+    }
+}
+
+/// What the levels say about one path.
+enum Verdict<'a> {
+    Ignored(&'a Rule, &'a RuleFile),
+    Included,
+}
+
+impl<'a> Verdict<'a> {
+    fn reason(self) -> Option<(&'a str, &'a Path)> {
+        match self {
+            Self::Ignored(rule, file) => Some((rule.text(), Path::new(OsStr::from_bytes(file.path.as_bytes())))),
+            Self::Included => None,
+        }
+    }
+}
+
+impl Level {
+    /// Judges a path that is relative to the directory of this level. A negation counts only if all files agree.
+    fn judge(&self, path: &[u8], is_directory: bool) -> Option<Verdict<'_>> {
+        let mut negations = 0;
+        for file in &self.files {
+            match file.rules.iter().rfind(|rule| rule.matches(path, is_directory)) {
+                Some(rule) if rule.is_negation() => negations += 1,
+                Some(rule) => return Some(Verdict::Ignored(rule, file)),
+                None => {}
+            }
+        }
+        (negations > 0 && negations == self.files.len()).then_some(Verdict::Included)
+    }
+}
+
+impl IgnoreRules {
+    /// The file in `.sync` with the rules for this peer only.
+    pub(crate) const LOCAL_FILE: &str = "ignore";
+
+    /// Returns true if `path` is a `.syncignore` or a conflict copy of one. These files are synchronised like any other.
+    pub fn are_at(path: &RelPath) -> bool {
+        let name = path.name();
+        name.starts_with(SHARED_FILE) && original_name(name).as_deref().unwrap_or(name) == SHARED_FILE
+    }
+
+    /// Returns true if the path or one of its parent directories is ignored.
+    pub fn is_ignored(&self, path: &RelPath, is_directory: bool) -> bool {
+        self.why(path, is_directory).is_some()
+    }
+
+    /// Returns the rule that ignores `path`, and the file that contains the rule. Returns `None` if the path is synchronised.
+    pub fn why(&self, path: &RelPath, is_directory: bool) -> Option<(&str, &Path)> {
+        if self.levels.is_empty() || path.is_root() || path.is_private() {
+            return None;
+        }
+        // The levels in order of precedence, each with the offset at which a path is relative to its directory.
+        let local = self.levels.get(&Self::local_level()).map(|level| (0, level));
+        let shared = path
+            .ancestors()
+            .filter_map(|at| Some((at.as_bytes().len() + usize::from(!at.is_root()), self.levels.get(&at)?)));
+        let levels: Vec<_> = local.into_iter().chain(shared).collect();
+        let verdict = |count: usize, path: &[u8], is_directory| {
+            let mut above = levels[..count].iter().copied().filter(|(from, _)| *from < path.len());
+            above.find_map(|(from, level)| level.judge(&path[from..], is_directory))
+        };
+        let reason = Verdict::reason;
+        // As in git, no rule can re-include a path inside an ignored directory, so the outermost match decides.
+        let bytes = path.as_bytes();
+        let mut parents = memchr::memchr_iter(b'/', bytes);
+        if let Some(found) = parents.find_map(|end| verdict(levels.len(), &bytes[..end], true).and_then(reason)) {
+            return Some(found);
+        }
+        if !is_directory && Self::are_at(path) {
+            return None;
+        }
+        // Peers need the target of a linked `.syncignore`, so only a local rule can ignore it.
+        let is_target = self.levels_of(path).iter().any(|level| !level.is_private());
+        let count = if is_target { usize::from(local.is_some()) } else { levels.len() };
+        if let Some(verdict) = verdict(count, bytes, is_directory) {
+            return reason(verdict);
+        }
+        let parent = &bytes[..bytes.len() - path.name().len()];
+        let others = if is_directory { Vec::new() } else { derived_from(path.name()) };
+        others.iter().find_map(|name| verdict(count, &[parent, name].concat(), false).and_then(reason))
+    }
+
+    pub(crate) fn local_level() -> RelPath {
+        RelPath::private(Self::LOCAL_FILE).parent().expect("the file is in .sync")
+    }
+
+    /// Returns the path of the file that defines the level of `directory`.
+    pub(crate) fn file_of(directory: &RelPath) -> Option<RelPath> {
+        if directory.is_private() { Some(RelPath::private(Self::LOCAL_FILE)) } else { directory.join(SHARED_FILE).ok() }
+    }
+
+    /// Returns the directories of the levels whose rules depend on `path`.
+    pub(crate) fn levels_of(&self, path: &RelPath) -> BTreeSet<RelPath> {
+        let original = original_of(path);
+        let original = original.as_ref().unwrap_or(path);
+        let linked = self.sources.range((original.clone(), RelPath::root())..).take_while(|(at, _)| at == original);
+        linked.map(|(_, level)| level.clone()).chain(Self::are_at(path).then(|| path.parent()).flatten()).collect()
+    }
+
+    /// Returns true if `path` provides rules, or is a directory above such a path.
+    pub(crate) fn leads_to_rules(&self, path: &RelPath) -> bool {
+        let next = self.sources.range((path.clone(), RelPath::root())..).next();
+        next.is_some_and(|(at, _)| at == path || at.is_below(path)) || !self.levels_of(path).is_empty()
+    }
+
+    /// Returns the paths that provide rules.
+    pub(crate) fn sources(&self) -> impl Iterator<Item = &RelPath> {
+        self.sources.iter().map(|(path, _)| path)
+    }
+
+    pub(crate) fn level(&self, directory: &RelPath) -> Option<&Level> {
+        self.levels.get(directory)
+    }
+
+    pub(crate) fn set_level(&mut self, directory: &RelPath, level: Level) {
+        for path in self.levels.remove(directory).unwrap_or_default().paths {
+            self.sources.remove(&(path, directory.clone()));
+        }
+        if level != Level::default() {
+            self.sources.extend(level.paths.iter().map(|path| (path.clone(), directory.clone())));
+            self.levels.insert(directory.clone(), level);
+        }
+    }
+}
+
+/// Returns the names of the files of which `name` can be a conflict copy, or the backup or swap file of an editor. Such a file has the
+/// content of the original, so the rules for the original apply to it.
+fn derived_from(name: &[u8]) -> Vec<Vec<u8>> {
+    let swapped =
+        [b".swp", b".swo"].iter().find_map(|end| name.strip_suffix(*end)).filter(|rest| rest.starts_with(b"."));
+    let autosaved = name.strip_prefix(b"#").and_then(|rest| rest.strip_suffix(b"#"));
+    let backup = [&b"~"[..], b".bak", b".orig"].iter().find_map(|end| name.strip_suffix(*end));
+    let editors = [backup, autosaved, swapped, swapped.map(|hidden| &hidden[1..])];
+    editors
+        .into_iter()
+        .flatten()
+        .filter(|name| !name.is_empty())
+        .map(<[u8]>::to_vec)
+        .chain(original_name(name))
+        .collect()
+}
