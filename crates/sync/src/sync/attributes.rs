@@ -58,11 +58,13 @@ pub(super) fn keep_originals<F: FileSystem>(shared: &Shared<F>, steps: &[Step]) 
         if !versions.iter().all(|event| event.change.entry.as_ref().is_some_and(|other| other.is_alike(ours))) {
             return None;
         }
-        // If a version had our attribute and no head has it, a user has changed it on purpose.
+        // If a version had our attribute and no head has it, a user has changed it on purpose. If no version had it, it must come
+        // from a new file of the user, because a power failure also leaves wrong attributes.
         let is_superseded = |has_it: &dyn Fn(&Entry) -> bool| {
             let having: Vec<_> =
                 versions.iter().filter(|event| event.change.entry.as_ref().is_some_and(has_it)).collect();
-            !having.is_empty() && !having.iter().any(|event| heads.contains(&event.id))
+            let is_new = having.is_empty() && shared.todo.twins.contains(path);
+            !is_new && !having.iter().any(|event| heads.contains(&event.id))
         };
         let has_time = |other: &Entry| time_of(other).zip(time_of(ours)).is_some_and(|(a, b)| is_near(a, b));
         let mode =

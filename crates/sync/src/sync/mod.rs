@@ -414,6 +414,7 @@ impl<F: FileSystem> Engine<F> {
         }
         if !self.is_idle && self.is_settled() {
             self.is_idle = true;
+            self.shared.todo.twins.clear();
             self.shared.guard.allow(0);
             self.send_settled();
             if let Err(error) = self.shared.log.pack(&self.shared.disk) {

@@ -56,6 +56,11 @@ impl Recovery {
         !self.is_active && std::mem::take(&mut self.lost_power)
     }
 
+    /// Returns true if a file at `path` that the index lacks may be a leftover of the engine.
+    pub(super) fn may_have_written(&self, path: &RelPath) -> bool {
+        self.lost_power || self.is_copy || self.old_base(path).is_some_and(|base| !base.is_empty())
+    }
+
     pub(super) fn old_base(&self, path: &RelPath) -> Option<&[EventId]> {
         self.old_paths.get(path).map(Vec::as_slice)
     }

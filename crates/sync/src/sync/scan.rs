@@ -450,6 +450,9 @@ impl<F: FileSystem> Scanner<F> {
             // event, the overwritten version would stay current and cause a conflict.
         } else if wanted.is_some_and(|wanted| wanted.is_alike(&entry)) {
             // Another peer made the same change, or sync-peer installed this entry and crashed before updating the index.
+            if known.is_none() && wanted != Some(&entry) && !shared.recovery.may_have_written(path) {
+                shared.todo.twins.insert(path.clone());
+            }
             let on_disk = OnDisk { entry, base: tree.heads(path) };
             self.index_without_publishing(shared, path, on_disk, stamp, is_racy);
             return;

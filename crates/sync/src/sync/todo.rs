@@ -25,6 +25,8 @@ pub(super) struct Todo {
     /// Local changes that are not published yet.
     pub(super) unpublished: BTreeMap<RelPath, LocalChange>,
     pub(super) wanted: InstallQueue,
+    /// New files of the user that equal the version of a peer, except for their attributes.
+    pub(super) twins: BTreeSet<RelPath>,
     /// Earliest time at which the engine may apply the next remote change to the disk.
     pub(super) install_at: Time,
     /// Rate limits for publishing files that have changed recently.

@@ -53,6 +53,7 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (2884, "rules are emptied for a moment while a conflict copy has them"),
         (3058, "a full disk drops the events of a peer"),
         (6216, "a file becomes ignored before the scan after a power failure"),
+        (9227, "a power failure leaves a download with its temporary mode"),
     ] {
         if let Err(violation) = Storm::run(seed, &Plan { nodes: 3, ..Plan::default() }) {
             panic!("{what}: {violation} (netsim sync --seed {seed})");
