@@ -138,6 +138,9 @@ pub(super) fn run(
     let mut scan_began = Some(epoch);
     let (rules, mut watched_rules) = engine.ignore_rules();
     to_watcher.send(rules);
+    // Until the watcher's first report, only a scan finds changes.
+    engine.set_unwatched(BTreeSet::from([RelPath::root()]));
+    let mut has_watcher = false;
     engine.keep_old_versions(limits.keep);
     engine.keep_copies(limits.copies);
     engine.allow_deletes(limits.yes_delete.unwrap_or(0));
@@ -190,7 +193,8 @@ pub(super) fn run(
                 wait = Some(Duration::ZERO);
             }
         }
-        let now = (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys()));
+        let now =
+            (is_idle || Instant::now() >= status_at).then(|| current_status(&engine, outboxes.keys(), has_watcher));
         if is_idle {
             last_in_sync
                 .record(outboxes.keys().copied().filter(|peer| engine.is_in_step(*peer)), engine.history().count());
@@ -257,13 +261,16 @@ pub(super) fn run(
                         }
                     }
                 }
-                Input::Unwatched(directories) => engine.set_unwatched(directories),
+                Input::Unwatched(directories) => {
+                    engine.set_unwatched(directories);
+                    has_watcher = true;
+                }
                 Input::Writable => {}
                 Input::Request { request, reply_to } => {
                     if matches!(request, Request::Trust) {
                         reload_trusted(home, &mut engine, &mut outboxes, &on_event);
                     }
-                    let now = current_status(&engine, outboxes.keys());
+                    let now = current_status(&engine, outboxes.keys(), has_watcher);
                     pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
                 }
                 Input::Stop => return engine.close(),
@@ -291,7 +298,11 @@ fn reload_trusted(
     engine.allow(trusted);
 }
 
-fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a DeviceId> + Clone) -> SyncStatus {
+fn current_status<'a>(
+    engine: &Engine<Disk>,
+    peers: impl Iterator<Item = &'a DeviceId> + Clone,
+    has_watcher: bool,
+) -> SyncStatus {
     let troubles = engine.troubles().map(|(path, why)| {
         let mut skipped = json!({});
         put_path(&mut skipped, "path", path);
@@ -306,10 +317,10 @@ fn current_status<'a>(engine: &Engine<Disk>, peers: impl Iterator<Item = &'a Dev
         blocked: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
         ignoring: peers.clone().filter(|peer| engine.is_read_only_for(**peer)).map(ToString::to_string).collect(),
         refused: peers.clone().filter(|peer| engine.is_refused(**peer)).map(ToString::to_string).collect(),
-        peers: peers.map(|peer| (peer.to_string(), engine.is_in_step(*peer))).collect(),
+        peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
         is_settled: engine.is_settled(),
         skipped: troubles.chain(doubtful).collect(),
         remaining: engine.left(),
-        unwatched: engine.unwatched().iter().map(ToString::to_string).collect(),
+        unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
     }
 }

@@ -11,7 +11,7 @@ use super::device_names::{DeviceNames, short_id};
 use super::home::Home;
 use super::log::read_log;
 use super::paths::{display_path, path_event, put_path};
-use super::request::Request;
+use super::request::{Request, Response};
 use super::synchronise::send_quick_request;
 use super::verify::count_mismatches;
 use crate::cli::{Failure, Kind, Output};
@@ -22,11 +22,35 @@ use crate::tools::counted;
 
 const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 
+/// Returns the status of the running process. A peer is in sync only if it has scanned its unwatched directories during this call.
+async fn verified_status(home: &Home) -> Result<Option<Response>, Failure> {
+    // Earlier releases reject the request.
+    let Some(Ok(Value::Array(asked))) = send_quick_request(home, &Request::Verify).await? else {
+        return send_quick_request(home, &Request::Status).await;
+    };
+    if !asked.is_empty() {
+        // After the time limit, the status shows the peers that have not answered as not in sync.
+        drop(tokio::time::timeout(VERIFY_TIMEOUT, send_quick_request(home, &Request::Verified)).await);
+    }
+    let mut status = send_quick_request(home, &Request::Status).await?;
+    if let Some(Ok(status)) = &mut status {
+        distrust_unasked(status, &asked);
+    }
+    Ok(status)
+}
+
+/// Clears "in sync" for the peers that have reached it only after the request to scan.
+fn distrust_unasked(status: &mut Value, asked: &[Value]) {
+    for (peer, is_in_step) in status["peers"].as_object_mut().into_iter().flatten() {
+        if !asked.iter().any(|asked| asked == peer) {
+            *is_in_step = false.into();
+        }
+    }
+}
+
 pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
     let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
-    // After the time limit, the status shows the peers that have not answered as not in sync. Earlier releases reject the request.
-    drop(tokio::time::timeout(VERIFY_TIMEOUT, send_quick_request(&home, &Request::Verify)).await);
-    let (now, unreachable) = match send_quick_request(&home, &Request::Status).await {
+    let (now, unreachable) = match verified_status(&home).await {
         Err(failure) if failure.kind == Kind::Unreachable => (None, Some(failure.to_string())),
         now => (now?, None),
     };

@@ -22,8 +22,10 @@ use crate::wire::hex;
 #[serde(tag = "ask", rename_all = "snake_case")]
 pub(super) enum Request {
     Status,
-    /// Waits until this directory and the peers that seem to be in sync have scanned what they cannot watch.
+    /// Lets this directory and the peers that seem to be in sync scan what they cannot watch. Returns these peers at once.
     Verify,
+    /// Waits until the scans of `Verify` have finished.
+    Verified,
     /// Reloads the list of trusted peers.
     Trust,
     /// Returns the data for `sync-peer top`: the status, the pending downloads, and the notifications with a number above `after`.
@@ -114,13 +116,15 @@ impl PendingRequest {
         let state = match request {
             Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
             Request::Status => RequestState::Done(Ok(status.json())),
-            Request::Verify if !status.peers.values().any(|is_in_step| *is_in_step) => {
-                RequestState::Done(Ok(Value::Null))
-            }
             Request::Verify => {
-                engine.verify_steps();
-                RequestState::Verifying
+                let asked: Vec<_> =
+                    status.peers.iter().filter_map(|(peer, is_in_step)| is_in_step.then_some(peer)).collect();
+                if !asked.is_empty() {
+                    engine.verify_steps();
+                }
+                RequestState::Done(Ok(json!(asked)))
             }
+            Request::Verified => RequestState::Verifying,
             Request::Watch { after } => RequestState::Done(Ok(watch_response(engine, status, recent, after))),
             Request::Confirm { files } => {
                 confirm_deletes(engine, files);

@@ -46,12 +46,18 @@ fn unwatched_directories_are_polled_and_named() {
     let first = Server::start(limited(&folder.command(0, &[], "run")));
     let mut second = folder.start(1, &[&first]);
     assert!(status_in_sync(&folder, 0).contains("not watched, but scanned at intervals"));
-    let change_all = |text| (0..100).for_each(|number| save(&a, &[(&format!("{number}/a"), text)]));
+    let change_all = |text: &str| (0..100).for_each(|number| save(&a, &[(&format!("{number}/a"), text)]));
     change_all("polled");
     folder.agree("the poll", |tree| tree.values().filter(|is| is.ends_with("polled")).count() == 100);
-    change_all("for the status of the peer");
-    status_in_sync(&folder, 1);
-    assert_eq!(tree(&folder.dir(1)), tree(&a));
+    // Each round starts while the peers still finish the last one, so they can reach "in sync" in the middle of a `status`.
+    for round in 0..4 {
+        let text = "for the status of the peer".repeat(2 * round + 1);
+        change_all(&text);
+        status_in_sync(&folder, 1);
+        assert_eq!(tree(&folder.dir(1)), tree(&a), "round {round}");
+        change_all(&text.repeat(2)[1..]);
+        sync(&["status", folder.dir(1).to_str().unwrap()]).expect(0);
+    }
     second.stop();
     change_all("for once");
     run(folder.command(1, &[&first], "once")).expect(0);
