@@ -2,7 +2,7 @@
 # Fuzzes the decoders and state machines with libFuzzer, on a stable toolchain.
 # Usage: scripts/fuzz.sh [NAME...]      (default: all targets in fuzz/targets)
 # Environment: SECONDS_EACH, the time for each target (default: 60); RUNS, the number of inputs for each target (default: no limit)
-# Inputs that reach new code are added to fuzz/corpus, which crates/machines/tests/protocols/fuzz and tests/corpus replay. If an input
+# Inputs that reach new code are added to fuzz/corpus, which crates/sim/tests/protocols/fuzz and tests/corpus replay. If an input
 # causes a failure, the script prints the name of the input's file and exits with status 1.
 set -eu
 name=fuzz

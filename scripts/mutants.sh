@@ -1,6 +1,6 @@
 #!/bin/sh
 # Injects known bugs, one at a time, and shows which kinds of test detect each bug: unit tests, simulation or model checker.
-# Usage: scripts/mutants.sh [NAME...]     (default: all bugs in crates/machines/src/mutants.rs)
+# Usage: scripts/mutants.sh [NAME...]     (default: all bugs in crates/protocols/src/mutants.rs)
 # One build contains all bugs, and NETBELT_MUTANT activates one of them. The script runs only the simulation tests whose names start with
 # every_seed. For elected_without_majority, it also checks that netsim reports the violation in its exit code and message.
 # Environment: SEEDS=200 simulations for each bug; LIMIT=60 seconds for each kind of test; JOBS bugs at a time (default: one for each
@@ -76,14 +76,14 @@ row() {
         merge_* | plan_*) unit=netbelt_sync tests=merge:: storms=storms seeds=every_seed ;;
         sync_*) unit=netbelt_sync tests=sync:: storms=storms seeds=every_seed ;;
         refused_after_proposal) unit=netbelt_net tests=http:: storms='' seeds='' ;;
-        bully_*) unit=netbelt_machines tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
-        dht_*) unit=netbelt_machines tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
-        replica_*) unit=netbelt_machines tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
-        wiped_*) unit=netbelt_machines tests='founding:: raft' storms=protocols seeds=simulation::wipes::every_seed ;;
+        bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
+        dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
+        replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
+        wiped_*) unit=netbelt_protocols tests='founding:: raft' storms=protocols seeds=simulation::wipes::every_seed ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
-            unit=netbelt_machines tests=kv:: storms=protocols seeds=simulation::every_seed
+            unit=netbelt_protocols tests=kv:: storms=protocols seeds=simulation::every_seed
             ;;
-        *) unit=netbelt_machines tests='host:: raft' storms=protocols seeds=simulation::every_seed ;;
+        *) unit=netbelt_protocols tests='host:: raft' storms=protocols seeds=simulation::every_seed ;;
     esac
     # shellcheck disable=SC2086 # several filters
     instrument unit "$MUTANTS_OUT/$unit" $tests
@@ -111,7 +111,7 @@ MUTANTS_OUT=$(mktemp -d)
 export MUTANTS_OUT
 trap 'rm -rf "$MUTANTS_OUT"' EXIT
 names=$*
-[ $# -gt 0 ] || names=$(sed -n 's/^    "\([a-z_]*\)",$/\1/p' crates/machines/src/mutants.rs)
+[ $# -gt 0 ] || names=$(sed -n 's/^    "\([a-z_]*\)",$/\1/p' crates/protocols/src/mutants.rs)
 
 echo "Building the tests with all bugs in them (a few minutes)" >&2
 # build ARGUMENTS...: builds tests with the bugs, and links them by name into $MUTANTS_OUT.
@@ -123,7 +123,7 @@ build() {
     sed -n 's/.*(\(.*\/\([a-z_]*\)-[0-9a-f]*\))$/\1 \2/p' "$MUTANTS_OUT/build" |
         while read -r path name; do ln -sf "$PWD/$path" "$MUTANTS_OUT/$name"; done
 }
-build -p netbelt-machines -p netbelt-sync -p netbelt-net --lib --test protocols --test storms
+build -p netbelt-protocols -p netbelt-sim -p netbelt-sync -p netbelt-net --lib --test protocols --test storms
 
 echo "| bug | unit tests | simulation | model checker |"
 echo "|---|---|---|---|"

@@ -3,7 +3,7 @@
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
-pub use netbelt_machines::defaults::*;
+pub use netbelt_protocols::defaults::*;
 
 macro_rules! deprecated {
     ($note:literal $($name:ident: $type:ty = $value:expr;)*) => {

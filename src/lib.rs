@@ -3,7 +3,7 @@
 //! The library consists of four crates, so that a change recompiles only the affected ones. This crate contains the tools, and re-exports
 //! the modules of the other three. Read the crates in this order:
 //!
-//! 1. `crates/machines` has the protocols as plain state machines, and the simulator: [`protocol`], [`node_id`], [`quorum`], [`deadlines`],
+//! 1. `crates/protocols` has the protocols as plain state machines, and the simulator: [`protocol`], [`node_id`], [`quorum`], [`deadlines`],
 //!    [`wire`], [`host`], [`raft`], [`bully`], [`kv`], [`raft_kv`], [`replica`], [`kademlia`], [`dht`], [`founding`], [`sim`],
 //!    [`defaults`].
 //! 2. `crates/sync` synchronises directories: [`merge`], [`folder`], [`sync`].
@@ -12,26 +12,27 @@
 //!    has the code of each tool, and [`programs`] has their main functions.
 
 pub mod cli;
+mod command;
 pub mod defaults;
 pub mod echo;
-pub mod pool;
 pub mod programs;
 pub mod tools;
 
-pub use netbelt_machines::{
+pub use netbelt_net::{datagram, http, net, threads};
+pub use netbelt_pool as pool;
+pub use netbelt_protocols::{
     bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, wire,
 };
-pub use netbelt_net::{datagram, http, net, threads};
 pub use netbelt_sync::{folder, merge, sync};
 
 /// A replicated key-value store.
 pub mod kv {
-    pub use netbelt_machines::kv::*;
-    pub use netbelt_machines::raft_kv::{self, RaftKv};
+    pub use netbelt_protocols::kv::*;
+    pub use netbelt_protocols::raft_kv::{self, RaftKv};
 }
 
 /// The deterministic simulator, with virtual time, a faulty network, and disks that lose unsynced writes.
 pub mod sim {
-    pub use netbelt_machines::sim::*;
+    pub use netbelt_sim::*;
     pub use netbelt_sync::sim as sync;
 }

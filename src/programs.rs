@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::cli::{self, main_as_task};
+use crate::command::{self, main_as_task};
 use crate::tools;
 
 pub type Program = fn() -> ExitCode;
@@ -33,7 +33,7 @@ pub const ALL: [(&str, Program); 14] = [
 #[doc(hidden)]
 #[must_use]
 pub fn netbelt() -> ExitCode {
-    let mut words = cli::arguments();
+    let mut words = command::arguments();
     let (called, first) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
     let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
     // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
@@ -44,7 +44,7 @@ pub fn netbelt() -> ExitCode {
     let node = if std::env::var_os("PEERS").is_some() { "replica-node" } else { "raft-node" };
     match ALL.iter().find(|(name, _)| first == *name || (first == "node" && node == *name)) {
         Some((name, run)) => {
-            cli::shift_arguments(name);
+            command::shift_arguments(name);
             run()
         }
         None => main_as_task::<tools::netbelt::Invocation>(),

@@ -9,7 +9,7 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 
 use super::counted;
-use crate::cli::Failure;
+use crate::command::Failure;
 
 /// Upper bound on the length of a line that any tool writes.
 const LONGEST_LINE: u64 = 1 << 20;

@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 
 use tempfile::NamedTempFile;
 
-use crate::cli::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, Output};
 use crate::kv::backup::{self, MAGIC, Part};
 use crate::kv::snapshot;
 

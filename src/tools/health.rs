@@ -5,8 +5,8 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use crate::cli::signals::interruptible;
-use crate::cli::{Failure, Kind, Output, args, escape};
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::http::client::{Client, ClientError};
 use crate::tools::key_options::KeyFiles;

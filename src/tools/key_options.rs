@@ -9,7 +9,7 @@ use std::os::unix::ffi::OsStrExt;
 use std::os::unix::fs::PermissionsExt;
 use std::path::Path;
 
-use crate::cli::{Failure, args, origin};
+use crate::command::{Failure, args, origin};
 use crate::datagram::socket::own_addresses;
 use crate::net::tls::{Key, Keyring, Node};
 use crate::node_id::NodeId;

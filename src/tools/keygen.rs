@@ -10,7 +10,7 @@ use clap::{Args as _, Command};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::key_options::read_keys;
-use crate::cli::{Failure, Output};
+use crate::command::{Failure, Output};
 use crate::net::tls::Key;
 
 pub(super) const KEYGEN: &str = "keygen";

@@ -33,7 +33,7 @@ use std::net::SocketAddr;
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use tokio::time::Instant;
 
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::datagram;
 use crate::net::address::{self, ResolveError};
 use crate::net::bind::BindError;

@@ -10,7 +10,7 @@ use tokio::net::TcpListener;
 use tokio::time::Instant;
 
 use super::{bind_failure, resolve};
-use crate::cli::{Failure, origin, ready};
+use crate::command::{Failure, origin, ready};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::JOIN_PAUSE;
 use crate::net::advertise::{OutOfReach, ServerAddress, local_toward};

@@ -6,7 +6,7 @@ use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
 use serde_json::Value;
 
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::http::client::{Client, ClientError};
 
 #[derive(Clone, Debug)]

@@ -10,7 +10,7 @@ use rustix::termios::{OptionalActions, Termios, tcgetattr, tcsetattr};
 use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::stdio;
+use crate::command::stdio;
 use crate::threads;
 
 /// Switches to the terminal's alternate screen and hides the cursor.

@@ -6,8 +6,8 @@ use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
 use super::node_status::{self, StatusError};
-use crate::cli::signals::interruptible;
-use crate::cli::{Failure, Kind, Output, escape};
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, Output, escape};
 use crate::defaults::STATUS_TIMEOUT;
 
 /// Layout of the status table of one tool.

@@ -10,7 +10,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD_NO_PAD as BASE64;
 use bytes::{Bytes, BytesMut};
 use ed25519_dalek::{Signer, SigningKey};
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::wire::Wire;
 use netbelt_sync::folder::{FileSystem, MAX_CHUNK, Manifest};
 use netbelt_sync::merge::fuzzing::{read_event, write_event};
 use netbelt_sync::merge::{

@@ -15,15 +15,14 @@ use cycles::{Crate, Cycle};
 use source::{File, load_module_tree};
 
 /// The directories of the crates, relative to the repository's root.
-const CRATES: &[&str] = &["", "crates/machines", "crates/net", "crates/sync"];
+const CRATES: &[&str] = &["", "crates/net", "crates/pool", "crates/protocols", "crates/sim", "crates/sync"];
 
 /// Source paths, each with a flag that is true if the code there must be pure. Pure code uses no I/O, clocks, system randomness or
 /// unordered maps. If several paths match a file, the longest path applies.
 const PURE: &[(&str, bool)] = &[
-    ("crates/machines/src", true),
-    ("crates/machines/src/mutants.rs", false),
-    ("crates/machines/src/sim", false),
-    ("crates/machines/src/sim/kademlia/witness", true),
+    ("crates/protocols/src", true),
+    ("crates/protocols/src/mutants.rs", false),
+    ("crates/sim/src/kademlia/witness", true),
     ("crates/sync/src/merge", true),
 ];
 
@@ -130,7 +129,7 @@ fn pure_modules_use_only_deterministic_apis() {
 fn only_stdio_module_accesses_standard_streams() {
     let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
     let mut wrong = Vec::new();
-    for path in files(&root().join("src"), "rs") {
+    for path in CRATES.iter().flat_map(|folder| files(&root().join(folder).join("src"), "rs")) {
         let text = fs::read_to_string(&path).unwrap();
         let is_allowed = |found: &regex::Captures| {
             matches!(found.get(1).map(|call| call.as_str()), Some("Blocking" | "fstat" | "tcflush" | "with_interest"))
@@ -144,7 +143,7 @@ fn only_stdio_module_accesses_standard_streams() {
                 .map(|found| format!("{path:?}: {}", &found[0])),
         );
     }
-    assert!(wrong.is_empty(), "these fail on a non-blocking stream; use cli::stdio: {wrong:#?}");
+    assert!(wrong.is_empty(), "these fail on a non-blocking stream; use netbelt_net::stdio: {wrong:#?}");
 }
 
 #[test]

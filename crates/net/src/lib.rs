@@ -5,9 +5,17 @@
 //! 3. [`http`]: client requests, and peer connections on the same port;
 //! 4. [`datagram`]: UDP as plain asynchronous code, without a protocol machine.
 
+#[doc(hidden)]
+pub mod atomic_file;
+#[doc(hidden)]
+pub mod backoff;
 pub mod datagram;
 #[doc(hidden)]
 pub mod duration;
 pub mod http;
+#[doc(hidden)]
+pub mod line_reader;
 pub mod net;
+#[doc(hidden)]
+pub mod stdio;
 pub mod threads;

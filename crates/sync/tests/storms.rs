@@ -5,8 +5,8 @@
 use std::num::NonZeroUsize;
 use std::thread::available_parallelism;
 
-use netbelt_machines::sim::scenario::{Experiment, Plan};
-use netbelt_machines::sim::sweep::sweep;
+use netbelt_sim::scenario::{Experiment, Plan};
+use netbelt_sim::sweep::sweep;
 use netbelt_sync::sim::storm::{Figures, Storm};
 
 #[test]

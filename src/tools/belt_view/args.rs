@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::cli::{Common, args};
+use crate::command::{Common, args};
 use crate::tools::key_options::KeyFiles;
 
 /// Show a running cluster of raft-node, replica-node or bully-elect, in the terminal or in a browser

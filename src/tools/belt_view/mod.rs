@@ -10,8 +10,8 @@ use std::time::Duration;
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::signals::{self, Signal, Signals};
-use crate::cli::{Common, Failure, Kind, Output, Tool, closed};
+use crate::command::signals::{self, Signal, Signals};
+use crate::command::{Common, Failure, Kind, Output, Tool, closed};
 
 mod args;
 mod cluster;
@@ -63,7 +63,7 @@ async fn once(mut watcher: Watcher, colours: bool, output: &Output) -> Result<()
 }
 
 async fn full_screen(mut watcher: Watcher, colours: bool, duration: Option<Duration>) -> Result<(), Failure> {
-    let (mut signals, quit) = (Signals::new()?, CancellationToken::new());
+    let (mut signals, quit) = (Signals::install()?, CancellationToken::new());
     let mut screen = FullScreen::open(quit.clone(), colours)?;
     let end = watcher.end_after(duration);
     loop {
@@ -83,7 +83,7 @@ async fn print_lines(
     duration: Option<Duration>,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let end = watcher.end_after(duration);
     let mut closed = std::pin::pin!(closed::stdout());
     let (mut latest, mut events): (Option<Frame>, usize) = (None, 0);

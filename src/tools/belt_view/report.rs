@@ -2,7 +2,7 @@
 
 use serde_json::Value;
 
-use crate::cli::{args, escape};
+use crate::command::{args, escape};
 use crate::quorum::majority;
 
 /// Maximum number of nodes that are shown.

@@ -7,7 +7,7 @@ use console::{Alignment, Style, measure_text_width, pad_str};
 use tokio_util::sync::CancellationToken;
 
 use super::frame::{Frame, Health, Row};
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::tools::screen::Screen;
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.

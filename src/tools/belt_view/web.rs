@@ -14,7 +14,7 @@ use super::args::Args;
 use super::frame::Frame;
 use super::probe::POLL_INTERVAL;
 use super::watcher::Watcher;
-use crate::cli::{Failure, Output, ready, signals};
+use crate::command::{Failure, Output, ready, signals};
 use crate::http::feed::Feed;
 use crate::http::page::Page;
 use crate::tools::at;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
-use crate::cli::{Common, Failure, args, origin};
+use crate::command::{Common, Failure, args, origin};
 use crate::http::roster::Settings;
 use crate::tools::key_options::Security;
 
@@ -192,7 +192,7 @@ impl Args {
                 )));
             }
         }
-        let has_dashes = crate::cli::arguments().any(|word| word == "--");
+        let has_dashes = crate::command::arguments().any(|word| word == "--");
         if self.command.first().map_or(has_dashes, |program| program.is_empty()) {
             return Err(Failure::usage(
                 "the command after -- is empty, perhaps because a variable is not set: write a command, or remove --",

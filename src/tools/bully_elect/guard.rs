@@ -39,7 +39,7 @@ use super::guard_protocol::{GuardMessage, LeaseEnd, Moment};
 use super::report::CommandExit;
 use super::termination::Family;
 use super::termination::GUARD_TIMEOUT;
-use crate::cli::{Failure, Kind, args};
+use crate::command::{Failure, Kind, args};
 use crate::defaults::GROUP_PAUSE;
 use crate::pool::family;
 use crate::tools::at;

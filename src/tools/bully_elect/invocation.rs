@@ -6,7 +6,7 @@ use super::args::{Args, NAME};
 use super::guard::{self, GUARD, GuardOptions, LAUNCH, LaunchOptions};
 use super::status::{StatusOptions, WaitOptions};
 use super::{serve, status};
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 use crate::tools::invocation::impl_parser;
 use crate::tools::keygen::{self, KEYGEN};
 

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio_util::sync::CancellationToken;
 
 use crate::bully::{Event, Id, Rule};
-use crate::cli::Output;
-use crate::cli::events::Events;
+use crate::command::Output;
+use crate::command::events::Events;
 use crate::defaults::DRAIN;
 
 /// Prints events without blocking on a slow reader. Cheap to clone.

@@ -14,7 +14,7 @@ use super::guard::check_program;
 use super::report::Reporter;
 use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Bully, Event, Promise, Term};
-use crate::cli::{Failure, Kind, Output, origin, ready, signals};
+use crate::command::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::{CONNECT_TIMEOUT, DRAIN};
 use crate::http::bully::{Api, BullyProtocol, NodeInfo, PROTOCOL, Publisher, name_of};
 use crate::http::feed::Feed;

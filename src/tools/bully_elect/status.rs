@@ -7,8 +7,8 @@ use tokio::time::Instant;
 
 use super::args::NAME;
 use crate::bully::{Id, InvalidId};
-use crate::cli::signals::interruptible;
-use crate::cli::{Failure, Kind, Output, args};
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::StatusTable;

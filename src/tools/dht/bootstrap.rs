@@ -7,7 +7,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 
 use super::node::{BootstrapState, NodeHandle};
-use crate::cli::args;
+use crate::command::args;
 use crate::kademlia::{Command, Endpoint, Family};
 use crate::net::address::resolve;
 use crate::net::advertise::local_toward;

@@ -11,7 +11,7 @@ use super::bootstrap::BOOTSTRAP_BACKOFF;
 use super::bootstrap::{BootstrapOptions, families, stay_joined};
 use super::node::{BootstrapState, Dispatcher, NodeHandle};
 use super::{node_cache, trace};
-use crate::cli::{Failure, Kind, Output, args};
+use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::DHT_TIMEOUT;
 use crate::kademlia::{Config, Event, Found, Kademlia, Place, Search, Store, Stored};
 use crate::net::driver::Driver;

@@ -6,7 +6,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 
 /// Maximum number of chunks of a large value that are stored or fetched concurrently. Each chunk needs a search with up to eight responses
 /// in flight. The responses of all these searches must fit into the socket buffer.

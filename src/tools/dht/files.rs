@@ -7,7 +7,7 @@ use std::path::Path;
 
 use tempfile::NamedTempFile;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::dht::record;
 use crate::kademlia::Item;
 

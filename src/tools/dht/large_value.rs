@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use bytes::Bytes;
 
 use super::concurrent::run_all;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::defaults::DHT_CHUNK_TRIES;
 use crate::dht::large::{Damaged, Index};
 use crate::dht::unquoted;

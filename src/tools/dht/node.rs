@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use tokio::sync::{oneshot, watch};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::kademlia::{Command, Endpoint, Event, Family, Found, Kademlia, Place, RequestId, Search, Store, Stored};
 use crate::net::driver::{Handle, Stopped};
 

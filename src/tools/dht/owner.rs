@@ -8,7 +8,7 @@ use std::path::{Path, PathBuf};
 use ed25519_dalek::SigningKey;
 
 use super::files;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::dht::name;
 use crate::wire::hex;
 

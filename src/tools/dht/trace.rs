@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use serde_json::json;
 
-use crate::cli::Output;
-use crate::cli::escape::escaped;
-use crate::cli::measure::{microseconds, time};
-use crate::cli::stdio;
+use crate::command::Output;
+use crate::command::escape::escaped;
+use crate::command::measure::{microseconds, time};
+use crate::command::stdio;
 use crate::kademlia::Hop;
 
 /// Prints one queried node. The JSON form goes to stdout. The text form goes to stderr, because stdout is reserved for the value.

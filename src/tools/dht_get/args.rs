@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Parser;
 
-use crate::cli::{Common, Failure, Kind};
+use crate::command::{Common, Failure, Kind};
 use crate::dht::link::{self, Link};
 use crate::dht::name::{self, Address, InvalidName, Wanted};
 use crate::kademlia::{Id, mutable_target};

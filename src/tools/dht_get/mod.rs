@@ -5,8 +5,8 @@ use std::io::IsTerminal;
 use bytes::Bytes;
 use serde_json::json;
 
-use crate::cli::escape::harmless;
-use crate::cli::{Common, Failure, Kind, Output, Tool, signals};
+use crate::command::escape::harmless;
+use crate::command::{Common, Failure, Kind, Output, Tool, signals};
 use crate::dht::{self, large::Index, unquoted};
 use crate::kademlia::{Found, Id, Item, Search};
 use crate::tools::counted;

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::Parser;
 
-use crate::cli::{Common, args};
+use crate::command::{Common, args};
 use crate::tools::dht::bootstrap::BootstrapOptions;
 
 /// Run a node of a distributed hash table (DHT)

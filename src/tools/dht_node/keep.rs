@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 use super::report::Reporter;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::defaults::DHT_TIMEOUT;
 use crate::dht::record::{self, Value};
 use crate::kademlia::{Item, Search, Store};

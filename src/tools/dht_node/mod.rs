@@ -6,8 +6,8 @@ use std::time::Duration;
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::signals::{Signal, Signals};
-use crate::cli::{Common, Failure, Output, Tool, ready};
+use crate::command::signals::{Signal, Signals};
+use crate::command::{Common, Failure, Output, Tool, ready};
 use crate::datagram::socket::own_addresses;
 use crate::kademlia::{Config, Family, Kademlia};
 use crate::net::driver::{Driver, Handle};
@@ -38,7 +38,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let (signals, stop) = (Signals::new()?, CancellationToken::new());
+        let (signals, stop) = (Signals::install()?, CancellationToken::new());
         ready::forget(self.ready_file.as_deref());
         let kept = self.keep.as_deref().map(keep::read).transpose()?;
         let udp = Udp::bind(&self.listen, &resolve(&self.listen).await?).map_err(|error| bind_failure(&error))?;

@@ -7,8 +7,8 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::Output;
-use crate::cli::events::Events;
+use crate::command::Output;
+use crate::command::events::Events;
 use crate::defaults::DRAIN;
 use crate::kademlia::{Event, Family, Id, Kademlia};
 use crate::tools::counted;

@@ -10,7 +10,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
 use crate::net::driver::Handle;
 use crate::tools::dht::files;

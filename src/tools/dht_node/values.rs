@@ -17,7 +17,7 @@ use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::dht::record;
 use crate::kademlia::{Kademlia, LIFETIME, StoredItem};
 use crate::net::driver::Handle;

@@ -7,8 +7,8 @@ use bytes::Bytes;
 use clap::Parser;
 use ed25519_dalek::SigningKey;
 
-use crate::cli::stdio;
-use crate::cli::{Common, Failure, args};
+use crate::command::stdio;
+use crate::command::{Common, Failure, args};
 use crate::dht::large::MAX_VALUE;
 use crate::dht::link;
 use crate::dht::name::{self, Address, Name, Wanted};

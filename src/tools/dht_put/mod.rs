@@ -4,8 +4,8 @@ use std::io::{IsTerminal, Write};
 
 use serde_json::json;
 
-use crate::cli::stdio;
-use crate::cli::{Common, Failure, Output, Tool, signals};
+use crate::command::stdio;
+use crate::command::{Common, Failure, Output, Tool, signals};
 use crate::dht::large;
 use crate::kademlia::{Id, Item, Search, Store};
 use crate::tools::dht::client::Client;

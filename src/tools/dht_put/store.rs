@@ -6,7 +6,7 @@ use bytes::Bytes;
 use ed25519_dalek::SigningKey;
 
 use super::outcome;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::defaults::DHT_CHUNK_TRIES;
 use crate::kademlia::{Found, Item, Place, Refusal, Search, Store, Stored, count_nodes, mutable_target};
 use crate::tools::counted;

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::outcome::text;
 use super::store::DHT_MIN_COPIES;
 use super::store::{PutResult, required_copies};
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::kademlia::{Item, Refusal, Search, Stored};
 use crate::tools::counted;
 use crate::tools::dht::client::Client;

@@ -6,7 +6,7 @@ mod cluster;
 use clap::error::ErrorKind;
 use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
 
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 use crate::tools;
 
 const CLUSTER: &str = "cluster";
@@ -83,7 +83,7 @@ impl Tool for Invocation {
     const NAME: &'static str = "netbelt";
 
     fn tip(_: &str) -> Option<&'static str> {
-        let has_no_tool = crate::cli::arguments().all(|word| word != CLUSTER);
+        let has_no_tool = crate::command::arguments().all(|word| word != CLUSTER);
         has_no_tool.then_some("name a tool before its options, as in 'netbelt raft-node --id n1'")
     }
 

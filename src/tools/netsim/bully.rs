@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::results::Results;
 use super::{commands, script, sweep};
 use crate::bully::Rule;
-use crate::cli::{Common, Failure, Output};
+use crate::command::{Common, Failure, Output};
 use crate::sim::bully::electors::Electors;
 use crate::sim::bully::script::BullyScript;
 

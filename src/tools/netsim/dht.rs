@@ -10,9 +10,9 @@ use tokio::time::Instant;
 
 use super::results::Results;
 use super::{commands, script, sweep};
-use crate::cli::args::{duration, duration_or_zero};
-use crate::cli::signals::interruptible;
-use crate::cli::{Common, Failure, Output};
+use crate::command::args::{duration, duration_or_zero};
+use crate::command::signals::interruptible;
+use crate::command::{Common, Failure, Output};
 use crate::kademlia::Hop;
 use crate::sim::kademlia::chance::{RoundTrips, Sessions};
 use crate::sim::kademlia::figures::{Figures, Sample};

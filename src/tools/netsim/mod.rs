@@ -8,7 +8,7 @@
 
 use clap::Parser;
 
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 
 mod bully;
 mod commands;

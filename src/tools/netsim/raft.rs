@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use super::results::Results;
 use super::{commands, script, sweep};
-use crate::cli::{Common, Failure, Output};
+use crate::command::{Common, Failure, Output};
 use crate::sim::raft::cluster::Cluster;
 use crate::sim::raft::script::RaftScript;
 

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::results::Results;
 use super::{commands, script, sweep};
-use crate::cli::args::duration_or_zero;
-use crate::cli::{Common, Failure, Output};
+use crate::command::args::duration_or_zero;
+use crate::command::{Common, Failure, Output};
 use crate::sim::replica::cluster::Cluster;
 use crate::sim::replica::script::ReplicaScript;
 

@@ -5,7 +5,7 @@ use std::io::{self, BufWriter, Write};
 
 use serde_json::Value;
 
-use crate::cli::{Failure, Output};
+use crate::command::{Failure, Output};
 use crate::sim::jsonl;
 use crate::sim::trace::Moment;
 

@@ -6,9 +6,9 @@ use std::io::{BufRead, BufReader, Read};
 use serde_json::{Map, Value, json};
 
 use super::results::Results;
-use crate::cli::escape::escaped;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind};
+use crate::command::escape::escaped;
+use crate::command::stdio;
+use crate::command::{Failure, Kind};
 use crate::sim::jsonl::flight;
 use crate::sim::observe::Facts;
 use crate::sim::script::{Answer, Command, Late, LostWrite, Refusal, Script, Scripted, Unmet};

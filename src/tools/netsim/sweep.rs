@@ -14,9 +14,9 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::results::Results;
-use crate::cli::args::{at_least_one, duration};
-use crate::cli::signals::{Signal, Signals};
-use crate::cli::{Common, Failure, Kind};
+use crate::command::args::{at_least_one, duration};
+use crate::command::signals::{Signal, Signals};
+use crate::command::{Common, Failure, Kind};
 use crate::sim::faults::{Kind as Fault, Tally};
 use crate::sim::scenario::{Experiment, Plan, Report, Violation};
 use crate::sim::sweep::sweep;
@@ -135,7 +135,7 @@ impl<S: Experiment> Job<'_, S> {
 
     /// Runs the seeds and reports them in order. Stops at the first failure.
     async fn run_seeds(&self, seeds: Range<u64>, common: &Common) -> Result<(), Failure> {
-        let mut signals = Signals::new()?;
+        let mut signals = Signals::install()?;
         let started = Instant::now();
         let processors = std::thread::available_parallelism().unwrap_or(NonZeroUsize::MIN);
         let processors = self.options.workers.and_then(NonZeroUsize::new).unwrap_or(processors);

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 
 use super::results::Results;
 use super::sweep;
-use crate::cli::args::at_least_one;
-use crate::cli::{Common, Failure, Output};
+use crate::command::args::at_least_one;
+use crate::command::{Common, Failure, Output};
 use crate::sim::sync::storm::Storm;
 
 /// Simulate sync-peer while users change files and random faults happen

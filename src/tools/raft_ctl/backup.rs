@@ -13,8 +13,8 @@ use serde_json::json;
 
 use super::cluster::{Cluster, Request, SERVER, expect_ok, failure};
 use super::status;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output, signals};
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output, signals};
 use crate::defaults::{CLIENT_STALL, STATUS_TIMEOUT};
 use crate::http::client::{Client, ClientError, Stream};
 use crate::http::raft::backup::{LAST, THROUGH};

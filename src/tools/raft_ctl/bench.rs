@@ -20,9 +20,9 @@ use tokio_util::sync::CancellationToken;
 
 use super::cluster::{Cluster, SERVER, failure};
 use super::status;
-use crate::cli::escape::escaped;
-use crate::cli::measure::{self, Measured, Period};
-use crate::cli::{Failure, Kind, Output};
+use crate::command::escape::escaped;
+use crate::command::measure::{self, Measured, Period};
+use crate::command::{Failure, Kind, Output};
 use crate::defaults::MAX_VALUE_BYTES;
 use crate::http::client::ClientError;
 use crate::http::loader::Connection;
@@ -162,7 +162,14 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
     }
     let Measured { seconds, signal } = options
         .period
-        .measure("operations", output, || tally.borrow_mut().measure(true), || tally.borrow().operations())
+        .run(
+            "operations",
+            output,
+            || tally.borrow_mut().measure(true),
+            || tally.borrow().operations(),
+            None,
+            |_| Ok(()),
+        )
         .await?;
     tally.borrow_mut().measure(false);
     stop.cancel();

@@ -19,7 +19,7 @@ use tokio::task::JoinSet;
 
 use super::cluster::{Cluster, Request, is_idempotency_key_rejected};
 use super::status;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::defaults::MAX_CLIENT_BYTES;
 use crate::http::client::Response;
 use crate::tools::entropy;

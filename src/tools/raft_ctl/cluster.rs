@@ -8,8 +8,8 @@ use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
-use crate::cli::escape::escaped;
-use crate::cli::{Failure, Kind};
+use crate::command::escape::escaped;
+use crate::command::{Failure, Kind};
 use crate::http::client::{Client, ClientError, Response};
 use crate::http::kv::IDEMPOTENCY_KEY;
 

@@ -8,9 +8,9 @@ use serde_json::{Value, json};
 
 use super::client_name::write;
 use super::cluster::{Cluster, Request, cell, expect_done, expect_ok};
-use crate::cli::escape::{escaped, harmless};
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::escape::{escaped, harmless};
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output};
 use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
 use crate::tools::encoded;
 

@@ -6,8 +6,8 @@ use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
 use super::cluster::{Cluster, Request, cell};
-use crate::cli::escape::escaped;
-use crate::cli::{Failure, Kind, Output, args};
+use crate::command::escape::escaped;
+use crate::command::{Failure, Kind, Output, args};
 use crate::http::client::Response;
 use crate::node_id::NodeId;
 use crate::tools::encoded;

@@ -5,9 +5,9 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 use serde_json::{Value, json};
 
-use crate::cli::escape::escaped;
-use crate::cli::signals::interruptible;
-use crate::cli::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
+use crate::command::escape::escaped;
+use crate::command::signals::interruptible;
+use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
 use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::keygen;

@@ -18,8 +18,8 @@ use tokio::time::Instant;
 use super::backup::Backup;
 use super::client_name::ClientName;
 use super::cluster::{Cluster, Request, SERVER, expect_ok, failure, is_idempotency_key_rejected};
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
 use crate::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS};
 use crate::http::client::{Client, ClientError, Response};
 use crate::tools::encoded;
@@ -39,7 +39,7 @@ pub(super) struct Options {
 
 /// Verifies the whole backup and then writes its keys. With `--force`, also deletes the keys that are not in the backup.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let backup = tokio::select! {
         backup = Backup::open(&options.file) => backup?,
         signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
@@ -76,10 +76,7 @@ pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -
         0 => failure,
         _ => Failure::new(
             failure.kind,
-            format!(
-                "{}. {keys} of {total} keys have been restored; run the command again with --force",
-                failure.message
-            ),
+            format!("{}. {keys} of {total} keys have been restored; run the command again with --force", failure),
         ),
     })
 }

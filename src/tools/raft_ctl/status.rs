@@ -10,8 +10,8 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, SERVER, cell};
-use crate::cli::signals::{self, Signals};
-use crate::cli::{Failure, Kind, Output, args, escape};
+use crate::command::signals::{self, Signals};
+use crate::command::{Failure, Kind, Output, args, escape};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::node_status::{self, StatusError};
 
@@ -67,7 +67,7 @@ const CLEAR: &str = "\x1b[H\x1b[J";
 
 /// Prints the table repeatedly until a signal arrives. Unreachable nodes appear in the table and are not an error.
 async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
     let in_place = std::io::stdout().is_terminal() && !is_dumb && !output.is_json();
     // Limit the timeout, so that a stuck node does not hold up the status table, while a slow node still has time to respond.

@@ -6,10 +6,10 @@ use serde_json::{Value, json};
 use tokio::time::Instant;
 
 use super::cluster::{Cluster, SERVER, expect_ok, failure};
-use crate::cli::closed;
-use crate::cli::escape::escaped;
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::closed;
+use crate::command::escape::escaped;
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
 use crate::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES, RECONNECT};
 use crate::http::client::{Client, ClientError, Stream};
 use crate::tools::encoded;
@@ -49,7 +49,7 @@ struct Watch<'a> {
 
 /// Prints changes until `--count` is reached or a signal arrives, and then prints a summary.
 pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let mut watch = Watch { cluster, options, output, after: options.after, changes: 0 };
     let result = tokio::select! {
         result = watch.follow() => result,

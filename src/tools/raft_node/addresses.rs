@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use tokio::net::TcpListener;
 
 use super::args::Args;
-use crate::cli::{Failure, Tool, origin};
+use crate::command::{Failure, Tool, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::CONNECT_TIMEOUT;
 use crate::net::advertise::ServerAddress;

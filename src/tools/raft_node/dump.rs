@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::args::Args;
 use super::recovery;
-use crate::cli::{Failure, Output, Tool, signals};
+use crate::command::{Failure, Output, Tool, signals};
 use crate::kv::State;
 use crate::kv::backup::{Header, Writer};
 use crate::net::identity::data_dir::{DataDirError, Remains};

@@ -9,7 +9,7 @@ use serde_json::json;
 
 use super::args::Args;
 use super::{dump, recovery};
-use crate::cli::{Failure, Kind, Output, Tool};
+use crate::command::{Failure, Kind, Output, Tool};
 use crate::kv::State;
 use crate::net::disk::{self, Batch, Log, Options};
 use crate::net::identity::data_dir::{DataDirError, Remains};

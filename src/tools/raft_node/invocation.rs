@@ -4,7 +4,7 @@ use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use super::args::Args;
 use super::dump;
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 use crate::tools::health::{self, HEALTH};
 use crate::tools::invocation::impl_parser;
 use crate::tools::keygen::{self, KEYGEN};

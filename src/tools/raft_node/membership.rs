@@ -8,7 +8,7 @@ use hyper::body::Bytes;
 use serde_json::{Value, json};
 
 use super::args::Args;
-use crate::cli::{Output, Tool, origin};
+use crate::command::{Output, Tool, origin};
 use crate::defaults::{JOIN_PAUSE, REQUEST_TIMEOUT};
 use crate::http::client::Client;
 use crate::http::raft::{self, Dialler, Members};

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use crate::cli::{Common, Failure, Output, Tool, ready, signals};
+use crate::command::{Common, Failure, Output, Tool, ready, signals};
 use crate::http::machine::Halted;
 use crate::http::raft::{Api, Dialler, Members, NodeInfo, Subscribers};
 use crate::net::advertise::ServerAddress;

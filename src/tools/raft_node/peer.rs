@@ -1,6 +1,6 @@
 //! Parses the `--peer` option.
 
-use crate::cli::args;
+use crate::command::args;
 use crate::node_id::{InvalidNodeId, NodeId};
 
 /// A member from the `--peer` option.

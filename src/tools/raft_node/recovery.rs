@@ -7,7 +7,7 @@ use hyper::body::Bytes;
 
 use super::args::{Args, peers_option_name};
 use super::peer::Peer;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::defaults::SNAPSHOT_EVERY;
 use crate::kv::{RaftKv, SessionRequest, SnapshotError};
 use crate::net::disk::{self, Log, Options};

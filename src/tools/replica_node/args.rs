@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use super::peer::{self, Peer};
-use crate::cli::{Common, Failure, args, origin};
+use crate::command::{Common, Failure, args, origin};
 use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_BACKLOG, REPLICA_HASH_EVERY};
 use crate::http::roster::{CHANGES, Settings};
 use crate::node_id::NodeId;

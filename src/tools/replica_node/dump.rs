@@ -4,8 +4,8 @@ use serde_json::Value;
 
 use super::args::NAME;
 use super::status::leader_of;
-use crate::cli::signals::interruptible;
-use crate::cli::{Failure, Kind, Output, args, escape};
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, Output, args, escape};
 use crate::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use crate::http::client::{Client, ClientError};
 use crate::tools::encoded;
@@ -44,7 +44,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         } else {
             leader_of(&options.node).await.map_err(|failure| match failure.kind {
                 Kind::NoLeader => {
-                    Failure::new(Kind::NoLeader, format!("{}. --local prints the data of this node", failure.message))
+                    Failure::new(Kind::NoLeader, format!("{}. --local prints the data of this node", failure))
                 }
                 _ => failure,
             })?

@@ -12,7 +12,7 @@ use hyper::StatusCode;
 use super::args::{Args, peers_option_name};
 use super::cluster_id::NAME_RETRY_INTERVAL;
 use super::recovery::check_members;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::http::replica::ReplicaProtocol;
 use crate::http::roster::{NameLookup, Roster};
 use crate::net::advertise::ServerAddress;

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::Path;
 
 use super::args::{Args, NAME, peers_option_name};
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::http::replica::rejected::RejectedFiles;
 use crate::kv::command::SessionRequest;
 use crate::net::disk::{Log, Options};

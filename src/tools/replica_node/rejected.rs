@@ -7,7 +7,7 @@ use std::path::{Path, PathBuf};
 use serde_json::Value;
 
 use super::args::NAME;
-use crate::cli::{Failure, Output, escape};
+use crate::command::{Failure, Output, escape};
 use crate::http::replica::rejected::RejectedFiles;
 use crate::net::identity::data_dir;
 use crate::tools::node::data_dir_failure;

@@ -9,8 +9,8 @@ use std::time::Duration;
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::Output;
-use crate::cli::events::Events;
+use crate::command::Output;
+use crate::command::events::Events;
 use crate::defaults::DRAIN;
 use crate::http::feed::Feed;
 use crate::http::replica::{ReplicaProtocol, event_json, minority_leader_warning};

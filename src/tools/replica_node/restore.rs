@@ -19,9 +19,9 @@ use tokio::time::Instant;
 
 use super::args::NAME;
 use super::status::leader_of;
-use crate::cli::signals::interruptible;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output, args, escape};
+use crate::command::signals::interruptible;
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output, args, escape};
 use crate::defaults::{REQUEST_TIMEOUT, RESTORE_WRITERS, WAIT_PAUSE};
 use crate::http::client::Client;
 use crate::tools::key_options::KeyFiles;
@@ -113,10 +113,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     let (written, deleted, kept) = (count(&tally.written), count(&tally.deleted), count(&tally.kept));
     result.map_err(|failure| {
         let done = written + deleted + kept;
-        Failure::new(
-            failure.kind,
-            format!("{}. {done} of {total} keys are done; run the command again", failure.message),
-        )
+        Failure::new(failure.kind, format!("{}. {done} of {total} keys are done; run the command again", failure))
     })?;
     let summary = json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept });
     output.result(&summary, || {

@@ -13,7 +13,7 @@ use super::names::NameDiscovery;
 use super::recovery::RecoveredNode;
 use super::report::Reporter;
 use super::saver::Saver;
-use crate::cli::{Failure, Kind, Output, ready, signals};
+use crate::command::{Failure, Kind, Output, ready, signals};
 use crate::defaults::{CONNECT_TIMEOUT, DRAIN};
 use crate::http::machine::Halted;
 use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, SEMI_SYNC_WITHOUT_VOTE, Subscribers};

@@ -3,7 +3,7 @@
 use serde_json::Value;
 
 use super::args::NAME;
-use crate::cli::{Failure, Kind, Output, args};
+use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::STATUS_TIMEOUT;
 use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::{StatusTable, text};

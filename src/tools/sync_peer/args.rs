@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use clap::{Args as Arguments, Parser, Subcommand, ValueEnum};
 
-use crate::cli::{Common, args};
+use crate::command::{Common, args};
 use crate::sync::{Copies, Keep};
 
 /// Keep directories on several machines the same, without a server

@@ -26,7 +26,7 @@ use super::engine::{Input, Outbox};
 use super::home::Home;
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::merge::DeviceId;
 use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use crate::net::session::Session;

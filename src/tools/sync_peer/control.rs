@@ -105,7 +105,8 @@ impl Listener {
             (AbstractSocket { name: format!("sync-peer-{number:016x}"), uid: own_uid() }, new_socket()?);
         socket.bind(&SockAddr::unix(record.path())?)?;
         let listener = Self::listen(socket, false)?;
-        home::write(&AbstractSocket::file(dir), &serde_json::to_vec(&record)?, 0o600).map_err(io::Error::other)?;
+        home::write(&AbstractSocket::file(dir), &serde_json::to_vec(&record)?, 0o600)
+            .map_err(|failure| io::Error::other(failure.to_string()))?;
         Ok(listener)
     }
 

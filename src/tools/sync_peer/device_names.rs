@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::home::Home;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::merge::{DeviceId, Event, EventId, WallTime};
 use crate::wire::hex;
 

@@ -6,7 +6,7 @@ use std::time::Duration;
 use serde_json::{Value, json};
 
 use super::paths::{path_event, put_path};
-use crate::cli::{Failure, Output};
+use crate::command::{Failure, Output};
 use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
@@ -55,8 +55,8 @@ impl EventPrinter {
     }
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
-    pub(super) fn failed(&self, Failure { kind, message }: &Failure) {
-        self.print_json(|| json!({ "event": "error", "kind": kind.as_str(), "message": message }));
+    pub(super) fn failed(&self, failure: &Failure) {
+        self.print_json(|| json!({ "event": "error", "kind": failure.kind.as_str(), "message": failure.to_string() }));
     }
 
     /// Creates a printer that logs only warnings, for commands that print their own result.

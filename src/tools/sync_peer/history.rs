@@ -22,7 +22,7 @@ use super::paths::{path_event, put_path};
 use super::report::unknown_path_error;
 use super::request::{Request, parse_moment};
 use super::synchronise::{send_quick_request, send_request};
-use crate::cli::{Failure, Kind, Output, escape};
+use crate::command::{Failure, Kind, Output, escape};
 use crate::folder::{Contents, Disk, FileSystem, IgnoreRules};
 use crate::merge::{Entry, Event, EventId, History, Moment, Node, RelPath, Rule, Tree, WallTime, Why};
 use crate::tools::counted;

@@ -12,7 +12,7 @@ use rustix::fs::{FlockOperation, flock};
 use rustix::io::Errno;
 use serde::{Deserialize, Serialize};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::merge::DeviceId;
 use crate::sync::{Access, Life};
 use crate::wire::hex;
@@ -97,7 +97,7 @@ impl Home {
         }
         if is_ready && !new_id {
             return Err(Failure::new(
-                crate::cli::Kind::No,
+                crate::command::Kind::No,
                 format!(
                     "{} is already prepared: sync-peer id {} prints its id, and --new-id gives it a new id",
                     root.display(),

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use super::home::Home;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::folder::Disk;
 use crate::merge::History;
 use crate::sync::{self, LogError};

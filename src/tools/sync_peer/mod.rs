@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::{Common, Failure, Kind, Output, Tool, signals};
+use crate::command::{Common, Failure, Kind, Output, Tool, signals};
 use crate::merge::{DeviceId, RelPath};
 use crate::sync::{Access, Keep};
 use crate::tools::counted;

@@ -17,8 +17,8 @@ use tokio::time::{Instant, sleep, sleep_until, timeout};
 
 use super::discover::{Group, with_port};
 use super::home::Home;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output};
 use crate::merge::DeviceId;
 use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use crate::net::pairing::{Announcement, Code, Pairing, PairingMessage};

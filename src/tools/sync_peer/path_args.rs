@@ -8,7 +8,7 @@ use clap::{CommandFactory, Parser};
 
 use super::args::{Args, Command};
 use super::log::read_log;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::merge::RelPath;
 
 /// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory.

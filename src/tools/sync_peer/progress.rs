@@ -2,7 +2,7 @@
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
 
-use crate::cli::bar;
+use crate::command::bar;
 use crate::tools::counted;
 
 /// A progress bar that is visible only while downloads are pending.

@@ -14,7 +14,7 @@ use super::paths::{display_path, path_event, put_path};
 use super::request::{Request, Response};
 use super::synchronise::send_quick_request;
 use super::verify::count_mismatches;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, Output};
 use crate::folder::{Disk, IgnoreRules, Inventory};
 use crate::merge::{Entry, Event, History, RelPath};
 use crate::sync::{self, Access};

@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde_json::{Value, json};
 
 use super::paths::display_path;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 
 #[derive(Clone, Debug, Default)]
 pub(super) struct SyncStatus {

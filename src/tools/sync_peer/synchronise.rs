@@ -28,7 +28,7 @@ use super::request::{Request, Response};
 use super::rules_channel::{RulesReceiver, rules_channel};
 use super::status::{SyncStatus, fail_if_skipped};
 use super::{control, discover};
-use crate::cli::{Failure, Kind, Output, ready};
+use crate::command::{Failure, Kind, Output, ready};
 use crate::folder::{Disk, is_absent};
 use crate::net::noise::End;
 use crate::net::tcp;
@@ -212,7 +212,7 @@ pub(super) async fn synchronise(run: Run, mode: Mode, output: &Output) -> Result
             let new_printer = || EventPrinter::new(&output, Some(dir.clone()));
             let result = runtime.block_on(synchronise_one(run, mode, rates, new_printer(), &output));
             if let Err(failure) = &result {
-                tracing::error!("{}", failure.message);
+                tracing::error!("{}", failure);
                 new_printer().failed(failure);
                 ready::fail();
             }

@@ -10,7 +10,7 @@ use super::device_names::{DeviceNames, format_time, short_id};
 use super::home::Home;
 use super::log::read_log;
 use super::report::{logged_path, unknown_path_error};
-use crate::cli::{Failure, Output};
+use crate::command::{Failure, Output};
 use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Rule, Why};
 use crate::sim::jsonl;
 use crate::sim::observe::{Label, Look, facts};

@@ -8,7 +8,7 @@ use serde_json::json;
 
 use super::log::read_log;
 use super::paths::path_event;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, Output};
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
 use crate::tools::counted;

@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::ValueEnum;
 use tokio::net::TcpStream;
 
-use crate::cli::{Failure, Kind, args};
+use crate::command::{Failure, Kind, args};
 use crate::defaults::MAX_HELD;
 use crate::echo::route::Route;
 use crate::net::address::{ResolveError, resolve};

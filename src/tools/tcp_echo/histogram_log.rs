@@ -13,7 +13,7 @@ use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hdrhistogram::Histogram;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::tools::append;
 
 /// Magic number of a histogram in the V2 encoding, which has variable-length counts.

@@ -2,7 +2,7 @@
 
 use clap::{Parser, Subcommand};
 
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 
 mod bench;
 mod common;

@@ -3,8 +3,8 @@
 use serde_json::{Value, json};
 
 use super::histogram_log::Log;
-use crate::cli::measure::{self, microseconds, rounded_seconds};
-use crate::cli::{Failure, Output};
+use crate::command::measure::{self, microseconds, rounded_seconds};
+use crate::command::{Failure, Output};
 use crate::echo::bench::Tally;
 use crate::net::tcp_info::TcpInfo;
 

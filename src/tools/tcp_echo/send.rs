@@ -9,10 +9,10 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 
 use super::common::{Frame, Remote, max_frame, unreachable};
-use crate::cli::measure::microseconds;
-use crate::cli::signals::Signals;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output, args};
+use crate::command::measure::microseconds;
+use crate::command::signals::Signals;
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::{ECHO_READ, RECONNECT};
 use crate::echo::client::{Client, EchoError};
 use crate::net::tcp::ConnectError;
@@ -62,7 +62,7 @@ pub(super) struct Options {
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     options.remote.check()?;
     let message = message(&options)?;
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let interrupted = |signal| Failure::new(Kind::Interrupted { signal }, "interrupted");
     let stream = tokio::select! {
         stream = connect(&options) => stream?,

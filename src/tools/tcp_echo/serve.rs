@@ -10,11 +10,11 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::common::{Frame, cores, keep_alive, max_frame, place, too_many_threads, unix_path};
-use crate::cli::closed;
-use crate::cli::events::Events;
-use crate::cli::measure::rounded_seconds;
-use crate::cli::signals::{Signal, Signals};
-use crate::cli::{Failure, Kind, Output, args, ready};
+use crate::command::closed;
+use crate::command::events::Events;
+use crate::command::measure::rounded_seconds;
+use crate::command::signals::{Signal, Signals};
+use crate::command::{Failure, Kind, Output, args, ready};
 use crate::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
 use crate::echo::faulty;
 use crate::echo::route::Listener;
@@ -132,7 +132,7 @@ fn percent(text: &str) -> Result<f64, String> {
 
 /// Runs the server until a stop signal arrives or the reader of stdout closes the pipe.
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     ready::forget(options.ready_file.as_deref());
     let local = |error: &dyn std::fmt::Display| Failure::local(error.to_string());
     if unix_path(&options.listen).is_some() && options.keepalive_time.is_some() {

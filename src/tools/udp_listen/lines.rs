@@ -7,7 +7,7 @@ use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
 
-use crate::cli::escape::push_escaped;
+use crate::command::escape::push_escaped;
 use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
 use crate::wire::hex;

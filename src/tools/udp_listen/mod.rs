@@ -1,7 +1,7 @@
 //! `udp-listen`: prints, counts and optionally replies to datagrams.
 
-use crate::cli::signals::Signals;
-use crate::cli::{Common, Failure, Output, Tool, ready};
+use crate::command::signals::Signals;
+use crate::command::{Common, Failure, Output, Tool, ready};
 use crate::datagram::runs::Runs;
 
 mod lines;
@@ -49,7 +49,7 @@ impl Tool for Args {
         };
         // Install the signal handlers only after the files are open. Opening a named pipe blocks until it has a reader, and a signal must
         // be able to end that wait.
-        let signals = Signals::new()?;
+        let signals = Signals::install()?;
         ready::announce(output, Self::NAME, None::<&str>, addr, self.ready_file.as_deref())?;
         Listener::new(&self, output, socket, sink).run(signals, writers).await
     }

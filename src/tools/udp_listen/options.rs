@@ -11,8 +11,8 @@ use tokio::net::UdpSocket;
 
 use super::lines::LINE_STARTS;
 use super::writer::Writer;
-use crate::cli::stdio;
-use crate::cli::{Common, Failure, args};
+use crate::command::stdio;
+use crate::command::{Common, Failure, args};
 use crate::datagram;
 use crate::datagram::capture;
 use crate::datagram::group::Group;

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 
 use super::lines::format_address;
 use super::sources::Table;
-use crate::cli::measure::{microseconds, quantiles, quantiles_text, time};
+use crate::command::measure::{microseconds, quantiles, quantiles_text, time};
 use crate::datagram::runs::Run;
 use crate::tools::counted;
 

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 use super::lines::Lines;
 use super::sources::Sources;
 use super::writer::Chunk;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::datagram::reply::{self, RateLimit};
 use crate::datagram::runs::Runs;
 use crate::datagram::stamp::{STAMP_BYTES, Stamp};

@@ -1,7 +1,7 @@
 //! `udp-send`: sends datagrams, and optionally waits for replies.
 
-use crate::cli::signals::Signals;
-use crate::cli::{Common, Failure, Kind, Output, Tool};
+use crate::command::signals::Signals;
+use crate::command::{Common, Failure, Kind, Output, Tool};
 use crate::datagram::sender::longest;
 use crate::tools::resolve;
 
@@ -23,7 +23,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let mut signals = Signals::new()?;
+        let mut signals = Signals::install()?;
         let resolved = async {
             let sources = match &self.source {
                 Some(source) => resolve(source).await?,

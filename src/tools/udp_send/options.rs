@@ -9,7 +9,7 @@ use clap::Parser;
 
 use super::payloads::{self, Feeder, Payloads};
 use super::values::{self, Rate};
-use crate::cli::{Common, Failure, args};
+use crate::command::{Common, Failure, args};
 use crate::datagram::sender::{Options, Pace, Sender};
 use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};

@@ -7,8 +7,8 @@ use std::os::unix::ffi::OsStrExt;
 
 use tokio::sync::mpsc;
 
-use crate::cli::Failure;
-use crate::cli::stdio;
+use crate::command::Failure;
+use crate::command::stdio;
 use crate::datagram::stamp::Stamp;
 use crate::defaults::UDP_SEND_BATCH;
 use crate::threads;
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!(shown(&mut payloads, 7, 2), ["hello there", "hello there"]);
         assert_eq!(payloads.mark_sent(2), 22);
         assert_eq!(shown(&mut Payloads::words(&["68".into(), "69".into()], true).unwrap(), 0, 1), ["hi"]);
-        assert!(Payloads::words(&["6".into()], true).unwrap_err().message.contains("half a byte"));
+        assert!(Payloads::words(&["6".into()], true).unwrap_err().to_string().contains("half a byte"));
     }
 
     #[test]

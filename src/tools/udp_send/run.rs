@@ -2,7 +2,7 @@
 
 use std::time::{Duration, SystemTime};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::datagram::stamp::{Machine, Stamp};
 use crate::tools::entropy;
 

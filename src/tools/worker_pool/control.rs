@@ -14,8 +14,8 @@ use tokio::net::unix::pipe;
 use tokio::sync::{Notify, oneshot};
 use tokio::time::Instant;
 
-use crate::cli::signals::{Signal as Asked, Signals};
-use crate::cli::{Failure, Kind};
+use crate::command::signals::{Signal as Asked, Signals};
+use crate::command::{Failure, Kind};
 use crate::tools::at;
 
 use super::job::Work;

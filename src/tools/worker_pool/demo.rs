@@ -7,8 +7,8 @@ use serde_json::json;
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::signals::{Signal, Signals};
-use crate::cli::{Failure, Kind, Output};
+use crate::command::signals::{Signal, Signals};
+use crate::command::{Failure, Kind, Output};
 use crate::pool::Pool;
 
 use super::workers::number as workers;
@@ -26,13 +26,13 @@ pub(super) struct Options {
     #[arg(long, value_name = "N", default_value_t = 5)]
     jobs: u64,
     /// Duration of each job
-    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = crate::cli::args::duration_or_zero)]
+    #[arg(long, value_name = "DURATION", default_value = "0ms", value_parser = crate::command::args::duration_or_zero)]
     job_time: Duration,
 }
 
 /// Doubles the numbers, and prints which worker ran each job. After a signal, the workers finish only their current jobs.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let started = Instant::now();
     let stop = CancellationToken::new();
     let (last, job_time) = (options.jobs, options.job_time);
@@ -67,7 +67,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
                 output.result(&event, || format!("worker {worker}: job {job} -> {doubled}"))?;
             }
             received = signals.next() => match received {
-                Signal::Stop(number) if signal.is_some() => crate::cli::signals::end(number),
+                Signal::Stop(number) if signal.is_some() => crate::command::signals::end(number),
                 Signal::Stop(number) => {
                     signal = Some(number);
                     stop.cancel();

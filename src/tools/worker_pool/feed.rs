@@ -8,7 +8,7 @@ use std::num::NonZeroUsize;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
-use crate::cli::stdio::Blocking;
+use crate::command::stdio::Blocking;
 use crate::pool::blocks::Blocks;
 use crate::pool::inputs::{Count, Input, Inputs};
 use crate::pool::joblog::Seen;

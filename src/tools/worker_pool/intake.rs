@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Mutex, PoisonError};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 
 /// The job reader's counters, and its error if reading failed.
 #[derive(Debug, Default)]

@@ -13,9 +13,9 @@ use tokio::sync::{Mutex, Notify, mpsc};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::escape::harmless;
-use crate::cli::events::Events;
-use crate::cli::stdio;
+use crate::command::escape::harmless;
+use crate::command::events::Events;
+use crate::command::stdio;
 use crate::pool::capture::{Lines, Live};
 use crate::pool::functions::Functions;
 use crate::pool::groups::Groups;

@@ -16,7 +16,7 @@ use std::ffi::OsString;
 
 use clap::{CommandFactory, Parser};
 
-use crate::cli::{Common, Failure, Output, Tool};
+use crate::command::{Common, Failure, Output, Tool};
 use crate::pool::capture::Spill;
 
 mod bar;

@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::cli::Failure;
-use crate::cli::args::{duration, duration_or_zero, size};
+use crate::command::Failure;
+use crate::command::args::{duration, duration_or_zero, size};
 use crate::pool::capture::Spill;
 use crate::pool::joblog::{Error as LogError, Joblog, Seen, Skip};
 use crate::pool::process::Limits;

@@ -8,8 +8,8 @@ use std::os::unix::ffi::OsStrExt;
 
 use regex::bytes::RegexBuilder;
 
-use crate::cli::Failure;
-use crate::cli::stdio::Blocking;
+use crate::command::Failure;
+use crate::command::stdio::Blocking;
 use crate::pool::blocks::{Blocks, Cut};
 use crate::pool::inputs::{Error as InputError, Inputs, Layout, Source};
 use crate::pool::list::{Dialect, Format};
@@ -284,8 +284,8 @@ impl Options {
 
     /// Returns true if `--` precedes the command on the command line. Separators such as `:::` are then ordinary arguments.
     fn is_behind_dashes(&self) -> bool {
-        let before = crate::cli::arguments().len().checked_sub(self.command.len() + 1);
-        before.and_then(|before| crate::cli::arguments().nth(before)).is_some_and(|word| word == "--")
+        let before = crate::command::arguments().len().checked_sub(self.command.len() + 1);
+        before.and_then(|before| crate::command::arguments().nth(before)).is_some_and(|word| word == "--")
     }
 }
 

@@ -13,10 +13,10 @@ use tokio::runtime::Handle;
 use tokio::sync::{Notify, mpsc, oneshot};
 use tokio::time::{Instant, interval_at};
 
-use crate::cli::escape::harmless;
-use crate::cli::measure::rounded_seconds;
-use crate::cli::stdio;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::escape::harmless;
+use crate::command::measure::rounded_seconds;
+use crate::command::stdio;
+use crate::command::{Failure, Kind, Output};
 use crate::pool::capture::{Capture, Lines, Spilled};
 use crate::pool::joblog::{Entry, Error as LogError, Joblog, LOCAL_HOST};
 use crate::pool::{Done, Results, quote};

@@ -6,7 +6,7 @@ use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{self, Path, PathBuf};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::pool::capture::Capture;
 use crate::pool::files;
 use crate::pool::placeholders::Syntax;

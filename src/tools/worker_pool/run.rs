@@ -17,11 +17,11 @@ use tokio::sync::{Notify, mpsc};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::cli::events::Events;
-use crate::cli::output::Stream;
-use crate::cli::signals::Signals;
-use crate::cli::stdio;
-use crate::cli::{Common, Failure, Kind, Output};
+use crate::command::events::Events;
+use crate::command::output::Stream;
+use crate::command::signals::Signals;
+use crate::command::stdio;
+use crate::command::{Common, Failure, Kind, Output};
 use crate::defaults::{DRAIN, MAX_WORKERS, OUTPUT_QUEUE};
 use crate::pool::capture::Spill;
 use crate::pool::functions::Functions;
@@ -73,7 +73,7 @@ pub(super) async fn run(options: &Options, common: &Common, output: &Output) -> 
     // Change the directory only after all files from the command line are open, because their paths can be relative.
     workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
     // Install the signal handlers. Before this point, a signal terminates the process.
-    let signals = signals.map_or_else(Signals::patient, Ok)?;
+    let signals = signals.map_or_else(|| Signals::with_exit_after(3), Ok)?;
     let urgent = UrgentSignals::new()?;
     let pause = PauseSignals::new()?;
 
@@ -190,7 +190,7 @@ async fn connect(
     print_notice: impl Fn(&str),
 ) -> Result<(Option<Arc<Hosts>>, Connections, Option<Signals>), Failure> {
     let Some(host_options) = options.host_options()? else { return Ok((None, Connections::default(), None)) };
-    let mut signals = Signals::patient()?;
+    let mut signals = Signals::with_exit_after(3)?;
     let (hosts, connections) = tokio::select! {
         connected = hosts::connect(&host_options, print_notice) => connected?,
         signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted while connecting")),

@@ -7,7 +7,7 @@ use rustix::process::{Signal, getpid, kill_process};
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep};
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::pool::family::Process;
 use crate::pool::files;
 use crate::pool::groups::Groups;

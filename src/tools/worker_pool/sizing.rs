@@ -2,7 +2,7 @@
 
 use std::num::NonZeroUsize;
 
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::defaults::WINDOW_PER_WORKER;
 use crate::pool::process_limit::Share;
 use crate::pool::{Pool, files, process};

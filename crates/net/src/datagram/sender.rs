@@ -21,7 +21,7 @@ use tokio::task::coop::consume_budget;
 
 use super::error::{Error, setup};
 use super::socket;
-use netbelt_machines::defaults::UDP_SEND_BATCH;
+use netbelt_protocols::defaults::UDP_SEND_BATCH;
 
 #[derive(Clone, Debug, Default)]
 pub struct Options {

@@ -15,7 +15,7 @@ use thiserror::Error;
 
 use super::dial::{self, Dialled, KeyMismatch};
 use super::reply::NEEDS_KEY;
-use netbelt_machines::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
 /// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
 pub(super) const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES);

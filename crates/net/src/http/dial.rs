@@ -14,8 +14,8 @@ use tokio_util::either::Either;
 use super::socket::{host_header, prepare};
 use crate::net::tcp;
 use crate::net::tls::{self, ForeignCertificate, Keyring, key_list};
-use netbelt_machines::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::defaults::{CLIENT_STALL, CONNECT_TIMEOUT};
+use netbelt_protocols::node_id::NodeId;
 
 pub(super) type ClientStream = Either<TcpStream, Box<TlsStream<TcpStream>>>;
 

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use hyper::StatusCode;
 
 use super::upgrade::{DialError, KEY_REFUSAL};
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// Error code: another node has the same name as the dialling node. The dialling node checks the JSON field `code`, not the message.
 pub(super) const DUPLICATE: &str = "duplicate-id";

@@ -9,7 +9,7 @@ use tokio::sync::mpsc;
 
 use super::hangup::StreamSlot;
 use super::reply::{Body, BrokenOff, Refusal, Reply};
-use netbelt_machines::wire::sse;
+use netbelt_protocols::wire::sse;
 
 /// Returns true if this request resumes a stream that the server ended with `event: gone`. Browsers send such requests automatically.
 pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {

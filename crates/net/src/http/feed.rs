@@ -30,8 +30,8 @@ use crate::http::reply::{BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::{CLIENT_STALL, MAX_WATCHERS};
-use netbelt_machines::wire::sse;
+use netbelt_protocols::defaults::{CLIENT_STALL, MAX_WATCHERS};
+use netbelt_protocols::wire::sse;
 
 /// Number of recent events that a node keeps for `GET /events`. This covers hours in a stable cluster, and minutes in an unstable one.
 const FEED_EVENTS: usize = 1024;

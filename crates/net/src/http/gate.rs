@@ -11,7 +11,7 @@ use hyper::{Method, Request, StatusCode};
 use super::reply::{NEEDS_KEY, Reply, error};
 use super::{refusal_log, upgrade};
 use crate::net::tls::{Keyring, key_list};
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// Paths that need no token, because orchestrators and load balancers request them.
 const OPEN_PATHS: [&str; 3] = ["/health", "/livez", "/readyz"];

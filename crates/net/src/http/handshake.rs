@@ -18,7 +18,7 @@ use super::reply::{Reply, error};
 use super::upgrade::DialError;
 use crate::net::identity::known_peers::{Hello, Known, KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// Error message for a peer that sends no identity headers.
 pub(super) const NO_HELLO: &str =

@@ -12,8 +12,8 @@ use super::pending::PendingRequests;
 use super::reply::Refusal;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::REQUEST_TIMEOUT;
-use netbelt_machines::protocol::Protocol;
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use netbelt_protocols::protocol::Protocol;
 
 /// The error that halted the node, if any. The process keeps running after such an error, so that it can report the error.
 pub type Halted = Arc<OnceLock<String>>;

@@ -22,7 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
-use netbelt_machines::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// Timeout for the body of a request. This is enough for 1 MiB over a slow link.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);

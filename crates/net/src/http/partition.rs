@@ -10,7 +10,7 @@ use serde::Deserialize;
 use super::memory::Memory;
 use super::reply::{Refusal, Reply, json};
 use super::request::{from_json, node_id};
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]

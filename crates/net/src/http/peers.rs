@@ -18,10 +18,10 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::Handle;
 use crate::net::link;
 use crate::net::session::Session;
-use netbelt_machines::defaults::{CONNECT_TIMEOUT, LINK_STABLE_AFTER};
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::protocol::Protocol;
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::defaults::{CONNECT_TIMEOUT, LINK_STABLE_AFTER};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::Wire;
 
 /// The protocol-specific steps of one attempt to dial a peer. The default methods add no headers and do not verify the peer's identity.
 pub(super) trait Call {
@@ -150,8 +150,8 @@ mod tests {
     use crate::net::link::Outbox;
     use crate::net::links::Links;
     use crate::net::writer::NoJournal;
-    use netbelt_machines::protocol::{Effects, Input, NoRecord, Time};
-    use netbelt_machines::wire::{WireError, at_end};
+    use netbelt_protocols::protocol::{Effects, Input, NoRecord, Time};
+    use netbelt_protocols::wire::{WireError, at_end};
 
     const TEST_PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-parrot", number: 7 };
 

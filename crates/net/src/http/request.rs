@@ -9,8 +9,8 @@ use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
 use super::reply::Refusal;
-use netbelt_machines::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
-use netbelt_machines::node_id::{InvalidNodeId, NodeId};
+use netbelt_protocols::defaults::{MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use netbelt_protocols::node_id::{InvalidNodeId, NodeId};
 
 /// Maximum size of the request line and headers of an HTTP request.
 pub(super) const MAX_HEADER_BYTES: usize = 16 << 10;

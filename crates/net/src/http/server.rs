@@ -27,7 +27,7 @@ use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
 use super::{gate, upgrade};
 use crate::net::tcp::{Acceptor, most_connections};
-use netbelt_machines::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
+use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
 const MAX_CONNECTIONS: usize = 12_000;

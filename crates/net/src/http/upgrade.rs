@@ -12,7 +12,7 @@
 //! netbelt-format: 2         the format of the dialler's data directory
 //! ```
 //!
-//! If the response has status 101, the dialler starts to send [envelopes](netbelt_machines::wire::envelope). If `netbelt-to` is not the
+//! If the response has status 101, the dialler starts to send [envelopes](netbelt_protocols::wire::envelope). If `netbelt-to` is not the
 //! receiver's name, the receiver rejects the request with a reason, so a mistake in `--peer` is found immediately. A protocol can add more
 //! headers, and checks them in its implementation of `Admission`.
 //!
@@ -41,8 +41,8 @@ use crate::net::address::without_zone;
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
 use crate::net::session::Session;
-use netbelt_machines::defaults::CONNECT_TIMEOUT;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::defaults::CONNECT_TIMEOUT;
+use netbelt_protocols::node_id::NodeId;
 
 /// A connection to a peer is closed and reopened if it makes no progress for this time. After a partition, this is faster than waiting for
 /// TCP's exponential retransmission backoff.

@@ -20,7 +20,7 @@ pub enum BindError {
 pub fn may_try_next_address(error: &io::Error) -> bool {
     !matches!(error.kind(), io::ErrorKind::AddrInUse | io::ErrorKind::PermissionDenied)
 }
-netbelt_machines::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
+netbelt_protocols::renamed!(another_may_do(error: &io::Error) -> bool => may_try_next_address);
 
 /// Tries `bind` on each of `addrs` until one succeeds. If none does, returns the last error, with `listen` as the address in its text.
 pub(super) fn bind_first<S>(

@@ -10,9 +10,9 @@ use tokio_util::sync::CancellationToken;
 use super::transport::Transport;
 use super::writer::Journal;
 use crate::net::disk;
-use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
-use netbelt_machines::host::{Host, Output};
-use netbelt_machines::protocol::{Input, Protocol, Time};
+use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
+use netbelt_protocols::host::{Host, Output};
+use netbelt_protocols::protocol::{Input, Protocol, Time};
 
 /// Capacity of the input queue of a protocol state machine. Senders wait while the queue is full.
 pub(super) const DRIVER_QUEUE: usize = 4096;
@@ -279,7 +279,7 @@ impl Alarm {
 mod tests {
     use super::*;
     use crate::net::writer::NoJournal;
-    use netbelt_machines::protocol::{Effects, NoRecord};
+    use netbelt_protocols::protocol::{Effects, NoRecord};
 
     /// Counts requests and emits each new count as an event.
     struct Counter(u32);

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::driver::DRIVER_QUEUE;
 use super::transport::Transport;
-use netbelt_machines::protocol::Protocol;
+use netbelt_protocols::protocol::Protocol;
 
 /// Wraps a transport, drops some messages at random and delays the rest.
 #[derive(Debug)]
@@ -80,7 +80,7 @@ mod tests {
     use std::sync::{Arc, Mutex};
 
     use super::*;
-    use netbelt_machines::protocol::{Effects, Input, NoRecord, Time};
+    use netbelt_protocols::protocol::{Effects, Input, NoRecord, Time};
 
     struct NoopProtocol;
 

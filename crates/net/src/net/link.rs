@@ -20,9 +20,9 @@ use tokio::sync::Notify;
 
 use super::driver::{Handle, Stopped};
 use super::session::{Session, SessionError};
-use netbelt_machines::defaults::{LINK_STABLE_AFTER, RECONNECT};
-use netbelt_machines::protocol::Protocol;
-use netbelt_machines::wire::{Wire, WireError};
+use netbelt_protocols::defaults::{LINK_STABLE_AFTER, RECONNECT};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::{Wire, WireError};
 
 /// Maximum bytes queued for one slow peer. Further messages to that peer are dropped.
 const LINK_QUEUE_BYTES: usize = 32 << 20;

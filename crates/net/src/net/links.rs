@@ -7,8 +7,8 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 
 use super::link::Outbox;
 use super::transport::Transport;
-use netbelt_machines::protocol::Protocol;
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::Wire;
 
 /// A link to each peer whose address is known. Clones share the links.
 #[derive(Debug)]

@@ -7,8 +7,8 @@ use super::disk;
 use super::driver::Driver;
 use super::transport::Transport;
 use super::writer::Journal;
-use netbelt_machines::defaults::DRAIN;
-use netbelt_machines::protocol::Protocol;
+use netbelt_protocols::defaults::DRAIN;
+use netbelt_protocols::protocol::Protocol;
 
 /// Runs `driver` until `stop` is cancelled. `server` must detect this cancellation itself. The shutdown then has three steps:
 /// 1. `on_stop` runs.

@@ -190,7 +190,7 @@ mod tests {
 
     use super::*;
     use crate::net::session::{Session, SessionError};
-    use netbelt_machines::wire::{Wire, WireError};
+    use netbelt_protocols::wire::{Wire, WireError};
 
     struct Text(Vec<u8>);
 

@@ -11,7 +11,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 use super::noise::End;
-use netbelt_machines::wire::{Wire, WireError};
+use netbelt_protocols::wire::{Wire, WireError};
 
 pub type Nonce = [u8; 16];
 
@@ -108,7 +108,7 @@ impl Pairing {
             _ => Err(Cheated),
         }
     }
-    netbelt_machines::renamed!(hear(self: &mut Self, saying: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> => Self::receive);
+    netbelt_protocols::renamed!(hear(self: &mut Self, saying: PairingMessage) -> Result<(Option<PairingMessage>, Option<Code>), Cheated> => Self::receive);
 }
 
 fn commitment(nonce: &Nonce) -> [u8; 32] {

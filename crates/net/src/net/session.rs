@@ -12,9 +12,9 @@ use rustls::ClientConnection;
 use snow::StatelessTransportState;
 use thiserror::Error;
 
-use netbelt_machines::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
-use netbelt_machines::wire::Wire;
-use netbelt_machines::wire::envelope::{self, EnvelopeError};
+use netbelt_protocols::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
+use netbelt_protocols::wire::Wire;
+use netbelt_protocols::wire::envelope::{self, EnvelopeError};
 
 /// Maximum size of a frame from a peer. The largest message is a Raft append, which can exceed `MAX_APPEND_BYTES` by one log entry. An
 /// entry holds up to two values: the new value and the expected value. The remaining 256 KiB are for headers.

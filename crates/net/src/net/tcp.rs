@@ -11,7 +11,7 @@ use tokio::net::{TcpListener, TcpSocket, TcpStream};
 
 use super::address::{ResolveError, resolve};
 use super::bind::{BindError, bind_first};
-use netbelt_machines::defaults::{ACCEPT_PAUSE, BACKLOG};
+use netbelt_protocols::defaults::{ACCEPT_PAUSE, BACKLOG};
 
 /// Number of file descriptors that client connections may not use. They are kept for log files, peer connections and the runtime.
 const RESERVED_FILES: usize = 64;

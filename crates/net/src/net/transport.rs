@@ -1,6 +1,6 @@
 //! The interface through which a driver sends messages.
 
-use netbelt_machines::protocol::Protocol;
+use netbelt_protocols::protocol::Protocol;
 
 /// Sends the messages of a protocol state machine. A transport never blocks: it drops any message that it cannot send.
 pub trait Transport<P: Protocol> {

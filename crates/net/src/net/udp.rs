@@ -23,9 +23,9 @@ use super::bind::{BindError, bind_first};
 use super::driver::Handle;
 use super::transport::Transport;
 use crate::net::receiver::{Destination, Details, Receiver, ask_for_buffer, ask_for_destinations};
-use netbelt_machines::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
-use netbelt_machines::protocol::Protocol;
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::defaults::{UDP_RECEIVE_BATCH, UDP_SEND_BATCH};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::Wire;
 
 /// Maximum size of a message received over UDP. It is larger than an Ethernet frame, because other programs send messages that large.
 const MAX_MESSAGE_DATAGRAM: usize = 4 << 10;

@@ -18,7 +18,7 @@ use thiserror::Error;
 use tokio::net::{TcpStream, UnixListener};
 
 use super::tcp::Listen;
-use netbelt_machines::defaults::BACKLOG;
+use netbelt_protocols::defaults::BACKLOG;
 
 /// Maximum length of a socket path in bytes, limited by the size of the socket address structure.
 pub const MAX_PATH: usize = 107;

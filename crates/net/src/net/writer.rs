@@ -12,9 +12,9 @@ use tokio::sync::mpsc;
 
 use super::disk::{self, Batch, Log, LogOffset};
 use crate::threads;
-use netbelt_machines::defaults::DISK_STALL_TIMEOUT;
-use netbelt_machines::protocol::NoRecord;
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::defaults::DISK_STALL_TIMEOUT;
+use netbelt_protocols::protocol::NoRecord;
+use netbelt_protocols::wire::Wire;
 
 /// Makes the records of a protocol state machine durable, one batch at a time.
 pub trait Journal<R> {
@@ -136,7 +136,7 @@ impl DiskMetrics {
     pub fn pending_write_time(&self) -> Duration {
         self.busy_since().map(|since| since.elapsed()).unwrap_or_default()
     }
-    netbelt_machines::renamed!(in_hand(self: &Self) -> Duration => Self::pending_write_time);
+    netbelt_protocols::renamed!(in_hand(self: &Self) -> Duration => Self::pending_write_time);
 
     /// Returns the microseconds that the latest batch took to become durable, or `None` before the first batch.
     pub fn last_fsync_us(&self) -> Option<u64> {
@@ -149,7 +149,7 @@ impl DiskMetrics {
         (in_hand >= DISK_STALL_TIMEOUT)
             .then(|| format!("the disk has not finished a write for {:.1} s", in_hand.as_secs_f64()))
     }
-    netbelt_machines::renamed!(stands_still(self: &Self) -> Option<String> => Self::stall_reason);
+    netbelt_protocols::renamed!(stands_still(self: &Self) -> Option<String> => Self::stall_reason);
 
     fn busy_since(&self) -> MutexGuard<'_, Option<tokio::time::Instant>> {
         self.busy_since.lock().unwrap_or_else(PoisonError::into_inner)
@@ -308,7 +308,7 @@ mod tests {
 
     use super::super::disk::Options;
     use super::*;
-    use netbelt_machines::wire::WireError;
+    use netbelt_protocols::wire::WireError;
 
     /// A text record. The texts `begin` and `end` mark the start and end of a snapshot.
     #[derive(Clone, Debug, PartialEq, Eq)]

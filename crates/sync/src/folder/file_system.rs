@@ -4,7 +4,7 @@ use std::io;
 use std::ops::Range;
 
 use crate::merge::{RelPath, WallTime};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// Buffer size for copying a file with ordinary reads and writes.
 const COPY_BUFFER_BYTES: usize = 256 * 1024;

@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use thiserror::Error;
 
-use netbelt_machines::wire::hex;
+use netbelt_protocols::wire::hex;
 
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 #[error("'{0}' is not an id: an id has {1} digits from 0 to 9 and a to f")]

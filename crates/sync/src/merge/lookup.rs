@@ -80,7 +80,7 @@ impl History {
     pub fn is_live(&self, event: &EventId) -> bool {
         self.number(event).is_some_and(|number| self.tree().records[number].status != EventStatus::Replaced)
     }
-    netbelt_machines::renamed!(counts(self: &Self, event: &EventId) -> bool => Self::is_live);
+    netbelt_protocols::renamed!(counts(self: &Self, event: &EventId) -> bool => Self::is_live);
 
     /// Returns `events` and all events that they replace, directly or indirectly.
     pub fn seen_with(&self, events: &[EventId]) -> BTreeSet<EventId> {

@@ -6,7 +6,7 @@ use super::entry::{Entry, Node};
 use super::event_numbers::EventNumbers;
 use super::id::{EventId, WallTime};
 use super::path::RelPath;
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// The fields of an event that are needed to compute the file tree.
 #[derive(Clone, Debug)]

@@ -12,9 +12,9 @@ use super::disk::{Quirks, SimDisk};
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{DeviceId, PRIVATE, RelPath, WallTime};
 use crate::sync::{Clock, Engine, Life, Message, Notice, Work};
-use netbelt_machines::protocol::Time;
-use netbelt_machines::sim::observe::{Facts, Label, Look, facts};
-use netbelt_machines::sim::trace::{Flight, Keep, Loss, Trace, What};
+use netbelt_protocols::protocol::Time;
+use netbelt_sim::observe::{Facts, Label, Look, facts};
+use netbelt_sim::trace::{Flight, Keep, Loss, Trace, What};
 
 /// The wall-clock time at virtual time 0, before each peer's clock offset is added.
 const WALL_EPOCH: i64 = 1_800_000_000_000_000_000;
@@ -274,7 +274,7 @@ impl Net {
     pub fn has_published(&self, peer: usize) -> bool {
         self.peers[peer].told.iter().any(|notice| matches!(notice, Notice::Sent { .. }))
     }
-    netbelt_machines::renamed!(has_told(self: &Self, peer: usize) -> bool => Self::has_published);
+    netbelt_protocols::renamed!(has_told(self: &Self, peer: usize) -> bool => Self::has_published);
 
     /// Advances the time until an engine has work, but at most until `end`.
     fn sleep(&mut self, end: Duration) {

@@ -10,8 +10,8 @@ use super::todo::{Check, Writer};
 use super::{Engine, Message};
 use crate::folder::FileSystem;
 use crate::merge::{RelPath, WallTime};
-use netbelt_machines::mutant;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
 
 /// Maximum number of paths that are checked before other work can run.
 const PATHS_PER_STEP: usize = 256;

@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::merge::RelPath;
-use netbelt_machines::mutant;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
 
 /// Minimum number of files in a mass deletion.
 const MIN_MASS_DELETION: usize = 10;

@@ -6,7 +6,7 @@ use super::peer::Peer;
 use super::{Engine, Message, Notice};
 use crate::folder::FileSystem;
 use crate::merge::DeviceId;
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 impl<F: FileSystem> Engine<F> {
     /// Returns true if this directory and `peer` are both idle and have the same files. This directory rejects changes by read-only

@@ -14,8 +14,8 @@ use super::rules::Editor;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, Step};
-use netbelt_machines::mutant;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
 
 /// A temporary file with new content that is ready to be installed.
 pub(super) struct Staged {

@@ -4,7 +4,7 @@ use super::index::{IndexEntry, Stamp};
 use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{Entry, OnDisk, RelPath};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// If a crash produced the scanned `entry`, returns the state to record in the index. Returns `None` if the user changed the file.
 pub(super) fn crash_leftover<F: FileSystem>(

@@ -88,7 +88,7 @@ use log::Log;
 pub use log::{LogError, log_bytes, read_log};
 pub use message::{MAX_MESSAGE, Message};
 use modes::Modes;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::protocol::Time;
 pub use notice::Notice;
 use reconcile::Plan;
 use recovery_state::Recovery;

@@ -8,7 +8,7 @@ use super::agreement::Agreement;
 use super::disclosure::Disclosure;
 use super::message::Message;
 use crate::merge::{ChunkId, ContentId, EventId};
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::protocol::Time;
 
 /// Maximum number of separate event sequences that are recorded as rejected for one peer. The events of an honest device form a single
 /// sequence. Such a device starts another sequence only when its directory is copied or restored.

@@ -10,7 +10,7 @@ use super::shared::{MAX_SINGLE_FLUSHES, Shared};
 use super::todo::{INSTALL_RETRY_DELAY, LocalChange, Throttle};
 use crate::folder::{FileSystem, is_absent};
 use crate::merge::{Batch, Change, Entry, Node, OnDisk, RelPath};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// Once this many local changes are queued, they are published without waiting for the scan to finish.
 pub(super) const PUBLISH_THRESHOLD: usize = 1000;

@@ -12,7 +12,7 @@ use super::shared::Shared;
 use super::todo::INSTALL_RETRY_DELAY;
 use crate::folder::{FileSystem, WHOLE, is_absent};
 use crate::merge::{Entry, RelPath, Step, plan};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// Maximum number of install steps before other work can run. Tests use a small number to interleave the steps with other work.
 const MAX_STEPS: usize = if cfg!(test) { 3 } else { 1000 };

@@ -8,7 +8,7 @@ use super::index::IndexEntry;
 use super::shared::Shared;
 use crate::folder::{FileSystem, Kind, Stat, WHOLE, is_absent};
 use crate::merge::{Change, Entry, Event, OnDisk, RelPath};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// Rescues a user's file that a crash left in the temporary directory. If its content was already published, the file is saved as an old
 /// version. Otherwise the file holds an unpublished change, and is renamed to `rescued-N`.

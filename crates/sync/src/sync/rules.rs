@@ -15,8 +15,8 @@ use std::time::Duration;
 use super::index::Index;
 use crate::folder::{FileSystem, IgnoreRules, Kind, Level, RuleFile, Unreadable, read_level, remember, remembered};
 use crate::merge::{Entry, History, RelPath, original_of};
-use netbelt_machines::mutant;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
 
 /// How long a removed rule stays in force.
 const GRACE: Duration = Duration::from_secs(10);

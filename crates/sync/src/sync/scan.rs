@@ -21,7 +21,7 @@ use super::shared::Shared;
 use super::todo::{BUSY_DELAY, Check, DEBOUNCE, LocalChange, Writer};
 use crate::folder::{FileHasher, FileSystem, Kind, Manifest, Stat, WHOLE, is_absent};
 use crate::merge::{ContentId, Entry, OnDisk, PRIVATE, RelPath};
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::protocol::Time;
 
 /// Error message for a directory whose file system was unmounted or hidden by another mount.
 const NO_DISK: &str = "it is on another file system than before, and its files are missing, so it is not synchronised until they are \

@@ -14,7 +14,7 @@ use super::withholding::{Secrets, may_send};
 use super::{Engine, Message, Notice};
 use crate::folder::{FileSystem, Manifest, WHOLE};
 use crate::merge::{Author, Batch, ChunkId, ContentId, DeviceId, Entry, Event, EventId, NotAdded, RelPath};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// The access rights of devices. Disconnected devices are included, because their events can arrive through other peers.
 #[derive(Default)]

@@ -22,8 +22,8 @@ use super::todo::{Todo, Writer};
 use super::troubles::Troubles;
 use crate::folder::{FileHasher, FileSystem, Manifest, Stat, Store};
 use crate::merge::{Added, Author, Batch, Change, ContentId, DeviceId, Entry, History, NotAdded, RelPath, WallTime};
-use netbelt_machines::mutant;
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::mutant;
+use netbelt_protocols::protocol::Time;
 
 /// Minimum interval between periodic saves of the index.
 pub(super) const SAVE_INTERVAL: Duration = Duration::from_millis(200);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::protocol::Time;
 
 /// Minimum interval between two attempts to make room.
 const INTERVAL: Duration = Duration::from_secs(5);

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::shared::Shared;
 use crate::folder::FileSystem;
 use crate::merge::{ContentId, DeviceId, Entry, RelPath};
-use netbelt_machines::mutant;
+use netbelt_protocols::mutant;
 
 /// The contents that only ignored paths ever had, for one version of the rules.
 #[derive(Default)]

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 
 use clap::{Subcommand, ValueEnum};
 
-use crate::cli::args;
+use crate::command::args;
 use crate::tools::key_options::KeyFiles;
 
 #[derive(Debug, clap::Args)]

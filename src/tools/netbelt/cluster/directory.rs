@@ -14,7 +14,7 @@ use std::{fs, io};
 use clap::ValueEnum;
 
 use super::args::{self, NodeKind};
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 
 pub(super) const OPTIONS: &str = "options";
 pub(super) const KEYS: &str = "keys";

@@ -14,8 +14,8 @@ use std::{fs, io};
 use rustix::process::{Pid, Signal};
 use serde_json::json;
 
-use crate::cli::signals::interruptible;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, Output};
 use crate::tools::key_options::KeyFiles;
 pub(super) use args::Options;
 use args::{Action, NodeKind, Targets};

@@ -12,7 +12,7 @@ use tokio::time::{Instant, sleep};
 
 use super::args::NodeKind;
 use super::directory::{Cluster, Node, OPTIONS, cannot, read_list};
-use crate::cli::Failure;
+use crate::command::Failure;
 
 pub(super) const POLL: Duration = Duration::from_millis(20);
 const START_TIMEOUT: Duration = Duration::from_secs(30);

@@ -11,7 +11,7 @@ use tokio::time::{Instant, sleep};
 use super::args::NodeKind;
 use super::directory::{Cluster, Node, names};
 use super::process::{self, POLL};
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use crate::http::client::{Client, ClientError};
 

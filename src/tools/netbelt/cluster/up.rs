@@ -12,8 +12,8 @@ use super::args::{NodeKind, Up};
 use super::directory::{Cluster, KEYS, Node, OPTIONS, cannot, names, read_list, write_list};
 use super::process::{self, Launcher, Started};
 use super::requests;
-use crate::cli::signals::interruptible;
-use crate::cli::{self, Failure, Kind, Output, args, stdio};
+use crate::command::signals::interruptible;
+use crate::command::{self, Failure, Kind, Output, args, stdio};
 
 pub(super) async fn run(
     kind: Option<NodeKind>,
@@ -51,7 +51,7 @@ async fn start_or_undo(
     }
     let (cluster, new_files) = choose(kind, dir, up)?;
     let old_options = read_list(dir, OPTIONS)?;
-    let changes_options = cli::arguments().any(|word| word == "--") && up.options != old_options;
+    let changes_options = command::arguments().any(|word| word == "--") && up.options != old_options;
     if changes_options && cluster.nodes().any(|node| process::find(&cluster, node).is_some()) {
         return Err(Failure::new(Kind::No, "the options of running nodes cannot change. Run `down` first"));
     }
@@ -119,5 +119,5 @@ fn belt_view() -> String {
     if env::split_paths(&env::var_os("PATH").unwrap_or_default()).any(|dir| dir.join("belt-view").exists()) {
         return "belt-view".to_owned();
     }
-    format!("{} belt-view", cli::arguments().next().unwrap_or_default().display())
+    format!("{} belt-view", command::arguments().next().unwrap_or_default().display())
 }

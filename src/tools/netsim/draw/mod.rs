@@ -11,8 +11,8 @@ use std::fs::File;
 use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
-use crate::cli::stdio;
-use crate::cli::{Failure, Output};
+use crate::command::stdio;
+use crate::command::{Failure, Output};
 
 mod colour;
 mod columns;

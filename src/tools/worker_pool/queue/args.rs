@@ -6,7 +6,7 @@ use std::path::{Path, PathBuf};
 use clap::Arg;
 
 use super::url::{self, QueueUrl, UrlParser};
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::tools::worker_pool::options::Options;
 
 const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"];

@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep};
 use super::args::Address;
 use super::error::Error;
 use super::url::QueueUrl;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 
 /// Pause before a request to an unavailable server is repeated.
 pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(500);

@@ -11,13 +11,13 @@ use super::outcomes::Outcomes;
 use super::records::{AGAIN, QueuedJob, Run, failure_of};
 use super::scan::Scan;
 use super::server::{Queue, Stream};
-use crate::cli::escape::escaped;
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::escape::escaped;
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
 use crate::tools::counted;
 
 pub(super) async fn run(args: &Dead, output: &Output) -> Result<(), Failure> {
-    let (mut signals, mut count) = (Signals::new()?, 0);
+    let (mut signals, mut count) = (Signals::install()?, 0);
     let signal = tokio::select! {
         result = list(args, &mut count, output) => result.map(|()| None)?,
         signal = signals.stop() => Some(signal),

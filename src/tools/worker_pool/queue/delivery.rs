@@ -24,7 +24,7 @@ use super::result::{self, EXCERPT_BYTES, Outcome};
 use super::scan::for_each_record;
 use super::server::{ACK_TIME, Queue, Stream};
 use super::suspects::Suspects;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::pool::inputs::Input;
 use crate::pool::list::split_columns;
 use crate::tools::worker_pool::ending::{JobError, Status};
@@ -99,7 +99,7 @@ impl Worker {
     /// Waits until the last failures are stored or returned. Fails if an error has stopped the worker.
     pub(super) async fn close(&self) -> Result<(), Failure> {
         let _ = timeout(2 * RETURN_TIMEOUT, self.unsettled.acquire_many(MAX_UNSETTLED)).await; // else they return after `ACK_TIME`
-        self.failure.get().map_or(Ok(()), |failure| Err(Failure::new(failure.kind, failure.message.clone())))
+        self.failure.get().map_or(Ok(()), |failure| Err(Failure::new(failure.kind, failure.to_string())))
     }
 
     /// Waits for a job and handles it. Returns `None` if the pool stops first, or if the job does not run.

@@ -5,7 +5,7 @@ use std::fmt::Display;
 use async_nats::jetstream::{self, ErrorCode as Code};
 
 use super::url::QueueUrl;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 
 const FULL: [Code; 5] = [
     Code::STREAM_CREATE,

@@ -47,7 +47,7 @@ mod work;
 
 pub(super) use args::{Command, keep_program_names};
 
-use crate::cli::{Common, Failure, Output};
+use crate::command::{Common, Failure, Output};
 
 #[cfg(feature = "nats")]
 pub(super) async fn run(command: &Command, common: &Common, output: &Output) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use super::error::Error;
 use super::server::{Queue, Receipt, Stored, Stream};
 use super::url::MAX_NAME_BYTES;
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 
 /// Maximum length of a job. Its result repeats the line twice, with up to six bytes of JSON per byte, and must fit into 1 MiB.
 pub(super) const MAX_LINE_BYTES: usize = 64 << 10;

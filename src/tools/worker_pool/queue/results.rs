@@ -16,9 +16,9 @@ use super::long_output;
 use super::records::{AGAIN, RESULT, Record, Run, START};
 use super::scan::Scan;
 use super::server::{Queue, Stream};
-use crate::cli::escape::{escaped, harmless};
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output, closed, stdio};
+use crate::command::escape::{escaped, harmless};
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output, closed, stdio};
 use crate::tools::counted;
 use crate::tools::worker_pool::ending::Status;
 use crate::tools::worker_pool::report::Tally;
@@ -45,8 +45,14 @@ struct Report<'a> {
 enum ReadError {
     #[error(transparent)]
     Server(#[from] Error),
-    #[error(transparent)]
-    Output(#[from] Failure),
+    #[error("{0}")]
+    Output(Failure),
+}
+
+impl From<Failure> for ReadError {
+    fn from(failure: Failure) -> Self {
+        Self::Output(failure)
+    }
 }
 
 impl ReadError {
@@ -68,7 +74,7 @@ struct JobState {
 }
 
 pub(super) async fn run(args: &Results, quiet: bool, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let mut report = Report {
         output,
         quiet,

@@ -11,9 +11,9 @@ use super::error::Error;
 use super::records::{CANCEL, Run};
 use super::scan::Scan;
 use super::server::{Queue, Stream};
-use crate::cli::escape::escaped;
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::escape::escaped;
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
 use crate::tools::counted;
 
 /// The last second that RFC 3339 can express.
@@ -37,7 +37,7 @@ struct Row {
 }
 
 pub(super) async fn list(address: &Address, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let read = async {
         let queue = Queue::connect(address).await?;
         rows(&queue).await.map_err(|error| queue.failure(&error))
@@ -104,7 +104,7 @@ async fn rows(queue: &Queue) -> Result<Vec<Row>, Error> {
 }
 
 pub(super) async fn cancel(Cancel { address, run }: &Cancel, output: &Output) -> Result<(), Failure> {
-    let mut signals = Signals::new()?;
+    let mut signals = Signals::install()?;
     let (jobs, signal) = tokio::select! {
         jobs = remove_jobs(address, run) => (jobs?, None),
         signal = signals.stop() => (0, Some(signal)),

@@ -27,7 +27,7 @@ use super::args::Address;
 use super::connection::Connection;
 use super::error::Error;
 use super::url::QueueUrl;
-use crate::cli::Failure;
+use crate::command::Failure;
 
 /// Time after which the server gives a job to another worker, unless the first worker reports progress.
 pub(super) const ACK_TIME: Duration = Duration::from_secs(30);

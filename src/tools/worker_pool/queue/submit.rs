@@ -19,8 +19,8 @@ use super::repair::repair;
 use super::room::has_room;
 use super::scan::for_each_record;
 use super::server::{DUPLICATE_WINDOW, Queue};
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, Output};
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, Output};
 use crate::pool::inputs::{Input, Inputs};
 use crate::threads;
 use crate::tools::{counted, entropy};
@@ -51,7 +51,7 @@ struct Progress {
 
 pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
     let inputs = args.options.queue_inputs()?;
-    let (mut signals, mut progress) = (Signals::new()?, Progress::default());
+    let (mut signals, mut progress) = (Signals::install()?, Progress::default());
     let result = tokio::select! {
         result = submit(args, inputs, &mut progress) => result,
         signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
@@ -73,14 +73,11 @@ pub(super) async fn run(args: &Submit, output: &Output) -> Result<(), Failure> {
         let earlier = if present > 0 { format!(", {present} from an earlier attempt") } else { String::new() };
         output.result(&summary, || format!("run {run}: {}{earlier}", counted(jobs, "job")))?;
     }
-    result.map_err(|Failure { kind, message }| {
+    result.map_err(|failure| {
         let stored = added + present;
-        Failure::new(
-            kind,
-            format!(
-                "at least {stored} of {jobs} jobs are stored, and the same command with --run {run} adds the others: {message}"
-            ),
-        )
+        failure.context(format!(
+            "at least {stored} of {jobs} jobs are stored, and the same command with --run {run} adds the others"
+        ))
     })
 }
 

@@ -7,7 +7,7 @@ use clap::builder::TypedValueParser;
 use clap::error::ErrorKind;
 use percent_encoding::percent_decode_str;
 
-use crate::cli::args::address;
+use crate::command::args::address;
 
 /// Maximum length of the name of a queue or a run. Names become parts of subjects and of the server's file names.
 pub(super) const MAX_NAME_BYTES: usize = 64;

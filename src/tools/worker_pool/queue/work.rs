@@ -14,8 +14,8 @@ use super::args;
 use super::delivery::Worker;
 use super::repair::keep_repaired;
 use super::server::Queue;
-use crate::cli::signals::Signals;
-use crate::cli::{Common, Failure, Kind, Output};
+use crate::command::signals::Signals;
+use crate::command::{Common, Failure, Kind, Output};
 use crate::pool::capture::Spill;
 use crate::tools::worker_pool::bar::hidden_bar;
 use crate::tools::worker_pool::control::Control;
@@ -34,7 +34,7 @@ pub(super) async fn run(
 ) -> Result<(), Failure> {
     let (template, columns) = options.queue_template()?;
     let (workdir, (workers, workers_file)) = (options.open_workdir()?, run::workers(options, None)?);
-    let (mut signals, mut urgent) = (Signals::patient()?, UrgentSignals::new()?);
+    let (mut signals, mut urgent) = (Signals::with_exit_after(3)?, UrgentSignals::new()?);
     let connect = async {
         let queue = Queue::create(address, *replicas).await?;
         let consumer = queue.workers().await.map_err(|error| queue.failure(&error))?;

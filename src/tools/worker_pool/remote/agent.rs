@@ -17,8 +17,8 @@ use tokio::time::{Instant, MissedTickBehavior, interval, sleep};
 use tokio_util::sync::CancellationToken;
 
 use super::messages::{self, Base64, Event, HEARTBEAT, MAX_LINE, Order, Request, Setup, VERSION};
-use crate::cli::signals::Signals;
-use crate::cli::{Failure, Kind, stdio};
+use crate::command::signals::Signals;
+use crate::command::{Failure, Kind, stdio};
 use crate::defaults::{MAX_OUTPUT_MEMORY, OUTPUT_QUEUE};
 use crate::pool::capture::{Capture, Lines, Live};
 use crate::pool::files;
@@ -33,7 +33,7 @@ use crate::tools::worker_pool::workers::processors;
 
 /// Runs the jobs that a pool sends, until the connection to that pool ends.
 pub(crate) async fn serve(limits: Limits) -> Result<(), Failure> {
-    let (mut signals, mut urgent) = (Signals::patient()?, UrgentSignals::new()?);
+    let (mut signals, mut urgent) = (Signals::with_exit_after(3)?, UrgentSignals::new()?);
     let closed = CancellationToken::new();
     let no_thread = |error| Failure::local(format!("cannot start a thread: {error}"));
     let events = start_writer(closed.clone()).map_err(no_thread)?;

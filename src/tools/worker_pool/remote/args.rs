@@ -10,7 +10,7 @@ use std::sync::OnceLock;
 use super::hosts::HostOptions;
 use super::login::Login;
 use super::messages::Base64;
-use crate::cli::Failure;
+use crate::command::Failure;
 use crate::pool::family::MARKS;
 use crate::pool::process::Limits;
 use crate::tools::worker_pool::workers::Concurrency;

@@ -16,7 +16,7 @@ use tokio::time::{sleep, timeout};
 
 use super::messages::{self, Event, Request, Setup, VERSION};
 use super::ssh::{Exit, ReadError, Ssh};
-use crate::cli::{Failure, Kind};
+use crate::command::{Failure, Kind};
 use crate::wire::hex;
 
 /// Interval in seconds between ssh keepalive messages. Used only if the user's ssh configuration sets no interval.

@@ -20,8 +20,8 @@ use super::link::{self, Link};
 use super::login::Login;
 use super::messages::{Base64, Setup};
 use super::ssh::{ReadError, Ssh};
-use crate::cli::escape::harmless;
-use crate::cli::{Failure, Kind};
+use crate::command::escape::harmless;
+use crate::command::{Failure, Kind};
 use crate::pool::groups::Groups;
 use crate::pool::process::{Cancel, Limits, TERMINAL};
 use crate::tools::worker_pool::ending::MAX_SUSPECTS;
@@ -163,7 +163,7 @@ pub(crate) async fn connect(
             }
             Err(failure) if failure.kind != Kind::Unreachable => return Err(failure),
             Err(failure) if attempts.is_empty() && all.iter().all(|host| host.slots == 0) => return Err(failure),
-            Err(failure) => print_notice(&format!("{}; this host is not used", harmless(&failure.message))),
+            Err(failure) => print_notice(&format!("{}; this host is not used", harmless(&failure.to_string()))),
         }
     }
     Ok((Hosts { all: watch::Sender::new(all), queue_lock: Mutex::default() }, connections))
@@ -398,10 +398,10 @@ impl<S: Fn(&str)> HostSupervisor<S> {
             match connector.connect(|_| setup.clone()).await {
                 Ok((ssh, _)) => return ssh,
                 Err(failure) if attempts == ATTEMPTS_UNTIL_DOWN => {
-                    (self.print_notice)(&harmless(&failure.message));
+                    (self.print_notice)(&harmless(&failure.to_string()));
                     self.hosts.change(self.index, |host| host.state = State::Down);
                 }
-                Err(failure) => tracing::debug!("{}", harmless(&failure.message)),
+                Err(failure) => tracing::debug!("{}", harmless(&failure.to_string())),
             }
         }
     }

@@ -3,7 +3,7 @@
 use serde_json::json;
 
 use crate::http::feed::Feed;
-use netbelt_machines::bully::{Event, Id, Reason, RoleName, Rule, Term};
+use netbelt_protocols::bully::{Event, Id, Reason, RoleName, Rule, Term};
 
 /// Publishes the events of one node.
 #[derive(Debug)]

@@ -2,8 +2,8 @@
 
 use crate::http::roster::RosterProtocol;
 use crate::http::upgrade::PeerProtocol;
-use netbelt_machines::bully::Id;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::bully::Id;
+use netbelt_protocols::node_id::NodeId;
 
 /// Version of the peer protocol.
 pub const PROTOCOL: u32 = 1;

@@ -20,7 +20,7 @@ use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{origin, partition, replace, upgrade};
 use crate::net::driver::Handle;
-use netbelt_machines::bully::Bully;
+use netbelt_protocols::bully::Bully;
 
 /// The HTTP API of a `bully-elect` node.
 #[derive(Clone)]

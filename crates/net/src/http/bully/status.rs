@@ -12,8 +12,8 @@ use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::bully::{Bully, Id, RoleName};
-use netbelt_machines::protocol::Time;
+use netbelt_protocols::bully::{Bully, Id, RoleName};
+use netbelt_protocols::protocol::Time;
 
 /// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";

@@ -25,10 +25,10 @@ use super::pages::{Cursor, Pages};
 use crate::http::hangup::TimeSpent;
 use crate::http::reply::BrokenOff;
 use crate::net::driver::Handle;
-use netbelt_machines::defaults::CLIENT_STALL;
-use netbelt_machines::kv::changes::{Changes, Gone};
-use netbelt_machines::protocol::Protocol;
-use netbelt_machines::wire::sse;
+use netbelt_protocols::defaults::CLIENT_STALL;
+use netbelt_protocols::kv::changes::{Changes, Gone};
+use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::sse;
 
 /// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.
 const WATCH_TURNS: usize = 32;
@@ -383,7 +383,7 @@ impl TimeBudget {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use netbelt_machines::kv::changes::Change;
+    use netbelt_protocols::kv::changes::Change;
 
     fn changes(keys: &[&str]) -> Changes {
         let mut changes = Changes::default();

@@ -9,8 +9,8 @@ use serde::Serialize;
 
 use crate::http::memory::Memory;
 use crate::http::reply::{Reply, error, json};
-use netbelt_machines::kv::command::{Outcome, Versioned};
-use netbelt_machines::kv::store::Page;
+use netbelt_protocols::kv::command::{Outcome, Versioned};
+use netbelt_protocols::kv::store::Page;
 
 /// Returns a response with a key and its value. The version is also sent as the `ETag`, for use in `If-Match`.
 pub(in crate::http) fn item(key: &Bytes, value: &Bytes, version: u64) -> Reply {

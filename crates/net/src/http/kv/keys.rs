@@ -9,8 +9,8 @@ use serde::Deserialize;
 
 use crate::http::reply::Refusal;
 use crate::http::request::{Parameters, from_json, percent_decode};
-use netbelt_machines::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
-use netbelt_machines::kv::command::{Condition, SessionId};
+use netbelt_protocols::defaults::{LIST_LIMIT, MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
+use netbelt_protocols::kv::command::{Condition, SessionId};
 
 /// The header that identifies a write, so that a client can retry the write safely.
 pub const IDEMPOTENCY_KEY: &str = "idempotency-key";

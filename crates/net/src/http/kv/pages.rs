@@ -6,8 +6,8 @@ use std::collections::{BTreeMap, VecDeque};
 use bytes::{BufMut, Bytes, BytesMut};
 use serde::Serialize;
 
-use netbelt_machines::kv::changes::{Change, Changes, Gone};
-use netbelt_machines::wire::sse;
+use netbelt_protocols::kv::changes::{Change, Changes, Gone};
+use netbelt_protocols::wire::sse;
 
 /// Maximum number of changes that are checked against watchers' prefixes in one step. A step blocks the node for tens of microseconds.
 pub(super) const WATCH_SCAN_LIMIT: usize = 1000;
@@ -160,7 +160,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use netbelt_machines::wire::sse::Parser;
+    use netbelt_protocols::wire::sse::Parser;
 
     fn changes_of(all: &[(String, Option<String>)]) -> Changes {
         let mut changes = Changes::default();

@@ -13,9 +13,9 @@ use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::reply::{Refusal, Reply};
 use crate::net::driver::{Handle, Stopped};
-use netbelt_machines::defaults::MAX_WATCHERS;
-use netbelt_machines::kv::changes::Changes;
-use netbelt_machines::protocol::Protocol;
+use netbelt_protocols::defaults::MAX_WATCHERS;
+use netbelt_protocols::kv::changes::Changes;
+use netbelt_protocols::protocol::Protocol;
 
 /// State that all watchers of a node share.
 #[derive(Debug)]

@@ -3,8 +3,8 @@
 use hyper::StatusCode;
 
 use crate::http::reply::Refusal;
-use netbelt_machines::raft;
-use netbelt_machines::raft_kv::{Answer, RequestError};
+use netbelt_protocols::raft;
+use netbelt_protocols::raft_kv::{Answer, RequestError};
 
 /// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;

@@ -1,4 +1,4 @@
-//! `GET /snapshot` streams a point-in-time [backup](netbelt_machines::kv::backup) of the whole state. The backup contains every write that
+//! `GET /snapshot` streams a point-in-time [backup](netbelt_protocols::kv::backup) of the whole state. The backup contains every write that
 //! was acknowledged before the request. With `?consistency=stale` it contains this node's local state and needs no leader. The response
 //! headers show how current the backup is.
 //!
@@ -16,10 +16,10 @@ use tokio::time::timeout;
 use super::node::{RaftApi, no_data_error};
 use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_machines::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
-use netbelt_machines::kv::backup::{Header, Writer};
-use netbelt_machines::kv::view::ViewId;
-use netbelt_machines::raft_kv::{Ask, OpenedView, RequestError};
+use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
+use netbelt_protocols::kv::backup::{Header, Writer};
+use netbelt_protocols::kv::view::ViewId;
+use netbelt_protocols::raft_kv::{Ask, OpenedView, RequestError};
 
 /// Response header with the index of the last log entry that the backup includes.
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");

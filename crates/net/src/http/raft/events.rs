@@ -9,9 +9,9 @@ use serde_json::json;
 use super::members_table::Members;
 use crate::http::feed::Feed;
 use crate::net::driver::Handle;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft::RoleName;
-use netbelt_machines::raft_kv::RaftKv;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::RoleName;
+use netbelt_protocols::raft_kv::RaftKv;
 
 /// Interval at which the connections to the peers are checked. A lost leader is thus reported before the next election.
 const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(100);

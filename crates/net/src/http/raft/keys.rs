@@ -8,8 +8,8 @@ use crate::http::kv::items::{deleted, item, listing, not_found, not_written};
 use crate::http::kv::keys::{condition_of, key_in_path, limit_of, parse_set_body, session_of};
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_machines::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
-use netbelt_machines::raft_kv::{Ask, Query};
+use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
+use netbelt_protocols::raft_kv::{Ask, Query};
 
 pub(super) async fn set(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();

@@ -5,9 +5,9 @@ use serde::Serialize;
 use super::members_table::Members;
 use crate::http::upgrade::Version;
 use crate::net::identity::random_id::MemberAddr;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft;
-use netbelt_machines::raft_kv::RaftKv;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft;
+use netbelt_protocols::raft_kv::RaftKv;
 
 /// One member in the response to `/status` or `/members`.
 #[derive(Debug, Serialize)]

@@ -27,9 +27,9 @@ use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id, percent_decode};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft::{Change, Configuration};
-use netbelt_machines::raft_kv::{Administration, Ask, Query, RequestError};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::{Change, Configuration};
+use netbelt_protocols::raft_kv::{Administration, Ask, Query, RequestError};
 
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")

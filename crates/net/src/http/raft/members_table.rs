@@ -12,8 +12,8 @@ use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft::Configuration;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::Configuration;
 
 /// How long the members stay connected to a node that is being removed. This leaves time to commit the removal and, if that node is the
 /// leader, to transfer the leadership.

@@ -18,8 +18,8 @@ use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
 use crate::http::request::Parameters;
 use crate::net::driver::Handle;
-use netbelt_machines::defaults::MAX_BACKUPS;
-use netbelt_machines::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::defaults::MAX_BACKUPS;
+use netbelt_protocols::raft_kv::{Answer, Ask, Command, Query, RaftKv, RequestError, RequestId};
 
 /// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {

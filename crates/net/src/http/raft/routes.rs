@@ -21,10 +21,10 @@ use crate::http::server::{self, AsyncHandler};
 use crate::http::upgrade::{self, Admission};
 use crate::http::{origin, partition, peers};
 use crate::net::driver::{Handle, Stopped};
-use netbelt_machines::defaults::REQUEST_TIMEOUT;
-use netbelt_machines::mutant;
-use netbelt_machines::raft::RoleName;
-use netbelt_machines::raft_kv::{Administration, Ask, RaftKv};
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use netbelt_protocols::mutant;
+use netbelt_protocols::raft::RoleName;
+use netbelt_protocols::raft_kv::{Administration, Ask, RaftKv};
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]

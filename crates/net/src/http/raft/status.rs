@@ -14,10 +14,10 @@ use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::defaults::MAX_LIST_LIMIT;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft_kv::PROTOCOL;
-use netbelt_machines::raft_kv::RaftKv;
+use netbelt_protocols::defaults::MAX_LIST_LIMIT;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft_kv::PROTOCOL;
+use netbelt_protocols::raft_kv::RaftKv;
 
 /// Maximum bytes of the store that `/debug` shows.
 const MAX_DEBUG_BYTES: usize = 1 << 20;
@@ -218,7 +218,7 @@ fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
 
 fn collect_metrics(info: &NodeInfo, machine: &RaftKv) -> NodeMetrics {
     let raft = machine.raft();
-    let is_leader = raft.role() == netbelt_machines::raft::RoleName::Leader;
+    let is_leader = raft.role() == netbelt_protocols::raft::RoleName::Leader;
     let links = info.members.links().states();
     let links_up = links.values().filter(|link| link.is_up).count();
     let followers = raft.progress().into_iter().flatten();

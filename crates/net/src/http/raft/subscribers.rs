@@ -8,8 +8,8 @@ use tokio_util::sync::CancellationToken;
 use super::answers::RequestResult;
 use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
-use netbelt_machines::raft::RoleName;
-use netbelt_machines::raft_kv::Event;
+use netbelt_protocols::raft::RoleName;
+use netbelt_protocols::raft_kv::Event;
 
 /// Forwards the state machine's events to pending requests and watchers. Cheap to clone.
 #[derive(Clone, Default)]

@@ -31,12 +31,12 @@ use crate::net::identity::random_id::RandomId;
 use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
 use crate::net::writer::{DiskMetrics, RecordKind, Writer};
-use netbelt_machines::defaults::MAX_REQUESTS;
-use netbelt_machines::kv::changes::Change;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::raft::{Config, Configuration, Record};
-use netbelt_machines::raft_kv::RaftKv;
-use netbelt_machines::raft_kv::{self, Ask, Event, Query, RequestId};
+use netbelt_protocols::defaults::MAX_REQUESTS;
+use netbelt_protocols::kv::changes::Change;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::{Config, Configuration, Record};
+use netbelt_protocols::raft_kv::RaftKv;
+use netbelt_protocols::raft_kv::{self, Ask, Event, Query, RequestId};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 

@@ -35,7 +35,7 @@ use super::node::RaftApi;
 use crate::http::events;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_machines::raft_kv::Query;
+use netbelt_protocols::raft_kv::Query;
 
 /// Handles `GET /watch`.
 pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {

@@ -20,9 +20,9 @@ use super::node::ReplicaApi;
 use super::status::health_status;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id};
-use netbelt_machines::defaults::REPLICA_LAG;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::replica::{Answer, Ask, Replica, RoleName};
+use netbelt_protocols::defaults::REPLICA_LAG;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica::{Answer, Ask, Replica, RoleName};
 
 pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
     let (now, halted) = (node.info.clock(), node.machine.halted.get().is_some());

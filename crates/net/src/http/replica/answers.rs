@@ -5,7 +5,7 @@ use serde_json::{Value, json};
 
 use super::node::ReplicaApi;
 use crate::http::reply::Refusal;
-use netbelt_machines::replica::RequestError;
+use netbelt_protocols::replica::RequestError;
 
 impl ReplicaApi {
     /// Builds the error response for a request that failed or did not complete.

@@ -14,8 +14,8 @@ use super::node::ReplicaApi;
 use super::values::{json_of, text};
 use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
-use netbelt_machines::defaults::{CHUNK_BYTES, CLIENT_STALL};
-use netbelt_machines::replica::{Replica, RequestError};
+use netbelt_protocols::defaults::{CHUNK_BYTES, CLIENT_STALL};
+use netbelt_protocols::replica::{Replica, RequestError};
 
 #[derive(Serialize)]
 struct Item<'a> {

@@ -4,8 +4,8 @@ use std::fmt::Display;
 
 use serde_json::{Value, json};
 
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::replica::{Event, Position};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica::{Event, Position};
 
 /// Returns the name and the JSON of `event`. Returns `None` if `event` is a response or lists writes to roll back (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {

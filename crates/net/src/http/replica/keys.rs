@@ -13,9 +13,9 @@ use crate::http::kv::items::with_tag;
 use crate::http::kv::keys::{condition_of, key_in_path};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
-use netbelt_machines::defaults::MAX_VALUE_BYTES;
-use netbelt_machines::kv::command::{Operation, Outcome, SessionRequest, Versioned};
-use netbelt_machines::replica::{Answer, Ask, Offset, Term};
+use netbelt_protocols::defaults::MAX_VALUE_BYTES;
+use netbelt_protocols::kv::command::{Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
 
 pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();

@@ -47,8 +47,8 @@ pub mod told {
 
 use super::roster::RosterProtocol;
 use super::upgrade::PeerProtocol;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::replica::PROTOCOL;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica::PROTOCOL;
 
 #[derive(Debug)]
 pub struct ReplicaProtocol;

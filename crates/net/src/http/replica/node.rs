@@ -12,8 +12,8 @@ use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
 use crate::net::driver::Handle;
-use netbelt_machines::defaults::MAX_BACKUPS;
-use netbelt_machines::replica::{Answer, Ask, Command, Replica, RequestId};
+use netbelt_protocols::defaults::MAX_BACKUPS;
+use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestId};
 
 pub(super) struct ReplicaApi {
     pub(super) machine: Machine<Replica, RequestResult>,

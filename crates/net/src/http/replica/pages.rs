@@ -12,7 +12,7 @@ use crate::http::kv::keys::limit_of;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::threads;
-use netbelt_machines::defaults::LIST_LIMIT;
+use netbelt_protocols::defaults::LIST_LIMIT;
 
 pub(super) async fn list(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["after", "limit"])?;

@@ -24,8 +24,8 @@ use serde_json::value::RawValue;
 
 use super::event_json;
 use super::values::{json_of, text};
-use netbelt_machines::kv::command::Operation;
-use netbelt_machines::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
+use netbelt_protocols::kv::command::Operation;
+use netbelt_protocols::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
 /// Approximate maximum size of one `GET /rejected` response.
 const REJECTED_PAGE_BYTES: usize = 1 << 20;

@@ -21,8 +21,8 @@ use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{origin, partition, peers, replace, upgrade};
 use crate::net::driver::{Handle, Stopped};
-use netbelt_machines::defaults::REQUEST_TIMEOUT;
-use netbelt_machines::replica::{Ask, Command, Replica, RequestId, RoleName};
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
 
 /// The HTTP API of a replica node.
 #[derive(Clone)]

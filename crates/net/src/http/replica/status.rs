@@ -17,10 +17,10 @@ use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
-use netbelt_machines::node_id::NodeId;
-use netbelt_machines::protocol::Time;
-use netbelt_machines::quorum::majority;
-use netbelt_machines::replica::{FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Time;
+use netbelt_protocols::quorum::majority;
+use netbelt_protocols::replica::{FollowerStatus, PROTOCOL, Replica, Replication, RoleName, Rule};
 
 /// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;
@@ -169,7 +169,7 @@ pub fn minority_leader_warning(rule: Rule, is_leader: bool, live_peers: usize, n
         rule.as_str()
     ))
 }
-netbelt_machines::renamed!(goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
+netbelt_protocols::renamed!(goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
 
 impl NodeInfo {
     pub(super) const fn clock(&self) -> Clock {

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
-use netbelt_machines::replica::{Answer, RequestError, RequestId};
+use netbelt_protocols::replica::{Answer, RequestError, RequestId};
 
 /// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;

@@ -46,7 +46,7 @@ use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// How long a node waits before it fails, if peers report that its name is in use. After a restart, the peers may still see the connection
 /// of the node's old process. The value is the peers' connection timeout (`PEER_STALL`) plus time to reconnect.

@@ -38,7 +38,7 @@ impl Reserve {
     pub fn set_snapshot_bytes(&self, snapshot_bytes: u64) {
         self.0.snapshot_bytes.store(snapshot_bytes, Ordering::Relaxed);
     }
-    netbelt_machines::renamed!(is_for(self: &Self, snapshot_bytes: u64) => Self::set_snapshot_bytes);
+    netbelt_protocols::renamed!(is_for(self: &Self, snapshot_bytes: u64) => Self::set_snapshot_bytes);
 
     pub fn bytes(&self) -> u64 {
         self.0.reserved_bytes.load(Ordering::Relaxed)
@@ -108,7 +108,7 @@ impl ReserveFile {
 
     /// Returns the number of bytes to reserve: 1.5 times the snapshot size plus half a segment, rounded up to whole log segments. The
     /// factor 1.5 leaves space for the client writes that arrive while the snapshot is being written (see
-    /// [`SNAPSHOT_PAUSE`](netbelt_machines::defaults::SNAPSHOT_PAUSE)).
+    /// [`SNAPSHOT_PAUSE`](netbelt_protocols::defaults::SNAPSHOT_PAUSE)).
     fn target_bytes(&self) -> u64 {
         let snapshot = self.reserve.0.snapshot_bytes.load(Ordering::Relaxed);
         let bytes = snapshot + snapshot / 2 + self.segment_bytes / 2;

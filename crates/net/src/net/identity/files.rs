@@ -8,6 +8,8 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use thiserror::Error;
 
+use crate::atomic_file::AtomicFile;
+
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
 /// File that records the tool and the node to which the data directory belongs. The other files are unusable without it.
@@ -131,14 +133,12 @@ pub(super) fn write_durably(
     name: &str,
     content: impl FnOnce(&Metadata) -> Vec<u8>,
 ) -> Result<(), DataDirError> {
-    let (temporary, file) = (dir.join(format!("{name}.tmp")), dir.join(name));
+    let file = dir.join(name);
     let write = || {
-        let mut out = File::create(&temporary)?;
-        out.write_all(&content(&out.metadata()?))?;
+        let mut out = AtomicFile::in_own_directory(&file, 0o666)?;
+        out.write_all(&content(&out.file().metadata()?))?;
         out.write_all(b"\n")?;
-        out.sync_all()?;
-        fs::rename(&temporary, &file)?;
-        File::open(dir)?.sync_all()
+        out.commit().map(drop)
     };
     write().map_err(io_error("write", &file))
 }

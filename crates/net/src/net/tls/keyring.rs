@@ -14,7 +14,7 @@ use super::key::{Key, KeyError};
 use super::leaves::Leaves;
 use super::names::{NODE_PREFIX, issuer_name};
 use super::verify::Verifier;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 static INSTALLED: OnceLock<Keyring> = OnceLock::new();
 

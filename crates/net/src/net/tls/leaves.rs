@@ -14,7 +14,7 @@ use rustls::sign::CertifiedKey;
 use super::ciphers::new_key_pair;
 use super::key::{Key, KeyError, lasting_certificate};
 use super::names::key_name;
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// Maximum number of host names and addresses in a leaf.
 const MAX_HOSTS: usize = 256;

@@ -6,7 +6,7 @@ use rustls::pki_types::CertificateDer;
 use rustls::server::ClientHello;
 use webpki::EndEntityCert;
 
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 pub(super) const KEY_PREFIX: &str = "netbelt key ";
 /// A node offers this prefix with its id as an application protocol (ALPN), so that a server can name the node even if the handshake fails.

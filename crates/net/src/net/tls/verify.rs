@@ -12,7 +12,7 @@ use webpki::{EndEntityCert, KeyUsage};
 
 use super::key::Key;
 use super::names::{issuer_name, node_name};
-use netbelt_machines::node_id::NodeId;
+use netbelt_protocols::node_id::NodeId;
 
 /// A certificate that none of the trusted keys has signed. Its names are not authenticated.
 #[derive(Clone, Debug, thiserror::Error)]

@@ -10,7 +10,7 @@ use super::matching::{IgnoreRules, Level, RuleFile};
 use super::text;
 use crate::folder::{FileSystem, Kind};
 use crate::merge::{RelPath, original_of};
-use netbelt_machines::wire::{put_sized, take_sized};
+use netbelt_protocols::wire::{put_sized, take_sized};
 
 const MAX_FILE_BYTES: u64 = 256 * 1024;
 const MAX_LINKS: usize = 8;

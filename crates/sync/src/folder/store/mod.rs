@@ -29,7 +29,7 @@ use super::file_hasher::FileHasher;
 use super::file_system::{FileSystem, Stat, is_absent};
 use super::manifest::{MAX_CHUNK, Manifest, content_of};
 use crate::merge::{ChunkId, ContentId, RelPath, WallTime};
-use netbelt_machines::wire::Wire;
+use netbelt_protocols::wire::Wire;
 
 pub(super) const CHUNKS: &str = "chunks";
 pub(super) const FILES: &str = "files";

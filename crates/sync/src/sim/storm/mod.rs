@@ -22,9 +22,9 @@ use crate::merge::{DeviceId, RelPath};
 use crate::sim::disk::{Backup, Quirks, SimFile};
 use crate::sim::net::{Net, Peer, path, text_of};
 use crate::sync::{Engine, Notice};
-use netbelt_machines::sim::faults::{Kind, Tally};
-use netbelt_machines::sim::observe::facts;
-use netbelt_machines::sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
+use netbelt_sim::faults::{Kind, Tally};
+use netbelt_sim::observe::facts;
+use netbelt_sim::scenario::{Experiment, Plan, Report, Violation, catch_panic};
 
 /// A power failure, which loses unsynced data.
 const POWER: Kind = Kind::Own("power");

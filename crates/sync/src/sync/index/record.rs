@@ -7,7 +7,7 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 
 use crate::folder::{FileSystem, Kind, Stat};
 use crate::merge::{ContentId, Entry, EventId, OnDisk, RelPath, WallTime};
-use netbelt_machines::wire::{WireError, put_sized, take_sized};
+use netbelt_protocols::wire::{WireError, put_sized, take_sized};
 
 pub(super) enum Record {
     Removed,

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 
 use crate::sim::disk::Quirks;
 use crate::sim::net::{Net, path};
-use netbelt_machines::sim::trace::Keep;
+use netbelt_sim::trace::Keep;
 
 use super::{LONG, SHORT};
 

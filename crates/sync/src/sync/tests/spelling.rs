@@ -2,7 +2,7 @@
 
 use crate::sim::disk::Quirks;
 use crate::sim::net::{Net, path};
-use netbelt_machines::sim::trace::Keep;
+use netbelt_sim::trace::Keep;
 
 use super::replaced::large;
 use super::{LONG, files};

@@ -1,7 +1,7 @@
 //! Simulations with random edits and faults. See [`Storm`].
 
 use crate::sim::storm::Storm;
-use netbelt_machines::sim::scenario::{Experiment, Plan};
+use netbelt_sim::scenario::{Experiment, Plan};
 
 /// Runs a storm in which users neither change rules nor keep files open.
 fn storm(seed: u64, peers: usize) {

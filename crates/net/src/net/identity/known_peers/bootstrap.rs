@@ -7,7 +7,7 @@ use super::peer_rejected::PeerRejected;
 use super::peers_file::PeersFile;
 use super::refusals::Rejections;
 use crate::net::identity::random_id::RandomId;
-use netbelt_machines::founding::{self, Verdict};
+use netbelt_protocols::founding::{self, Verdict};
 
 /// Maximum number of peer names that a node remembers. This is far more than a cluster has, but limits the damage that a client with
 /// made-up names can do.

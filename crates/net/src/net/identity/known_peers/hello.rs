@@ -5,7 +5,7 @@ use std::str::FromStr;
 
 use crate::net::identity::boot_history::{Boot, BootHistory, InvalidBootHistory};
 use crate::net::identity::random_id::RandomId;
-use netbelt_machines::founding::Introduction;
+use netbelt_protocols::founding::Introduction;
 
 /// The identity that a node sends to a peer.
 #[derive(Clone, Debug, PartialEq, Eq)]

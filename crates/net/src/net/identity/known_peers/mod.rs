@@ -21,7 +21,7 @@ use super::files::DataDirError;
 use super::random_id::{MemberAddr, RandomId};
 use crate::net::writer::DiskMetrics;
 use bootstrap::MAX_KNOWN_PEERS;
-use netbelt_machines::founding;
+use netbelt_protocols::founding;
 
 mod bootstrap;
 mod hello;
@@ -93,7 +93,7 @@ impl KnownPeers {
     pub fn with_membership(self, membership: Membership) -> Self {
         Self { membership, ..self }
     }
-    netbelt_machines::renamed!(of(self: Self, membership: Membership) -> Self => Self::with_membership);
+    netbelt_protocols::renamed!(of(self: Self, membership: Membership) -> Self => Self::with_membership);
 
     /// Returns the message to send to a rejected peer.
     pub fn rejection_message(&self, why: &PeerRejected) -> String {
@@ -106,7 +106,7 @@ impl KnownPeers {
             _ => message,
         }
     }
-    netbelt_machines::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
+    netbelt_protocols::renamed!(says(self: &Self, why: &PeerRejected) -> String => Self::rejection_message);
 
     /// Records that this node has seen the election term `term`. If a cluster with fixed members rejects a peer that lost its data, the
     /// error message shows the highest recorded term.
@@ -176,7 +176,7 @@ impl KnownPeers {
         let starts = lock(&self.starts);
         (starts.of(number).is_some() && starts.recent().of(number).is_none()).then_some(number)
     }
-    netbelt_machines::renamed!(asked(self: &Self, hello: &Hello) -> Option<u64> => Self::boot_to_prove);
+    netbelt_protocols::renamed!(asked(self: &Self, hello: &Hello) -> Option<u64> => Self::boot_to_prove);
 
     /// Accepts or rejects `peer` based on the identity in `hello`. `member` is the peer's entry in the cluster configuration, if any.
     ///
@@ -364,7 +364,7 @@ impl KnownPeers {
         }
         self
     }
-    netbelt_machines::renamed!(and_for_unnamed(self: Self, addrs: BTreeSet<String>) -> Self => Self::waiting_for_unnamed);
+    netbelt_protocols::renamed!(and_for_unnamed(self: Self, addrs: BTreeSet<String>) -> Self => Self::waiting_for_unnamed);
 
     /// Sets the names of all peers that a new node waits for at the first start of a cluster. Call this once every name is known.
     pub fn set_peer_names(&self, peers: BTreeSet<String>) {
@@ -373,7 +373,7 @@ impl KnownPeers {
         }
         self.try_finish_founding();
     }
-    netbelt_machines::renamed!(are_named(self: &Self, peers: BTreeSet<String>) => Self::set_peer_names);
+    netbelt_protocols::renamed!(are_named(self: &Self, peers: BTreeSet<String>) => Self::set_peer_names);
 
     /// Returns true while this new node waits for its peers. During that time it must not send or accept protocol messages.
     pub fn is_new(&self) -> bool {
@@ -390,7 +390,7 @@ impl KnownPeers {
     pub fn record_hello(&self, peer: &str, hello: &Hello) {
         self.record_status(peer, PeerStatus::from(hello, self.incarnation));
     }
-    netbelt_machines::renamed!(heard(self: &Self, peer: &str, hello: &Hello) => Self::record_hello);
+    netbelt_protocols::renamed!(heard(self: &Self, peer: &str, hello: &Hello) => Self::record_hello);
 
     /// At the first start of a cluster, records that `peer` is unreachable. Does nothing if the peer has already confirmed this node's
     /// identity, or has reported that it has data.
@@ -399,7 +399,7 @@ impl KnownPeers {
             self.record_status(peer, PeerStatus::Unreachable);
         }
     }
-    netbelt_machines::renamed!(heard_nothing(self: &Self, peer: &str) => Self::record_unreachable);
+    netbelt_protocols::renamed!(heard_nothing(self: &Self, peer: &str) => Self::record_unreachable);
 
     fn record_status(&self, peer: &str, status: PeerStatus) {
         if !self.is_new() {
@@ -480,7 +480,7 @@ impl KnownPeers {
     pub fn log_disconnect(&self, peer: &str, why: &str, was_stable: bool) {
         lock(&self.rejections).log_disconnect(peer, why, was_stable);
     }
-    netbelt_machines::renamed!(hung_up(self: &Self, peer: &str, why: &str, was_stable: bool) => Self::log_disconnect);
+    netbelt_protocols::renamed!(hung_up(self: &Self, peer: &str, why: &str, was_stable: bool) => Self::log_disconnect);
 
     /// Writes a changed copy of `file` to the disk, and updates `file` in memory only if the write succeeds.
     fn persist(

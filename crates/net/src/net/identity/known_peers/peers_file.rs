@@ -9,7 +9,7 @@
 //! When the wait ends, the node sets `"begun":true`. The field `awaited` lists the peers that may still connect with an empty data
 //! directory. A file in format 1 has no `start` fields.
 //!
-//! [`founding`]: netbelt_machines::founding
+//! [`founding`]: netbelt_protocols::founding
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;

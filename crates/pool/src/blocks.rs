@@ -1,0 +1,167 @@
+//! Splits a stream into blocks of whole lines, for the stdin of jobs.
+
+use std::io::{self, ErrorKind, Read};
+use std::mem;
+use std::num::NonZeroUsize;
+
+use memchr::{memchr_iter, memrchr};
+
+/// A block can exceed the requested size up to this limit, so that it holds whole records.
+const MAX_GROWTH: usize = 256 << 20;
+/// Size of a read while the end of a record is missing.
+const CHUNK: usize = 64 << 10;
+
+#[derive(Clone, Copy, Debug)]
+pub struct Cut {
+    /// Maximum size of a block, unless one record is larger or `records` is set.
+    pub bytes: NonZeroUsize,
+    /// Number of records in a block.
+    pub records: Option<NonZeroUsize>,
+    /// Number of lines in a record.
+    pub lines: NonZeroUsize,
+    /// Repeats the first line at the start of each block.
+    pub has_header: bool,
+}
+
+pub struct Blocks<R> {
+    from: R,
+    cut: Cut,
+    header: Option<Vec<u8>>,
+    /// Input that was read ahead. Only the part from `start` on is still to be returned.
+    buffer: Vec<u8>,
+    start: usize,
+    is_at_end: bool,
+}
+
+impl<R: Read> Blocks<R> {
+    pub const fn new(from: R, cut: Cut) -> Self {
+        Self { from, cut, header: None, buffer: Vec::new(), start: 0, is_at_end: false }
+    }
+
+    /// Returns the next block, which is empty at the end of the stream.
+    fn block(&mut self) -> io::Result<Vec<u8>> {
+        if self.cut.has_header && self.header.is_none() {
+            let length = self.length_of_lines(1)?;
+            self.header = Some(self.take(length));
+        }
+        let length = match self.cut.records {
+            Some(records) => self.length_of_lines(records.saturating_mul(self.cut.lines).get())?,
+            None => self.length_within_size()?,
+        };
+        let block = self.take(length);
+        Ok(match &self.header {
+            Some(header) if length > 0 => [&header[..], &block].concat(),
+            Some(_) | None => block,
+        })
+    }
+
+    /// Returns the length of the records that fit into a block, or of the first record if none fits.
+    fn length_within_size(&mut self) -> io::Result<usize> {
+        let size = self.cut.bytes.get();
+        if let missing @ 1.. = size.saturating_sub(self.unread().len())
+            && !self.is_at_end
+        {
+            self.compact();
+            self.buffer.reserve_exact(missing.min(MAX_GROWTH));
+            self.is_at_end = (&mut self.from).take(missing as u64).read_to_end(&mut self.buffer)? < missing;
+        }
+        let unread = self.unread();
+        let Some(block) = unread.get(..size) else { return Ok(unread.len()) };
+        let last = match self.cut.lines.get() {
+            1 => memrchr(b'\n', block),
+            lines => memchr_iter(b'\n', block).skip(lines - 1).step_by(lines).last(),
+        };
+        last.map_or_else(|| self.length_of_lines(self.cut.lines.get()), |last| Ok(last + 1))
+    }
+
+    /// Reads until `lines` lines are available, and returns their length. Does not wait for more, so a slow stream's jobs start at once.
+    fn length_of_lines(&mut self, mut lines: usize) -> io::Result<usize> {
+        let mut searched = 0;
+        loop {
+            for end in memchr_iter(b'\n', &self.unread()[searched..]) {
+                lines -= 1;
+                if lines == 0 {
+                    return Ok(searched + end + 1);
+                }
+            }
+            searched = self.unread().len();
+            if self.is_at_end {
+                return Ok(searched);
+            }
+            let limit = MAX_GROWTH.max(self.cut.bytes.get());
+            if searched > limit {
+                let why = format!("the lines of one job have more than {limit} bytes (raise --block)");
+                return Err(io::Error::new(ErrorKind::InvalidData, why));
+            }
+            self.compact();
+            self.buffer.resize(searched + CHUNK, 0);
+            let read = self.from.read(&mut self.buffer[searched..]);
+            self.buffer.truncate(searched + read.as_ref().map_or(0, |length| *length));
+            match read {
+                Err(error) if error.kind() == ErrorKind::Interrupted => {}
+                read => self.is_at_end = read? == 0,
+            }
+        }
+    }
+
+    fn unread(&self) -> &[u8] {
+        &self.buffer[self.start..]
+    }
+
+    fn compact(&mut self) {
+        self.buffer.drain(..mem::take(&mut self.start));
+    }
+
+    /// Removes `length` bytes from the buffer. Copies the block or the rest, whichever is shorter.
+    fn take(&mut self, length: usize) -> Vec<u8> {
+        if self.start == 0 && length >= self.buffer.len() / 2 {
+            let rest = self.buffer.split_off(length);
+            return mem::replace(&mut self.buffer, rest);
+        }
+        self.start += length;
+        self.buffer[self.start - length..self.start].to_vec()
+    }
+}
+
+impl<R: Read> Iterator for Blocks<R> {
+    type Item = io::Result<Vec<u8>>;
+
+    fn next(&mut self) -> Option<Self::Item> {
+        Some(self.block()).filter(|block| !block.as_ref().is_ok_and(Vec::is_empty))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    fn cut(bytes: usize, records: usize, lines: usize) -> Cut {
+        let (bytes, lines) = (NonZeroUsize::new(bytes).unwrap(), NonZeroUsize::new(lines).unwrap());
+        Cut { bytes, records: NonZeroUsize::new(records), lines, has_header: false }
+    }
+
+    #[test]
+    fn endless_line_is_an_error() {
+        let error = Blocks::new(io::repeat(b'x'), cut(10, 0, 1)).next().unwrap().unwrap_err();
+        assert!(error.to_string().contains("raise --block"), "{error}");
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 1000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn blocks_are_whole_records_of_the_input(text in "[ab\n]{0,60}", bytes in 1_usize..20, records in 0_usize..3, lines in 1_usize..4) {
+            let blocks: Vec<_> = Blocks::new(text.as_bytes(), cut(bytes, records, lines)).map(Result::unwrap).collect();
+            prop_assert_eq!(blocks.concat(), text.as_bytes());
+            for block in blocks.iter().rev().skip(1) {
+                let count = memchr_iter(b'\n', block).count();
+                prop_assert!(block.ends_with(b"\n") && count.is_multiple_of(lines));
+                let has_right_size = if records > 0 { count == records * lines } else { block.len() <= bytes || count == lines };
+                prop_assert!(has_right_size);
+            }
+        }
+    }
+}

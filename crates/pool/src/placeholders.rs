@@ -1,0 +1,340 @@
+//! Splits a command into text and placeholders, and rejects braces that were meant as a placeholder but are none.
+
+use super::parts::Part;
+use super::refusal::Refusal;
+
+/// Maximum length of the text between a placeholder's braces.
+const MAX_INSIDE: usize = 256;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Piece {
+    Text(Vec<u8>),
+    /// A placeholder for all values of the job, such as `{}` or `{/}`.
+    Each(Part),
+    /// A placeholder for one value, such as `{2}` or `{-1}`. The number is never 0.
+    Nth(isize, Part),
+    Number,
+    Worker,
+}
+
+/// Determines which braces of a command are placeholders.
+#[derive(Clone, Debug)]
+pub struct Syntax {
+    /// The text that stands for the job, `{}` by default.
+    pub job: Vec<u8>,
+    /// Maximum number of values in a job.
+    pub values: usize,
+    /// True if each job is one line of stdin. Such commands rarely need `{1}`, so it is text wherever it may be.
+    pub is_plain_line: bool,
+    /// If false, a number above `values` is always text.
+    pub is_strict: bool,
+    /// The names of the columns, if the list has a header.
+    pub names: Vec<Vec<u8>>,
+}
+
+/// State for parsing all words of a command.
+struct Parser<'a> {
+    syntax: &'a Syntax,
+    is_script: bool,
+    /// True if the command has `{0}`, as a format string of Python has.
+    has_format_string: bool,
+    has_regex_tool: bool,
+    /// True if the command has a program whose language uses braces.
+    has_interpreter: bool,
+    has_git: bool,
+    /// The first braces that were taken for text, although they may be meant as a placeholder.
+    unsure: Option<String>,
+    /// The first `{N}` that was taken for text, although N is just one above the number of values.
+    doubtful: Option<String>,
+}
+
+pub(super) struct Parsed {
+    pub(super) words: Vec<Vec<Piece>>,
+    /// Braces that stay text, although they may be meant as a placeholder.
+    pub(super) unsure: Option<String>,
+}
+
+impl Syntax {
+    pub fn has_placeholder(&self, word: &[u8]) -> Result<bool, Refusal> {
+        Ok(self.parse(&[word], false)?.words.iter().flatten().any(|piece| !matches!(piece, Piece::Text(_))))
+    }
+
+    /// Splits each word. Values are inserted only afterwards, so a `{}` inside a value is never expanded.
+    pub(super) fn parse(&self, words: &[&[u8]], is_script: bool) -> Result<Parsed, Refusal> {
+        let line = words.join(&b' ');
+        if let Some(expression) = perl_expression(&line).filter(|_| !self.job.starts_with(b"{=")) {
+            return Err(Refusal::Perl(lossy(expression)));
+        }
+        if self.is_strict && has_braces_of_find(&line) {
+            return Err(Refusal::Find);
+        }
+        let names: Vec<_> = line.split(|byte| b" \t\n|;&(/'\"`".contains(byte)).collect();
+        let has = |tools: &str| names.iter().any(|name| tools.split(' ').any(|tool| tool.as_bytes() == *name));
+        let has_awk = names.iter().any(|name| name.ends_with(b"awk"));
+        let mut parser = Parser {
+            syntax: self,
+            is_script,
+            has_format_string: line.windows(3).any(|three| three == b"{0}"),
+            has_regex_tool: has_awk || names.iter().any(|name| name.ends_with(b"grep")) || has("sed perl rg -regex =~"),
+            has_interpreter: has_awk || has("sed perl jq yq python python3 ruby node"),
+            has_git: has("git"),
+            unsure: None,
+            doubtful: None,
+        };
+        let words = words.iter().map(|word| parser.pieces(word)).collect::<Result<Vec<_>, _>>()?;
+        match parser.doubtful {
+            Some(text) if words.iter().flatten().any(|piece| matches!(piece, Piece::Nth(..))) => {
+                Err(Refusal::NoSuchValue { text, values: self.values })
+            }
+            Some(_) | None => Ok(Parsed { words, unsure: parser.unsure }),
+        }
+    }
+}
+
+impl Parser<'_> {
+    fn pieces(&mut self, text: &[u8]) -> Result<Vec<Piece>, Refusal> {
+        let (mut pieces, mut start, mut at) = (Vec::new(), 0, 0);
+        while at < text.len() {
+            let Some((length, piece)) = self.placeholder(&text[start..at], &text[at..])? else {
+                at += 1;
+                continue;
+            };
+            pieces.extend((start < at).then(|| Piece::Text(text[start..at].to_vec())));
+            pieces.push(piece);
+            at += length;
+            start = at;
+        }
+        if start < at || pieces.is_empty() {
+            pieces.push(Piece::Text(text[start..].to_vec()));
+        }
+        Ok(pieces)
+    }
+
+    /// Parses a placeholder at the start of `text`, and returns it with its length. `before` is the text since the last placeholder.
+    fn placeholder(&mut self, before: &[u8], text: &[u8]) -> Result<Option<(usize, Piece)>, Refusal> {
+        if !self.syntax.job.is_empty() && text.starts_with(&self.syntax.job) {
+            return Ok(Some((self.syntax.job.len(), Piece::Each(Part::Whole))));
+        }
+        let Some(inside) = text.strip_prefix(b"{") else { return Ok(None) };
+        let Some(end) = inside.iter().take(MAX_INSIDE).position(|byte| *byte == b'}') else { return Ok(None) };
+        let inside = &inside[..end];
+        let dollars = before.iter().rev().take_while(|byte| **byte == b'$').count();
+        let is_escaped = before[..before.len() - dollars].ends_with(b"\\");
+        if self.is_script && dollars > 0 && (dollars - usize::from(is_escaped)) % 2 == 1 && !inside.ends_with(b".") {
+            return Ok(None); // a parameter of the shell
+        }
+        let piece = match (column(inside, &self.syntax.names), inside) {
+            (Some((number, part)), _) => {
+                let name = &self.syntax.names[number - 1];
+                if self.syntax.names[number..].contains(name) {
+                    return Err(Refusal::AmbiguousColumn(lossy(name)));
+                }
+                Part::named(part).map(|part| Piece::Nth(number.cast_signed(), part))
+            }
+            (None, b"") => None,
+            (None, b"#") => Some(Piece::Number),
+            (None, b"%") => Some(Piece::Worker),
+            (None, _) => match (Part::named(inside), numbered(inside)) {
+                (Some(part), _) => Some(Piece::Each(part)),
+                (None, Some((number, part))) => self.numbered(before, inside, number, part)?,
+                (None, None) => return self.check_name(before, inside).map(|()| None),
+            },
+        };
+        Ok(piece.map(|piece| (end + 2, piece)))
+    }
+
+    fn numbered(&mut self, before: &[u8], inside: &[u8], number: isize, part: Part) -> Result<Option<Piece>, Refusal> {
+        let Syntax { values, is_plain_line, is_strict, .. } = *self.syntax;
+        let (is_bare, last) = (part == Part::Whole, before.last().copied().unwrap_or(b' '));
+        if number == 0 || is_bare && ends_with_character_class(before) {
+            return Ok(None);
+        }
+        let text = format!("{{{}}}", lossy(inside));
+        let is_text = !is_strict
+            || is_bare
+                && match last {
+                    b'$' | b'\\' => true,
+                    b'@' if self.has_git && !before.ends_with(b"git@") => true,
+                    b']' | b')' if self.has_regex_tool => true,
+                    _ => self.has_format_string,
+                };
+        // For example `(ab){2}`, `x^{-1}` or `{"a":{1}}`.
+        let may_be_text = is_bare && (b"])^".contains(&last) || before.ends_with(b"\":"));
+        let follows_atom = is_bare && number > 0 && (last.is_ascii_alphanumeric() || last == b'.');
+        if number.unsigned_abs() <= values {
+            let is_doubted = is_text || may_be_text || follows_atom && self.has_regex_tool;
+            if !is_doubted || number > 0 && !is_plain_line {
+                return Ok(Some(Piece::Nth(number, part)));
+            }
+        } else if !is_text && !may_be_text {
+            let is_in_regex = is_bare && self.has_regex_tool && !before.is_empty();
+            if number < 2 || !follows_atom && !is_in_regex {
+                return Err(Refusal::NoSuchValue { text, values });
+            }
+            if number.unsigned_abs() == values + 1 {
+                self.doubtful.get_or_insert_with(|| text.clone());
+            }
+            if is_in_regex && !b" /".contains(&last) {
+                return Ok(None);
+            }
+        }
+        if !is_text {
+            self.unsure.get_or_insert(text);
+        }
+        Ok(None)
+    }
+
+    /// Fails if the list has a header, and `inside` looks like the name of a column.
+    fn check_name(&mut self, before: &[u8], inside: &[u8]) -> Result<(), Refusal> {
+        let names = &self.syntax.names;
+        let simplified =
+            |name: &[u8]| lossy(name).to_lowercase().replace(|c: char| c.is_whitespace() || "_-".contains(c), "");
+        let stem = simplified(inside.trim_ascii_end().split(|byte| b"./".contains(byte)).next().unwrap_or_default());
+        let is_similar =
+            |name: &&Vec<u8>| !name.is_empty() && [&stem, &simplified(inside)].contains(&&simplified(name));
+        let similar = names.iter().find(is_similar).filter(|_| !inside.starts_with(b" "));
+        if names.is_empty() {
+            return Ok(());
+        }
+        if similar.is_none() && !is_name(inside) {
+            let text = lossy(inside);
+            let has_words = text.starts_with(char::is_alphanumeric) && text.contains(char::is_alphabetic);
+            if !has_words || self.has_interpreter || before.ends_with(b"$") {
+                return Ok(());
+            }
+            let is_list = !text.contains(' ') && (text.contains(',') || text.contains(".."));
+            if is_list || text.contains(['"', '=', ';', '{', '+']) {
+                self.unsure.get_or_insert_with(|| format!("{{{text}}}"));
+                return Ok(());
+            }
+        }
+        let known = names.iter().map(|name| format!("{{{}}}", lossy(name))).collect::<Vec<_>>().join(" ");
+        Err(match similar {
+            Some(similar) => Refusal::SimilarColumn { name: lossy(inside), similar: lossy(similar) },
+            None => Refusal::UnknownColumn { name: lossy(inside), known },
+        })
+    }
+}
+
+/// Parses a column name with an optional suffix such as `.`. Returns the number of the column and the suffix.
+pub(super) fn column<'a>(inside: &'a [u8], names: &[Vec<u8>]) -> Option<(usize, &'a [u8])> {
+    let named = (1_usize..).zip(names).filter(|(_, name)| !name.is_empty());
+    let parts = named.filter_map(|(number, name)| Some((number, inside.strip_prefix(&name[..])?)));
+    parts.filter(|(_, part)| Part::named(part).is_some()).min_by_key(|(_, part)| part.len())
+}
+
+/// Parses a number with an optional suffix.
+fn numbered(inside: &[u8]) -> Option<(isize, Part)> {
+    let sign = usize::from(inside.starts_with(b"-"));
+    let (number, part) = inside.split_at(sign + inside[sign..].iter().take_while(|byte| byte.is_ascii_digit()).count());
+    Some((str::from_utf8(number).ok()?.parse().ok()?, Part::named(part)?))
+}
+
+/// Returns true if the text in braces looks like the name of a column, and not like awk, JSON or a brace expansion.
+pub(super) fn is_name(inside: &[u8]) -> bool {
+    const AWK: [&[u8]; 9] = [b"print", b"printf", b"next", b"exit", b"getline", b"delete", b"if", b"for", b"while"];
+    let is_letter = |byte: &u8| byte.is_ascii_alphabetic() || *byte == b'_' || !byte.is_ascii();
+    let first_word = inside.split(|byte| *byte == b' ').next().unwrap_or_default();
+    inside.first().is_some_and(|first| is_letter(first) || first.is_ascii_digit() || *first == b'-')
+        && inside.iter().any(is_letter)
+        && inside.iter().all(|byte| is_letter(byte) || byte.is_ascii_digit() || b" -./#%?'&()[]".contains(byte))
+        && !first_word.iter().any(|byte| b"([".contains(byte))
+        && !inside.windows(2).any(|pair| pair == b".." || pair == b"--")
+        && !AWK.contains(&first_word)
+}
+
+/// Returns true if `text` ends like `[0-9]`, `[^,]`, `[[:digit:]]` or `\d`, so that a number in braces is a repetition.
+fn ends_with_character_class(text: &[u8]) -> bool {
+    match text {
+        [.., b'\\', b'd' | b'w' | b's' | b'D' | b'W' | b'S'] | [.., b':', b']', b']'] => true,
+        [class @ .., b']'] => memchr::memrchr(b'[', class).is_some_and(|open| {
+            class[open + 1..].starts_with(b"^")
+                || class[open..]
+                    .windows(3)
+                    .any(|range| matches!(range, b"0-9" | b"1-9" | b"a-z" | b"A-Z" | b"a-f" | b"A-F"))
+        }),
+        _ => false,
+    }
+}
+
+/// Returns true if `line` has a `{}` in the command of find's `-exec`.
+fn has_braces_of_find(line: &[u8]) -> bool {
+    let words = line.split(|byte| b" \t\n'\"\\(`|&".contains(byte));
+    let mut is_in_action = false;
+    words.skip_while(|word| !word.ends_with(b"find")).any(|word| {
+        is_in_action =
+            matches!(word, b"-exec" | b"-execdir" | b"-ok" | b"-okdir") || is_in_action && !word.starts_with(b";");
+        is_in_action && word.windows(2).any(|pair| pair == b"{}")
+    })
+}
+
+/// Finds GNU parallel's `{= .. =}` or `{2= .. =}`.
+fn perl_expression(line: &[u8]) -> Option<&[u8]> {
+    let end = line.windows(2).rposition(|pair| pair == b"=}")?;
+    let is_start = |at: &usize| {
+        let mut inside = line[at + 1..end].iter().skip_while(|byte| byte.is_ascii_digit() || **byte == b'-');
+        inside.next() == Some(&b'=')
+    };
+    memchr::memchr_iter(b'{', &line[..end]).find(is_start).map(|start| &line[start..end + 2])
+}
+
+fn lossy(text: &[u8]) -> String {
+    String::from_utf8_lossy(text).into_owned()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Parses the words of `command`, and returns its number of placeholders.
+    fn count(command: &str, values: usize, names: &[&str]) -> Result<usize, Refusal> {
+        let names = names.iter().map(|name| name.as_bytes().to_vec()).collect();
+        let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
+        let words: Vec<_> = command.split('~').map(str::as_bytes).collect();
+        Ok(syntax.parse(&words, false)?.words.iter().flatten().filter(|piece| !matches!(piece, Piece::Text(_))).count())
+    }
+
+    #[test]
+    fn text_that_looks_like_a_placeholder_is_kept() {
+        let always =
+            r#"awk~{print $1}|awk~{print NR}|awk~{ size }|{"size":1}|{a,b}|{1..3}|{a..z}|[0-9]{2}|\d{1}|{0}|{=}|{n++}"#;
+        for command in always.split('|') {
+            for (values, names) in [(1, &[][..]), (2, &[]), (usize::MAX, &["size"])] {
+                assert_eq!(count(command, values, names), Ok(0), "{command}");
+            }
+        }
+        for command in
+            "${1}|a{3}|^.{80}|(ab){2}|sed~s/ {2}//|git~HEAD@{1}|git~@{-1}|'{0} {1} {2}'.format|{name}".split('|')
+        {
+            assert_eq!(count(command, 1, &[]), Ok(0), "{command}");
+        }
+    }
+
+    #[test]
+    fn number_without_a_value_is_rejected() {
+        assert_eq!(count("mv~{1}~x{1.}~{-1/}", 1, &[]), Ok(3));
+        for command in ["mv~{2}", "rm~build/{2}", "cp~{1}~out{2}", "x{2.}", "{-2}", "grep~{2}", "{1}.{2}"] {
+            assert!(matches!(count(command, 1, &[]), Err(Refusal::NoSuchValue { .. })), "{command}");
+        }
+    }
+
+    #[test]
+    fn perl_expression_is_rejected() {
+        for command in ["log.{= $_++ =}", "{=s/a/b/=}", "{2= s/a{2}/b/ =}", "{=~uq~=}", "{-1==}"] {
+            assert!(matches!(count(command, 2, &[]), Err(Refusal::Perl(_))), "{command}");
+        }
+    }
+
+    #[test]
+    fn unknown_column_is_rejected() {
+        let parse = |command| count(command, usize::MAX, &["New Name", "Price ($)", "id", "id"]);
+        assert_eq!(parse("{New Name/.}{Price ($)}"), Ok(2));
+        for command in ["{New name}", "{new_name.}", "{price ($)}", "{New Name }"] {
+            assert!(matches!(parse(command), Err(Refusal::SimilarColumn { .. })), "{command}");
+        }
+        for command in ["{Old name}", "{2nd name}", "{Größe (kB)}", "{No.}", "{e-mail/}"] {
+            assert!(matches!(parse(command), Err(Refusal::UnknownColumn { .. })), "{command}");
+        }
+        assert_eq!(parse("{id}"), Err(Refusal::AmbiguousColumn("id".to_owned())));
+    }
+}

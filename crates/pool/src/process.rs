@@ -1,0 +1,566 @@
+//! Runs one command in its own process group, and terminates its processes on timeout or cancellation.
+//!
+//! A job is finished when its command has exited and its output pipes are closed. To terminate a job, the pool sends SIGTERM to the process
+//! group, and to processes that left the group (`setsid`) but carry the job's mark ([`super::family`]). Processes that survive the grace
+//! period get SIGKILL, even if the command itself has exited.
+//!
+//! A command that exits by itself may leave background processes running, as with `xargs` and `parallel`. If those processes keep the pipes
+//! open, the pool reads on until the grace period or the job's timeout expires. The job then finishes with the command's exit status, and
+//! does not count as timed out. [`Outcome::left_behind`] is set. The background processes keep running, but their output is not read.
+//!
+//! If a job reads from the terminal in the background, the kernel suspends it. The job would never finish, so the pool terminates it. A job
+//! that is allowed to use the terminal runs in the pool's own process group, so it also receives Ctrl-C and Ctrl-Z.
+
+use std::collections::HashSet;
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::future;
+use std::io;
+use std::mem;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Command, ExitStatus, Stdio};
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
+use tokio::io::AsyncWriteExt;
+use tokio::net::unix::pipe;
+use tokio::sync::watch;
+use tokio::time::{Instant, sleep_until};
+use tokio_util::sync::CancellationToken;
+
+use super::capture::{self, Capture, Live, Spill};
+use super::exit::ExitWatch;
+use super::groups::{Groups, Pause};
+use super::{family, files};
+use netbelt_protocols::defaults::GROUP_PAUSE;
+
+/// The pool polls for the exit of a process group at growing intervals, because each poll reads all of `/proc`. This is the maximum.
+const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
+/// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
+/// job.
+const TERMINAL_PAUSE: Duration = Duration::from_secs(1);
+
+#[derive(Clone, Debug)]
+pub struct Limits {
+    /// Maximum run time, including the wait for output from the command's background processes.
+    pub timeout: Option<Duration>,
+    /// Delay between SIGTERM and SIGKILL. Also limits the wait for output from background processes after the command exits.
+    pub grace: Duration,
+    pub spill: Spill,
+}
+
+/// How a command's stdin, stdout and stderr are connected.
+#[derive(Clone, Debug)]
+pub enum Streams {
+    /// Stdin is empty. Output is buffered until the command exits.
+    Collected,
+    /// Stdin is empty. Output is forwarded line by line.
+    Live(Live),
+    /// Stdin is the terminal. The command inherits the pool's stdout and stderr.
+    Terminal,
+}
+
+impl Streams {
+    pub fn capture(&self, spill: Spill, is_stderr: bool) -> Capture {
+        match self {
+            Self::Collected | Self::Terminal => Capture::new(spill),
+            Self::Live(live) => Capture::live(live.clone(), is_stderr),
+        }
+    }
+}
+
+/// Tokens that cancel running commands.
+#[derive(Clone, Debug, Default)]
+pub struct Cancel {
+    /// Sends SIGTERM, then SIGKILL after the grace period.
+    pub end: CancellationToken,
+    /// Skips the grace period, so that SIGKILL follows SIGTERM immediately.
+    pub kill: CancellationToken,
+}
+
+#[derive(Debug)]
+pub struct Outcome {
+    pub end: End,
+    /// Exit status, or `None` if the command survived SIGKILL.
+    pub status: Option<ExitStatus>,
+    pub stdout: Capture,
+    pub stderr: Capture,
+    /// True if background processes of the command are still running and keep its output pipes open.
+    pub left_behind: bool,
+}
+
+#[derive(Debug)]
+pub enum End {
+    /// The command exited without being terminated by the pool.
+    Itself,
+    TimedOut,
+    Cancelled,
+    /// The kernel suspended the command because it tried to read or configure the terminal.
+    Stopped,
+    /// The command's output could not be read or stored.
+    Lost(capture::Error),
+}
+
+/// Why a command did not run.
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("cannot run {}: {}", program.display(), reason(program, error))]
+    Start { program: OsString, error: io::Error },
+    /// The pool spawned the process but could not monitor it for its exit, and therefore killed it.
+    #[error("cannot watch {}: {error}", program.display())]
+    Watch { program: OsString, error: io::Error },
+}
+
+fn reason(program: &OsStr, error: &io::Error) -> String {
+    match error.kind() {
+        io::ErrorKind::NotFound if program.as_bytes().contains(&b' ') => {
+            "command not found (use --shell to run a shell command line)".to_owned()
+        }
+        io::ErrorKind::NotFound => "command not found".to_owned(),
+        io::ErrorKind::ArgumentListTooLong => "the job is too long for an argument of a command".to_owned(),
+        io::ErrorKind::PermissionDenied => "it is not executable, or you have no access to its directory".to_owned(),
+        _ => error.to_string(),
+    }
+}
+
+impl Error {
+    /// Returns the exit code that a shell would use: 127 if the command was not found, otherwise 126.
+    pub fn exit_code(&self) -> i32 {
+        match self {
+            Self::Start { error, .. } if error.kind() == io::ErrorKind::NotFound => 127,
+            Self::Start { .. } | Self::Watch { .. } => 126,
+        }
+    }
+
+    /// Returns true if spawning failed for lack of processes, memory or file descriptors, so a retry can succeed.
+    pub fn is_shortage(&self) -> bool {
+        let Self::Start { error, .. } = self else { return false };
+        let shortage = [Errno::AGAIN, Errno::NOMEM, Errno::MFILE, Errno::NFILE].map(Errno::raw_os_error);
+        error.raw_os_error().is_some_and(|number| shortage.contains(&number))
+    }
+
+    /// Returns true if the program did not start for a reason other than its arguments, so another machine may be able to run it.
+    pub fn is_fault_of_machine(&self) -> bool {
+        use io::ErrorKind::{ArgumentListTooLong, InvalidInput};
+        matches!(self, Self::Start { error, .. } if !matches!(error.kind(), ArgumentListTooLong | InvalidInput))
+    }
+}
+
+/// Maximum file descriptors per command: two pipes, one pidfd and two temporary files for long output.
+pub const FILES: u64 = 5;
+/// Extra file descriptors needed while a command is spawned: its stdin and the write ends of its two pipes.
+pub const FILES_TO_START: u64 = 3;
+
+/// Spawns `words` (program and arguments). The command gets a new process group, unless it uses the terminal. `mark` is put into its
+/// environment, so that the pool can recognise its descendants.
+///
+/// # Panics
+/// Panics if `words` is empty.
+pub fn start(
+    words: &[OsString],
+    mark: String,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
+    start_with_variable(words, mark, None, streams, limits, groups)
+}
+
+/// Like [`start`], but also sets an environment variable, given as name and value.
+pub fn start_with_variable(
+    words: &[OsString],
+    mark: String,
+    variable: Option<(&str, &str)>,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
+    let variables = Vec::from_iter(variable.map(|(name, value)| (name.into(), value.into())));
+    start_with(words, mark, &Extras { variables, ..Extras::default() }, streams, limits, groups)
+}
+
+/// The data that a command receives besides its arguments.
+#[derive(Debug, Default)]
+pub struct Extras {
+    pub variables: Vec<(OsString, OsString)>,
+    /// The value of [`family::MARKS`] for a job from a queue.
+    pub id: Option<String>,
+    /// The command reads these bytes from a pipe, which needs one file descriptor in addition to [`FILES`].
+    pub stdin: Option<Bytes>,
+}
+
+pub fn start_with(
+    words: &[OsString],
+    mark: String,
+    extras: &Extras,
+    streams: &Streams,
+    limits: &Limits,
+    groups: &Arc<Groups>,
+) -> Result<Running, Error> {
+    let (program, arguments) = words.split_first().expect("a command has a program");
+    let failed = |error| Error::Start { program: program.clone(), error };
+    // Open the files before spawning, so that running out of file descriptors cannot affect a command that is already running.
+    let has_terminal = matches!(streams, Streams::Terminal);
+    let open = || {
+        let (stdout, out) = Stream::open(limits.spill, streams, false)?;
+        let (stderr, err) = Stream::open(limits.spill, streams, true)?;
+        let (feed, stdin) = match &extras.stdin {
+            Some(bytes) => Feed::open(bytes.clone()).map(|(feed, stdin)| (Some(feed), stdin))?,
+            None => (None, File::open(if has_terminal { TERMINAL } else { "/dev/null" })?.into()),
+        };
+        io::Result::Ok(((feed, stdout, stderr), stdin, out, err))
+    };
+    let ((feed, stdout, stderr), stdin, out, err) = files::opening(open).map_err(failed)?;
+    let mut command = Command::new(program);
+    match &extras.id {
+        Some(id) => command.envs(family::variables_with_id(&mark, id)),
+        None => command.env(family::MARKS, family::marks_with(&mark)),
+    };
+    command.args(arguments).envs(extras.variables.iter().map(|(name, value)| (name, value)));
+    if !has_terminal {
+        command.process_group(0);
+    }
+    command.stdin(stdin).stdout(out).stderr(err);
+    let child = groups.start(|| files::starting(|| command.spawn())).map_err(failed)?;
+    drop(command); // closes the parent's copies of the pipes' write ends
+    let mut running = Running {
+        group: Pid::from_child(&child),
+        child: Some(child),
+        has_terminal,
+        mark,
+        groups: Arc::clone(groups),
+        pauses: groups.pauses(),
+        paused: groups.paused(),
+        exit: None,
+        feed,
+        stdout,
+        stderr,
+        stage: Stage::Running,
+        deadline: limits.timeout.and_then(after),
+        signalled_at: Instant::now(),
+        signalled: HashSet::new(),
+    };
+    match ExitWatch::new(running.group) {
+        Ok(exit) => running.exit = Some(exit),
+        Err(error) => {
+            running.signal(Signal::KILL); // no grace period, because the command has only just started
+            running.reap();
+            return Err(Error::Watch { program: program.clone(), error });
+        }
+    }
+    Ok(running)
+}
+
+/// Path of this process's controlling terminal.
+pub const TERMINAL: &str = "/dev/tty";
+
+#[derive(Debug)]
+pub struct Running {
+    /// `None` after the process was reaped.
+    child: Option<Child>,
+    /// The command's PID, which is also its process group ID. The ID cannot be reused until the command is reaped.
+    group: Pid,
+    /// True if the command uses the terminal. It then runs in the pool's process group and has no group of its own.
+    has_terminal: bool,
+    /// Value in the environment that identifies the command's descendants.
+    mark: String,
+    groups: Arc<Groups>,
+    pauses: watch::Receiver<Pause>,
+    /// Total time that the pool had been paused by Ctrl-Z when `deadline` was last updated. Later pauses extend the deadline.
+    paused: Duration,
+    /// `None` after the command has exited.
+    exit: Option<ExitWatch>,
+    /// `None` if the command gets no further input.
+    feed: Option<Feed>,
+    stdout: Stream,
+    stderr: Stream,
+    stage: Stage,
+    deadline: Option<Instant>,
+    /// Time when SIGTERM or SIGKILL was last sent.
+    signalled_at: Instant,
+    /// Descendants outside the process group that were already signalled.
+    signalled: HashSet<Pid>,
+}
+
+/// The pipe to the stdin of a command, and the bytes that are not yet written.
+#[derive(Debug)]
+struct Feed {
+    pipe: pipe::Sender,
+    rest: Bytes,
+}
+
+/// The stdout or stderr of a command.
+#[derive(Debug)]
+struct Stream {
+    /// `None` after the pipe was closed, or if the command inherits the pool's output.
+    pipe: Option<pipe::Receiver>,
+    capture: Capture,
+}
+
+/// Termination stage of a command, which determines the action at the next deadline.
+#[derive(Debug)]
+enum Stage {
+    /// The command is running. At the deadline, it gets SIGTERM.
+    Running,
+    /// The command has exited, but its pipes may still be open. At the deadline, the pool stops reading the pipes.
+    Exited,
+    /// SIGTERM was sent. At the deadline, SIGKILL follows.
+    Terminated(End),
+    /// SIGKILL was sent. At the deadline, the pool abandons any surviving processes.
+    Killed(End),
+}
+
+impl Running {
+    /// Waits for the command to finish. Terminates the command on timeout or cancellation.
+    pub async fn until_over(mut self, limits: &Limits, cancel: &Cancel) -> Outcome {
+        let mut left_behind = false;
+        let mut poll_interval = TERMINAL_PAUSE;
+        let mut next_poll = Instant::now() + poll_interval;
+        loop {
+            let is_signalled = matches!(self.stage, Stage::Terminated(_) | Stage::Killed(_));
+            let is_finished = self.exit.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
+            if is_finished && !is_signalled {
+                break;
+            }
+            let deadline = self.deadline;
+            tokio::select! {
+                biased;
+                () = cancel.end.cancelled(), if !is_signalled => self.terminate(End::Cancelled, limits),
+                () = cancel.kill.cancelled(), if matches!(self.stage, Stage::Terminated(_)) => self.kill(limits),
+                result = self.stdout.fill() => {
+                    self.stdout.pipe = None;
+                    self.check_capture(result, limits);
+                }
+                result = self.stderr.fill() => {
+                    self.stderr.pipe = None;
+                    self.check_capture(result, limits);
+                }
+                () = Feed::write(self.feed.as_mut()), if self.feed.is_some() => self.feed = None,
+                () = wait_for_exit(self.exit.as_mut()), if self.exit.is_some() => {
+                    self.exit = None;
+                    if !is_signalled {
+                        self.extend_deadline();
+                        self.stage = Stage::Exited;
+                        self.deadline = after(limits.grace).into_iter().chain(self.deadline).min();
+                    }
+                }
+                () = at(deadline) => {
+                    // Time spent paused by Ctrl-Z does not count towards the deadline. If a pause is still in progress, wait for its end,
+                    // so that its length is known.
+                    let _ = self.pauses.wait_for(|pause| !pause.now).await;
+                    if self.extend_deadline() {
+                        continue;
+                    }
+                    match self.stage {
+                        Stage::Running => self.terminate(End::TimedOut, limits),
+                        Stage::Terminated(_) => self.kill(limits),
+                        Stage::Exited => {
+                            left_behind = self.drain().await;
+                            break;
+                        }
+                        Stage::Killed(_) => {
+                            left_behind = true;
+                            break;
+                        }
+                    }
+                }
+                // Poll, because no event reports that descendants have exited or that the command was suspended.
+                () = sleep_until(next_poll) => {
+                    if is_signalled {
+                        let alone = !self.has_family();
+                        if alone && is_finished {
+                            break;
+                        }
+                    } else if matches!(self.stage, Stage::Running) && self.is_blocked_on_terminal() {
+                        self.terminate(End::Stopped, limits);
+                    }
+                    poll_interval = if is_signalled { (poll_interval * 2).min(MAX_GROUP_PAUSE) } else { TERMINAL_PAUSE };
+                    next_poll = Instant::now() + poll_interval;
+                }
+            }
+            if !is_signalled && matches!(self.stage, Stage::Terminated(_)) {
+                poll_interval = GROUP_PAUSE;
+                next_poll = Instant::now() + poll_interval;
+            }
+        }
+        let status = self.reap();
+        let end = match mem::replace(&mut self.stage, Stage::Exited) {
+            Stage::Running | Stage::Exited => End::Itself,
+            Stage::Terminated(end) | Stage::Killed(end) => end,
+        };
+        let none = || Capture::new(limits.spill);
+        let (stdout, stderr) = (&mut self.stdout.capture, &mut self.stderr.capture);
+        let (stdout, stderr) = (mem::replace(stdout, none()), mem::replace(stderr, none()));
+        Outcome { end, status, stdout, stderr, left_behind }
+    }
+
+    /// Reads the output that is left in the pipes. Returns true if a process still has a pipe open for writing.
+    async fn drain(&mut self) -> bool {
+        match (self.stdout.drain().await, self.stderr.drain().await) {
+            (Ok(stdout), Ok(stderr)) => stdout || stderr,
+            (Err(error), _) | (_, Err(error)) => {
+                self.stage = Stage::Terminated(End::Lost(error));
+                false
+            }
+        }
+    }
+
+    /// Reaps the command and returns its exit status. After this call, the kernel may reuse the command's PID and process group ID.
+    fn reap(&mut self) -> Option<ExitStatus> {
+        self.groups.forget(self.group);
+        // Do not wait for a command that is still running, because that could block for ever.
+        let mut child = self.child.take()?;
+        if self.exit.is_none() { child.wait().ok() } else { None }
+    }
+
+    /// Extends the deadline by the time spent paused (Ctrl-Z) since the deadline was set. Returns true if there was such a pause.
+    fn extend_deadline(&mut self) -> bool {
+        let paused = self.pauses.borrow().total;
+        let more = paused - mem::replace(&mut self.paused, paused);
+        self.deadline = self.deadline.and_then(|deadline| deadline.checked_add(more));
+        !more.is_zero()
+    }
+
+    /// Returns true if the kernel suspended the command for accessing the terminal (SIGTTIN or SIGTTOU). Other stop signals do not count.
+    fn is_blocked_on_terminal(&self) -> bool {
+        if self.has_terminal {
+            return false;
+        }
+        let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
+        let stopped =
+            waitid(WaitId::Pid(self.group), options).ok().flatten().and_then(|status| status.stopping_signal());
+        [Signal::TTIN, Signal::TTOU].map(Signal::as_raw).map(Some).contains(&stopped)
+    }
+
+    /// Returns true if the command or any descendant is alive. Also signals the descendants that have left the process group.
+    fn has_family(&mut self) -> bool {
+        let Some(processes) = family::processes(self.signalled_at) else { return true };
+        let mut alive = false;
+        for process in processes.iter().filter(|process| process.is_in(self.group) || process.has(&self.mark)) {
+            alive = true;
+            if process.is_in(self.group) {
+                continue; // this process already got the signal that was sent to the group
+            }
+            let new = self.signalled.insert(process.pid());
+            match self.stage {
+                Stage::Killed(_) => process.signal(Signal::KILL),
+                Stage::Terminated(_) if new => {
+                    process.signal(Signal::TERM);
+                    process.signal(Signal::CONT);
+                }
+                Stage::Running | Stage::Exited | Stage::Terminated(_) => {}
+            }
+        }
+        alive
+    }
+
+    /// Terminates the job if its output could not be read or stored.
+    fn check_capture(&mut self, result: Result<(), capture::Error>, limits: &Limits) {
+        if let (Err(error), Stage::Running | Stage::Exited) = (result, &self.stage) {
+            self.terminate(End::Lost(error), limits);
+        }
+    }
+
+    fn terminate(&mut self, end: End, limits: &Limits) {
+        self.signal(Signal::TERM);
+        self.signal(Signal::CONT); // a suspended process cannot handle SIGTERM
+        self.stage = Stage::Terminated(end);
+        self.set_deadline(limits.grace);
+    }
+
+    fn kill(&mut self, limits: &Limits) {
+        self.signal(Signal::KILL);
+        if let Stage::Terminated(end) = mem::replace(&mut self.stage, Stage::Running) {
+            self.stage = Stage::Killed(end);
+        }
+        self.set_deadline(limits.grace);
+        self.has_family();
+    }
+
+    fn set_deadline(&mut self, time: Duration) {
+        self.signalled_at = Instant::now();
+        self.deadline = after(time);
+        self.paused = self.pauses.borrow().total;
+    }
+
+    fn signal(&self, signal: Signal) {
+        // Normally the whole process group is signalled. But a command that uses the terminal is in the pool's own group, so only the
+        // command's process is signalled. The method `has_family` signals the descendants of such a command.
+        let send = if self.has_terminal { kill_process } else { kill_process_group };
+        if let Err(error) = send(self.group, signal) {
+            tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());
+        }
+    }
+}
+
+impl Feed {
+    fn open(rest: Bytes) -> io::Result<(Self, Stdio)> {
+        let (read, write) = io::pipe()?;
+        let write = files::keep(write.into());
+        rustix::io::ioctl_fionbio(&write, true)?;
+        Ok((Self { pipe: pipe::Sender::from_owned_fd_unchecked(write)?, rest }, read.into()))
+    }
+
+    /// Writes until all bytes are written or the command has closed its stdin. Cancel-safe.
+    async fn write(feed: Option<&mut Self>) {
+        let Some(Self { pipe, rest }) = feed else { return };
+        while rest.has_remaining() && pipe.write_buf(rest).await.is_ok() {}
+    }
+}
+
+impl Stream {
+    /// Creates the pipe for a command's stdout or stderr. Returns the reading side, and the `Stdio` to pass to the command.
+    fn open(spill: Spill, streams: &Streams, is_stderr: bool) -> io::Result<(Self, Stdio)> {
+        let capture = streams.capture(spill, is_stderr);
+        if matches!(streams, Streams::Terminal) {
+            return Ok((Self { pipe: None, capture }, Stdio::inherit()));
+        }
+        let (read, write) = io::pipe()?;
+        let read = files::keep(read.into());
+        rustix::io::ioctl_fionbio(&read, true)?;
+        Ok((Self { pipe: Some(pipe::Receiver::from_owned_fd_unchecked(read)?), capture }, write.into()))
+    }
+
+    /// Captures the data that is currently in the pipe. Returns true if the pipe still has a writer.
+    async fn drain(&mut self) -> Result<bool, capture::Error> {
+        let Some(pipe) = self.pipe.take() else { return Ok(false) };
+        let failed = |error: Errno| capture::Error::Read(error.into());
+        let mut rest = vec![0; rustix::io::ioctl_fionread(&pipe).map_err(failed)? as usize];
+        let length = rustix::io::read(&pipe, &mut rest).map_err(failed)?;
+        let is_closed = rustix::io::read(&pipe, &mut [0]) == Ok(0);
+        self.capture.push(&rest[..length]).await.map(|()| !is_closed)
+    }
+
+    /// Captures output until the pipe closes. Never returns if there is no pipe. Cancel-safe.
+    async fn fill(&mut self) -> Result<(), capture::Error> {
+        match &mut self.pipe {
+            Some(pipe) => self.capture.fill(pipe).await,
+            None => future::pending().await,
+        }
+    }
+}
+
+/// Waits until the process exits. Never returns for `None`.
+async fn wait_for_exit(exit: Option<&mut ExitWatch>) {
+    match exit {
+        Some(exit) => exit.exited().await,
+        None => future::pending().await,
+    }
+}
+
+/// Returns the instant that is `duration` from now, or `None` on overflow.
+fn after(duration: Duration) -> Option<Instant> {
+    Instant::now().checked_add(duration)
+}
+
+/// Sleeps until `time`, or for ever if `time` is `None`.
+async fn at(time: Option<Instant>) {
+    match time {
+        Some(time) => sleep_until(time).await,
+        None => future::pending().await,
+    }
+}

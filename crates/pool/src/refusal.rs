@@ -1,0 +1,95 @@
+//! The reasons why a placeholder cannot become exactly the job's text.
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Error {
+    /// The command is empty, which is allowed only with a shell.
+    #[error("no command")]
+    NoCommand,
+    /// A placeholder is inside single quotes, where the shell expands nothing.
+    #[error(
+        "{{}} is in single quotes, where the shell does not replace it: put it outside them, as in 'a'{{}}'b', or use awk -v name={{}}"
+    )]
+    SingleQuotes,
+    /// The job contains a NUL byte, which an argument cannot contain.
+    #[error("the job contains a NUL byte, which is not possible in an argument (use -0 if the jobs end with NUL)")]
+    Nul,
+    /// A placeholder is inside a quoted here-document, where the shell expands nothing.
+    #[error(
+        "the shell does not replace {{}} in a here-document with a quoted delimiter: remove the quotes from the delimiter"
+    )]
+    QuotedDocument,
+    /// A non-numeric value is used in an arithmetic expansion, where the shell could run it as code.
+    #[error("the job is used in arithmetic, but it is not a whole number")]
+    NotANumber,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
+pub enum Refusal {
+    #[error(transparent)]
+    Basic(#[from] Error),
+    #[error(
+        "the Perl expression {0} is not supported: compute the value in a --shell script, or in a column of the list"
+    )]
+    Perl(String),
+    #[error(
+        "the command uses {text}, but a job has {}: add values with -n, --colsep or :::. If {text} is text, choose another placeholder \
+         with -I",
+        count(*values)
+    )]
+    NoSuchValue { text: String, values: usize },
+    #[error(
+        "the header has no column {{{name}}}, only {known}: check the name, --csv, --colsep and that no line precedes the header, \
+         or write {{ {name} }} for text"
+    )]
+    UnknownColumn { name: String, known: String },
+    #[error("the header has no column {{{name}}}, but it has {{{similar}}}: case and blanks must match")]
+    SimilarColumn { name: String, similar: String },
+    #[error("the header has several columns {{{0}}}: use the number of the column")]
+    AmbiguousColumn(String),
+    #[error(
+        r"a placeholder follows \ or $, so the shell would not replace it: remove this character, or write \\ or \$"
+    )]
+    Escaped,
+    #[error("the script is nested too deeply to find its placeholders: move it to a file")]
+    TooDeep,
+    #[error(
+        "the script has no {{}}, and an appended job must not choose the program, or land in a comment or a here-document: write {{}} \
+         where the job belongs"
+    )]
+    CannotAppend,
+    #[error("{{}} after find's -exec can mean the job or the file that was found: add -I @@, and write @@ for the job")]
+    Find,
+    #[error(
+        "-X cannot repeat a word of the script that has blanks in quotes: put the placeholder into a word of its own, or use -m"
+    )]
+    CannotRepeat,
+    #[error("with --pipe, the job is the command's stdin, so {{}} has no value: remove it, or use {{#}}")]
+    NoValues,
+    #[error("the command uses {{{number}}}, but the job has {}", count(*values))]
+    Missing { number: isize, values: usize },
+    #[error(
+        "the value has special characters, which cannot be quoted safely here. Pass it to another shell as an argument (sh FILE {{}}) or in \
+         a here-document (sh <<END), and keep the placeholder out of $(..) and ${{..}}"
+    )]
+    NeedsQuoting,
+}
+
+fn count(values: usize) -> String {
+    match values {
+        0 => "no value".to_owned(),
+        1 => "only 1 value".to_owned(),
+        _ => format!("only {values} values"),
+    }
+}
+
+impl From<Refusal> for Error {
+    /// Returns the closest reason that the public type has.
+    fn from(refusal: Refusal) -> Self {
+        match refusal {
+            Refusal::Basic(error) => error,
+            Refusal::Escaped => Self::SingleQuotes,
+            Refusal::NeedsQuoting => Self::QuotedDocument,
+            _ => Self::NoCommand,
+        }
+    }
+}

@@ -1,0 +1,323 @@
+//! Determines how each placeholder of a shell script must be passed, so that it stays the job's text.
+//!
+//! - `scan` splits a script into commands, and `programs` recognises the commands that run code;
+//! - `indirect` follows text through pipes, files and variables;
+//! - `choice` detects scripts in which a job chooses the program;
+//! - `bashism` lists syntax that `sh` may lack.
+//!
+//! docs/design/worker-pool.md has the reasons.
+
+use std::collections::BTreeMap;
+
+mod bashism;
+pub mod choice;
+mod indirect;
+mod programs;
+mod scan;
+
+pub use bashism::Bashism;
+pub use programs::is_shell;
+pub use scan::{Context, PLACEHOLDER};
+
+use programs::{Code, MAX_LEVELS, Reader, code, reader, scan_words, unwrapped};
+use scan::{Command, EXPANSION, Place, Script, Word, scan};
+
+/// How a script uses one placeholder.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Usage {
+    pub context: Context,
+    /// Applied to the value in order, so the innermost shell comes first.
+    pub guards: Vec<Guard>,
+    /// The position of the word in its command, if the placeholder is a whole word. The program has position 0.
+    pub word: Option<usize>,
+}
+
+/// A conversion or a check of a value that a shell will parse.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Guard {
+    Word,
+    DoubleQuotes,
+    SingleQuotes,
+    Comment,
+    /// The value is evaluated as arithmetic.
+    Number,
+    /// The right quoting is unknown, so only a value that needs none is accepted.
+    Plain,
+}
+
+impl Guard {
+    /// Returns the text that the shell parses as `value`, or `None` if there is no such text.
+    pub fn apply(self, value: Vec<u8>) -> Option<Vec<u8>> {
+        let is_plain = |byte: &u8| byte.is_ascii_alphanumeric() || !byte.is_ascii() || b"_@%+:,./=-".contains(byte);
+        let in_single_quotes = || value.split(|byte| *byte == b'\'').collect::<Vec<_>>().join(&br"'\''"[..]);
+        match self {
+            Self::Word => Some([b"'", &in_single_quotes()[..], b"'"].concat()),
+            // Closing the quotes also ends the name of a variable before the placeholder.
+            Self::DoubleQuotes => Some([b"\"'", &in_single_quotes()[..], b"'\""].concat()),
+            Self::SingleQuotes => Some(in_single_quotes()),
+            Self::Comment => (!value.contains(&b'\n')).then_some(value),
+            Self::Number => is_constant(&value).then_some(value),
+            Self::Plain => value.iter().all(is_plain).then_some(value),
+        }
+    }
+
+    /// Returns the guard for a value that is inserted into the text of a script at `place`.
+    const fn at(place: Place) -> Self {
+        match place.context {
+            Context::Arithmetic => Self::Number,
+            _ if place.has_odd_quoting => Self::Plain,
+            Context::Word => Self::Word,
+            Context::DoubleQuotes => Self::DoubleQuotes,
+            Context::SingleQuotes => Self::SingleQuotes,
+            Context::Comment => Self::Comment,
+            Context::Document | Context::QuotedDocument | Context::Escaped => Self::Plain,
+        }
+    }
+}
+
+/// Returns true if `value` contains only integers and arithmetic operators. Variable names are rejected, because bash would execute the
+/// command in a value such as `a[$(command)]`.
+fn is_constant(value: &[u8]) -> bool {
+    let is_number = |term: &[u8]| match term {
+        [b'0', b'x' | b'X', digits @ ..] => digits.iter().all(u8::is_ascii_hexdigit),
+        digits => digits.iter().all(u8::is_ascii_digit),
+    };
+    value.iter().any(u8::is_ascii_digit) && value.split(|byte| b" \t+-*/%()".contains(byte)).all(is_number)
+}
+
+pub struct Analysis {
+    /// One entry for each [`PLACEHOLDER`].
+    pub usages: Vec<Usage>,
+    /// True if `$1` can change while the script runs.
+    pub changes_parameters: bool,
+}
+
+/// Returns `None` if the script is nested too deeply.
+pub fn analyse(text: &[u8]) -> Option<Analysis> {
+    let script = scan(text);
+    let may_change = |command: &Command| {
+        unwrapped(&command.words).first().is_some_and(|program| {
+            program.is_dynamic()
+                || matches!(program.name(), b"set" | b"shift" | b"." | b"source" | b"eval" | b"alias" | b"trap")
+        })
+    };
+    let changes_parameters = !script.functions.is_empty() || script.commands.iter().any(may_change);
+    let usages = script.places.iter().zip(guards(&script, 0));
+    let mut usages: Vec<_> =
+        usages.map(|(place, guards)| Usage { context: place.context, guards, word: None }).collect();
+    for command in &script.commands {
+        for (nth, word) in command.words.iter().enumerate() {
+            if let ([PLACEHOLDER], [at]) = (&word.text[..], &word.direct[..]) {
+                usages[*at].word = Some(command.assignments.len() + nth);
+            }
+        }
+    }
+    (!script.is_too_deep).then_some(Analysis { usages, changes_parameters })
+}
+
+/// Returns true if `script` passes a placeholder to `echo`.
+pub fn echoes_value(script: &[u8]) -> bool {
+    scan(script).commands.iter().any(|command| match &command.words[..] {
+        [program, arguments @ ..] => program.text == b"echo" && arguments.iter().any(|word| !word.direct.is_empty()),
+        [] => false,
+    })
+}
+
+/// Returns true if a placeholder in this context is quoted again if its word is code. An unquoted one stays code, as in GNU parallel.
+const fn is_requoted(context: Context) -> bool {
+    matches!(context, Context::DoubleQuotes | Context::SingleQuotes | Context::Document | Context::QuotedDocument)
+}
+
+/// Returns the guards that each placeholder needs because of the commands that receive it.
+fn guards(script: &Script, level: usize) -> Vec<Vec<Guard>> {
+    let mut guards = vec![Vec::new(); script.places.len()];
+    script.unquotable.iter().for_each(|at| guards[*at].push(Guard::Plain));
+    for (command, reader) in script.commands.iter().zip(input_readers(script)) {
+        for input in command.inputs.chunks(1) {
+            match reader {
+                Reader::Shell => guard_code(script, input, level, &mut guards),
+                Reader::Unknown => input[0].places.clone().for_each(|at| guards[at].push(Guard::Plain)),
+                Reader::Data => {}
+            }
+        }
+        let program = unwrapped(&command.words).first().map(Word::name);
+        if let Code::Words(words) = code(&command.words)
+            && program != Some(b"eval")
+        {
+            guard_code(script, words, level, &mut guards);
+        }
+        let is_comparison = |word: &Word| matches!(&word.text[..], b"-eq" | b"-ne" | b"-lt" | b"-le" | b"-gt" | b"-ge");
+        let numbers: Vec<_> = match program {
+            Some(b"let") => command.words.iter().collect(),
+            Some(b"[[") => {
+                let comparisons = command.words.windows(3).filter(|three| is_comparison(&three[1]));
+                comparisons.flatten().collect()
+            }
+            _ => Vec::new(),
+        };
+        numbers.iter().flat_map(|word| &word.direct).for_each(|at| guards[*at].insert(0, Guard::Number));
+    }
+    for at in indirect::places(script) {
+        if guards[at].first() != Some(&Guard::Plain) {
+            guards[at].insert(0, Guard::Plain);
+        }
+    }
+    guards
+}
+
+/// Adds the guards for the placeholders in `words`, which an inner shell runs.
+fn guard_code(script: &Script, words: &[Word], level: usize, all: &mut [Vec<Guard>]) {
+    let inner = scan_words(words);
+    let is_known = level < MAX_LEVELS && !inner.is_too_deep;
+    let mut inner_guards = if is_known { guards(&inner, level + 1) } else { Vec::new() };
+    let programs = inner.commands.iter().filter_map(|command| unwrapped(&command.words).first());
+    let programs: Vec<_> = programs.filter(|word| word.text == [PLACEHOLDER]).map(|word| word.direct[0]).collect();
+    let places = words.iter().flat_map(|word| word.direct.iter().map(move |at| (*at, word.text.contains(&b' '))));
+    for (nth, (at, is_in_sentence)) in places.enumerate() {
+        let context = script.places[at].context;
+        let is_quoted = is_requoted(context) || context == Context::Word && is_in_sentence;
+        // In `sh -c "{}"`, the job is meant to be code.
+        if !is_quoted || matches!(context, Context::DoubleQuotes | Context::Word) && programs.contains(&nth) {
+            continue;
+        }
+        match inner_guards.get_mut(nth) {
+            Some(guards) => all[at].extend(guards.drain(..).chain([Guard::at(inner.places[nth])])),
+            None => all[at].push(Guard::Plain),
+        }
+    }
+    // The output of a substitution becomes code too, and it can contain the value.
+    for word in words {
+        let is_spliced = |at: &usize| word.text.len() > 1 || script.places[*at].context == Context::Document;
+        let substituted = word.places.clone().filter(|at| !word.direct.contains(at));
+        substituted.filter(is_spliced).for_each(|at| all[at].insert(0, Guard::Plain));
+    }
+}
+
+/// Returns for each command what finally reads its here-documents, or the arguments of an `echo`.
+fn input_readers(script: &Script) -> Vec<Reader> {
+    let mut pipelines = BTreeMap::<_, Vec<_>>::new();
+    for (at, command) in script.commands.iter().enumerate() {
+        pipelines.entry(command.pipeline).or_default().push((at, command, reader(&command.words, 0)));
+    }
+    // The streams of these commands are connected to commands elsewhere in the script.
+    let is_indirect = |command: &Command| match &command.words[..] {
+        [only] if only.text == b"exec" => true,
+        [program, ..] if script.functions.contains(&program.text) => true,
+        _ => command.is_compound,
+    };
+    let is_fed = |command: &Command| {
+        !command.inputs.is_empty()
+            || command.is_echo()
+                && !command.is_compound
+                && command.words.iter().all(|word| !word.text.contains(&EXPANSION))
+    };
+    let unfed = pipelines.values().filter(|stages| !stages.iter().any(|(_, command, _)| is_fed(command)));
+    let unfed = unfed.flatten().map(|(.., reader)| *reader).max().unwrap_or(Reader::Data);
+    let mut readers = vec![Reader::Data; script.commands.len()];
+    for stages in pipelines.values() {
+        let has_indirect = stages.iter().any(|(_, command, _)| is_indirect(command));
+        let may_reach_shell = unfed == Reader::Shell || unfed == Reader::Unknown && has_indirect;
+        let mut later = if may_reach_shell { Reader::Unknown } else { Reader::Data };
+        for (at, command, own) in stages.iter().rev() {
+            let copies =
+                command.is_echo() || command.words.first().is_some_and(|word| matches!(word.name(), b"cat" | b"tee"));
+            later = (*own).max(if copies { later } else { later.min(Reader::Unknown) });
+            let is_script = command.inputs.iter().any(|input| input.text.starts_with(b"#!"))
+                || !command.inputs.is_empty() && indirect::is_saved_and_run(script, *at);
+            readers[*at] = if is_script { later.max(Reader::Unknown) } else { later };
+        }
+    }
+    readers
+}
+
+impl Bashism {
+    /// Returns each kind that occurs in `script`, once.
+    pub fn find(script: &[u8]) -> Vec<Self> {
+        let script = scan(script);
+        let mut found = script.bashisms;
+        for command in &script.commands {
+            let words: Vec<_> = command.words.iter().map(|word| &word.text[..]).collect();
+            found.extend(match words[..] {
+                [b"[[", ..] => Some(Self::Test),
+                [b"source", ..] => Some(Self::Source),
+                [b"let", ..] => Some(Self::Let),
+                [b"declare" | b"shopt" | b"pushd" | b"mapfile", ..] => Some(Self::Declare),
+                [b"set", .., b"pipefail"] => Some(Self::Pipefail),
+                [b"echo", b"-e" | b"-ne" | b"-en", ..] => Some(Self::EchoEscapes),
+                [b"[" | b"test", _, b"==", ..] => Some(Self::DoubleEquals),
+                _ => None,
+            });
+        }
+        found.extend(script.variables.iter().any(|name| name == b"RANDOM").then_some(Self::Random));
+        found.sort_unstable();
+        found.dedup();
+        found
+    }
+}
+
+impl Command {
+    fn is_echo(&self) -> bool {
+        self.words.first().is_some_and(|program| matches!(program.name(), b"echo" | b"printf"))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    fn guards_of(script: &str) -> Vec<Guard> {
+        analyse(script.replace("{}", "\0").as_bytes()).unwrap().usages.pop().unwrap().guards
+    }
+
+    #[test]
+    fn here_document_is_quoted_only_for_a_shell() {
+        let shells = "sh <<E,sudo -u bob /bin/bash -euo pipefail <<E,bash -s x <<E,ssh -p 22 -T host <<E,ssh $host <<E,\
+            ssh host 'cd x && bash' <<E,ssh $host bash <<E,cat <<E | tee log | sh,su - bob <<E,sudo -i <<E,\
+            docker exec -i c sh <<E,at now <<E,<<E sh,. /dev/stdin <<E";
+        let unknown = "$SHELL <<E,ssh $options host <<E,{ sh; } <<E,f() { ssh h; }; f <<E,sed s/a/b/ <<E | sh,\
+            runner bash <<E,exec <<E; sh,(cat <<E) | sh";
+        let data = "cat <<E,cat > sh <<E,sudo tee x <<E,ssh host 'cat > x' <<E,ssh $host cat <<E,sh script <<E,\
+            sh -c cat <<E,grep sh <<E,$EDITOR x; cat <<E,while read a; do :; done <<E,psql <<E";
+        for (lines, wanted) in [(shells, &[Guard::Word][..]), (unknown, &[Guard::Plain]), (data, &[])] {
+            for line in lines.split(',') {
+                assert_eq!(guards_of(&format!("{line}\nrm {{}}\nE")), wanted, "{line}");
+            }
+        }
+    }
+
+    #[test]
+    fn guards_follow_the_inner_script() {
+        for (script, wanted) in [
+            ("sh <<E\nsh -c 'rm \"{}\"'\nE", &[Guard::DoubleQuotes, Guard::SingleQuotes][..]),
+            ("sh <<E\nrm $(basename {})\nE", &[Guard::Plain]),
+            ("ssh host \"$(cat <<E\nrm {}\nE\n)\"", &[Guard::Plain]),
+            ("sh <<E\n# {}\nE", &[Guard::Comment]),
+            ("sh <<E\n: \\$(({}))\nE", &[Guard::Number]),
+            ("ssh host \"rm '{}'\"", &[Guard::SingleQuotes]),
+            ("trap \"rm {}\" EXIT", &[Guard::Word]),
+            ("echo \"rm {}\" | sh", &[Guard::Plain]),
+            ("cat <<E\n${x#{}}\nE", &[Guard::Plain]),
+            ("[[ 1 -lt {} ]]", &[Guard::Number]),
+            ("sh -c \"cd x; {}\"", &[]),
+            ("eval \"ls {}\"", &[]),
+        ] {
+            assert_eq!(guards_of(script), wanted, "{script}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn random_script_has_one_usage_per_placeholder(
+            script in "(\0|case |esac| in |<<|E|\nE\n|sh |-c |ssh |sudo |for |function |\\[\\[ |\\$\\(|\\$\\{|[-\n\t a1;#()`'\"\\\\$<>&|=:\\[\\]}]){0,30}"
+        ) {
+            prop_assert_eq!(analyse(script.as_bytes()).unwrap().usages.len(), script.matches('\0').count());
+            choice::in_script(script.as_bytes());
+            Bashism::find(script.as_bytes());
+        }
+    }
+}

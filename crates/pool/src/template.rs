@@ -1,0 +1,528 @@
+//! Builds the command of a job by filling in the placeholders of a template.
+
+use std::ffi::{OsStr, OsString};
+use std::os::unix::ffi::{OsStrExt, OsStringExt};
+
+use super::parts::Part;
+use super::placeholders::{self, Parsed, Piece, Syntax};
+pub use super::refusal::Error;
+use super::refusal::Refusal;
+use super::script::{Script, Style, marked};
+use super::shell::{self, Context, Usage, choice};
+use super::substitution::{Substitution, index};
+
+/// Space for the text that is repeated with each value. Linux allows 2 MiB for all arguments and the environment.
+const MAX_REPEATED_BYTES: usize = 1 << 20;
+
+/// A command with placeholders for the job's values (`{}`, `{/}`, `{2}` and so on), job number (`{#}`) and worker number (`{%}`).
+///
+/// A job has several values if it is a batch of input lines, a line with columns, or a combination of several input sources.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Template {
+    form: Form,
+    passing: Passing,
+    unsure: Option<String>,
+    /// True if a job can lack the value for a placeholder that is a whole argument.
+    allows_short_jobs: bool,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+enum Form {
+    /// A program and its arguments, run without a shell.
+    Words(Vec<Vec<Piece>>),
+    /// A shell and its script.
+    Script(OsString, Script),
+    /// A shell without a script. Each job is itself a script.
+    Jobs(OsString),
+}
+
+/// How the values of a job replace `{}` in a word such as `x{}y`.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Passing {
+    /// Like `RepeatedWord` without a shell, and like `List` in a script.
+    Usual,
+    /// `x1y x2y`
+    RepeatedWord,
+    /// `x1 2y`
+    List,
+    /// Jobs have no values.
+    Nothing,
+}
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct Places {
+    /// The text in a command that is replaced by the job's input, `{}` by default.
+    pub job: OsString,
+    /// Highest N for which `{N}` is a placeholder. Higher numbers are left unchanged, because they may belong to a regex such as `a{3}`.
+    pub numbered: usize,
+}
+
+impl Default for Places {
+    fn default() -> Self {
+        Self { job: "{}".into(), numbered: 0 }
+    }
+}
+
+impl Places {
+    fn syntax(&self) -> Syntax {
+        let job = self.job.as_bytes().to_vec();
+        Syntax { job, values: self.numbered, is_plain_line: false, is_strict: false, names: Vec::new() }
+    }
+}
+
+impl Template {
+    /// Creates a template that runs without a shell. If `words` has no placeholder, the job is appended as the last argument. A word that
+    /// contains `{}` is repeated for each value of the job.
+    ///
+    /// # Errors
+    /// Fails if `words` is empty, or has a Perl expression of GNU parallel.
+    pub fn words(words: &[OsString], places: &Places) -> Result<Self, Error> {
+        Ok(Self::new(words, None, &places.syntax(), Passing::Usual)?)
+    }
+
+    /// Creates a template for `sh` by joining `words` with spaces. If `words` is empty, each job is itself a script.
+    ///
+    /// Values are passed as parameters and never inserted into the script's text: `{}` becomes `"${1}"`, or `${1}` where quotes would be
+    /// wrong. A value therefore runs as code only if the script evaluates it, for example with `eval`.
+    ///
+    /// # Errors
+    /// Fails if the shell would not replace a placeholder, as in single quotes or in a quoted here-document.
+    pub fn script(words: &[OsString], places: &Places) -> Result<Self, Error> {
+        Ok(Self::new(words, Some("sh".as_ref()), &places.syntax(), Passing::Usual)?)
+    }
+
+    /// Creates a template that runs in `shell`, or without a shell.
+    pub fn new(words: &[OsString], shell: Option<&OsStr>, syntax: &Syntax, passing: Passing) -> Result<Self, Refusal> {
+        let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
+        let appends = |words: &[Vec<Piece>]| {
+            passing != Passing::Nothing && words.iter().flatten().all(|piece| matches!(piece, Piece::Text(_)))
+        };
+        let mut unsure = None;
+        let form = match shell {
+            Some(shell) if words.is_empty() && passing != Passing::Nothing => Form::Jobs(shell.to_owned()),
+            _ if words.is_empty() => return Err(Error::NoCommand.into()),
+            Some(shell) => {
+                let script;
+                Parsed { words: script, unsure } = syntax.parse(&[&words.join(&b' ')], true)?;
+                let mut pieces = script.concat();
+                if appends(&script) {
+                    pieces.extend([Piece::Text(b" ".to_vec()), Piece::Each(Part::Whole)]);
+                    check_appended(&marked(&pieces))?;
+                }
+                Form::Script(shell.to_owned(), Script::new(pieces, passing == Passing::RepeatedWord)?)
+            }
+            None => {
+                let parsed = syntax.parse(&words, false)?;
+                unsure = parsed.unsure;
+                let mut words = parsed.words;
+                words.extend(appends(&words).then(|| vec![Piece::Each(Part::Whole)]));
+                Form::Words(words)
+            }
+        };
+        let template = Self { form, passing, unsure, allows_short_jobs: false };
+        if passing == Passing::Nothing
+            && template.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
+        {
+            return Err(Refusal::NoValues);
+        }
+        Ok(template)
+    }
+
+    /// Accepts a job with too few values, such as the last batch of `-n`, if only whole arguments vanish.
+    pub const fn allow_short_jobs(&mut self) {
+        self.allows_short_jobs = true;
+    }
+
+    /// Returns braces that stay text, although they may be meant as a placeholder.
+    pub fn unsure(&self) -> Option<&str> {
+        self.unsure.as_deref()
+    }
+
+    /// Returns the number of a placeholder such as `{2}` for which the job has no value.
+    pub fn missing_value(&self, job: &[Vec<u8>]) -> Option<isize> {
+        first_missing(self.pieces(), job)
+    }
+
+    /// Returns true if the command depends on the values of the job.
+    pub fn uses_values(&self) -> bool {
+        self.is_script() || self.pieces().any(|piece| matches!(piece, Piece::Each(_) | Piece::Nth(..)))
+    }
+
+    fn pieces(&self) -> impl Iterator<Item = &Piece> {
+        let (words, script) = match &self.form {
+            Form::Words(words) => (&words[..], None),
+            Form::Script(_, script) => (&[][..], Some(script)),
+            Form::Jobs(_) => (&[][..], None),
+        };
+        words.iter().flatten().chain(script.into_iter().flat_map(Script::pieces))
+    }
+
+    /// Returns the numbers of the placeholders such as `{2}`.
+    fn numbers(&self) -> impl Iterator<Item = isize> {
+        self.pieces().filter_map(|piece| if let Piece::Nth(number, _) = piece { Some(*number) } else { None })
+    }
+
+    /// Returns true if the commands are `sh -c SCRIPT`.
+    pub const fn is_script(&self) -> bool {
+        !matches!(self.form, Form::Words(_))
+    }
+
+    /// Returns the text of the script, with a NUL byte for each placeholder.
+    pub fn script_text(&self) -> Option<Vec<u8>> {
+        matches!(self.form, Form::Script(..)).then(|| marked(self.pieces()))
+    }
+
+    /// Returns true if a job can determine which program runs. Shells, `ssh` and wrappers such as `env` are recognised, but other programs
+    /// that run an argument are not.
+    pub fn lets_job_choose_program(&self) -> bool {
+        let text = |piece: &Piece| match piece {
+            Piece::Number | Piece::Worker => vec![b'1'],
+            other => marked([other]),
+        };
+        match &self.form {
+            Form::Words(words) => {
+                words[0].iter().any(|piece| !matches!(piece, Piece::Text(_)))
+                    || choice::in_words(
+                        &words.iter().map(|word| word.iter().flat_map(text).collect()).collect::<Vec<_>>(),
+                    )
+            }
+            Form::Script(..) => choice::in_script(&self.pieces().flat_map(text).collect::<Vec<_>>()),
+            Form::Jobs(_) => true,
+        }
+    }
+
+    /// Returns the highest number of values with which a command can still be started.
+    pub fn max_values(&self) -> usize {
+        match &self.form {
+            Form::Words(words) => {
+                let repeated =
+                    words.iter().filter(|word| has_each(word)).map(|word| marked(word).len() + size_of::<usize>());
+                MAX_REPEATED_BYTES.checked_div(repeated.sum()).unwrap_or(usize::MAX)
+            }
+            Form::Script(_, script) => script.max_values(),
+            Form::Jobs(_) => usize::MAX,
+        }
+    }
+
+    /// Returns true if [`Template::check`] can fail.
+    pub fn can_refuse(&self) -> bool {
+        self.numbers().next().is_some() || matches!(&self.form, Form::Script(_, script) if script.has_guards())
+    }
+
+    /// Fails if the job does not fit the placeholders. Faults that only make the job itself fail, such as a NUL byte, are not reported.
+    pub fn check(&self, job: &[Vec<u8>]) -> Result<(), Refusal> {
+        match self.build(job, 1, 1) {
+            Ok(_) | Err(Refusal::Basic(_)) => Ok(()),
+            Err(refusal) => Err(refusal),
+        }
+    }
+
+    /// Returns the number of a placeholder such as `{2}` whose value is empty.
+    pub fn empty_value(&self, job: &[Vec<u8>]) -> Option<isize> {
+        self.numbers().find(|number| index(*number, job.len()).is_some_and(|nth| job[nth].is_empty()))
+    }
+
+    /// Returns a job's script in GNU parallel's log format, in which values replace the placeholders. Returns `None` without a shell.
+    pub fn inlined(&self, job: &[Vec<u8>], number: u64) -> Option<String> {
+        match &self.form {
+            Form::Words(_) => None,
+            Form::Script(_, script) => Some(script.inlined(&Substitution {
+                job,
+                number: number.to_string(),
+                worker: b"{%}",
+                drops_missing: false,
+            })),
+            Form::Jobs(_) => String::from_utf8(job.join(&b' ')).ok(),
+        }
+    }
+
+    /// Returns the program and arguments for a job. Fails if the job contains a NUL byte, or if the script could run a value as code.
+    pub fn command(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Error> {
+        Ok(self.fill(job, number, worker.to_string().as_bytes(), Style::Current)?)
+    }
+
+    /// Like [`Template::command`], but also fails if the job has no value for a placeholder.
+    pub fn build(&self, job: &[Vec<u8>], number: u64, worker: usize) -> Result<Vec<OsString>, Refusal> {
+        let missing = match &self.form {
+            Form::Words(words) if self.allows_short_jobs => {
+                let embedded = words.iter().enumerate().filter(|(nth, word)| *nth == 0 || word.len() > 1);
+                first_missing(embedded.flat_map(|(_, word)| word), job)
+            }
+            Form::Script(_, script) if self.allows_short_jobs => first_missing(script.embedded(), job),
+            _ => self.missing_value(job),
+        };
+        match missing {
+            Some(number) => Err(Refusal::Missing { number, values: job.len() }),
+            None => self.fill(job, number, worker.to_string().as_bytes(), Style::Current),
+        }
+    }
+
+    /// Returns a job's command in a form that identifies the job across runs. `{%}` is not replaced, because the worker number varies.
+    pub fn identity(&self, job: &[Vec<u8>], number: u64) -> Result<Vec<OsString>, Error> {
+        Ok(self.fill(job, number, b"{%}", Style::Current)?)
+    }
+
+    /// Returns each form of [`Template::identity`] that a release has written to job logs.
+    pub fn identities(&self, job: &[Vec<u8>], number: u64) -> impl Iterator<Item = Vec<OsString>> {
+        let styles = [Style::Current, Style::Positional, Style::Quoted];
+        let differ = matches!(self.form, Form::Script(..)) || self.missing_value(job).is_some();
+        let styles = styles.into_iter().take(if differ { styles.len() } else { 1 });
+        styles.filter_map(move |style| self.fill(job, number, b"{%}", style).ok())
+    }
+
+    fn fill(&self, job: &[Vec<u8>], number: u64, worker: &[u8], style: Style) -> Result<Vec<OsString>, Refusal> {
+        if job.iter().any(|value| value.contains(&0)) {
+            return Err(Error::Nul.into());
+        }
+        let drops_missing = self.allows_short_jobs && style == Style::Current;
+        let filling = Substitution { job, number: number.to_string(), worker, drops_missing };
+        Ok(match &self.form {
+            Form::Words(words) => {
+                words.iter().flat_map(|word| filling.words(word, self.passing)).map(OsString::from_vec).collect()
+            }
+            Form::Script(shell, script) => {
+                [shell.clone()].into_iter().chain(script.arguments(&filling, style)?).collect()
+            }
+            Form::Jobs(shell) => vec![shell.clone(), "-c".into(), OsString::from_vec(job.join(&b' '))],
+        })
+    }
+}
+
+/// Fails if the placeholder that was appended to `script` is a program, is in a comment, or spoils the delimiter of a here-document.
+fn check_appended(script: &[u8]) -> Result<(), Refusal> {
+    match shell::analyse(script).and_then(|mut analysis| analysis.usages.pop()) {
+        Some(Usage { word: Some(0), .. } | Usage { context: Context::Document | Context::Comment, .. }) => {
+            Err(Refusal::CannotAppend)
+        }
+        Some(_) | None => Ok(()),
+    }
+}
+
+fn first_missing<'a>(mut pieces: impl Iterator<Item = &'a Piece>, job: &[Vec<u8>]) -> Option<isize> {
+    pieces.find_map(|piece| match piece {
+        Piece::Nth(number, _) if index(*number, job.len()).is_none() => Some(*number),
+        _ => None,
+    })
+}
+
+fn has_each(word: &[Piece]) -> bool {
+    word.iter().any(|piece| matches!(piece, Piece::Each(_)))
+}
+
+impl Substitution<'_> {
+    /// Returns the arguments that `word` becomes.
+    fn words(&self, word: &[Piece], passing: Passing) -> Vec<Vec<u8>> {
+        let filled = |each| word.iter().map(|piece| self.piece(piece, each)).collect::<Vec<_>>().concat();
+        if self.drops_missing && matches!(word, [Piece::Nth(number, _)] if self.index(*number).is_none()) {
+            return Vec::new();
+        }
+        if !has_each(word) {
+            return vec![filled(b"")];
+        }
+        if passing != Passing::List {
+            return self.job.iter().map(|value| filled(value)).collect();
+        }
+        let (mut words, mut last) = (Vec::new(), Vec::new());
+        for piece in word {
+            let count = if let Piece::Each(_) = piece { self.job.len() } else { 1 };
+            for nth in 0..count {
+                words.extend((nth > 0).then(|| std::mem::take(&mut last)));
+                last.extend_from_slice(self.piece(piece, self.job.get(nth).map_or(b"", |value| value)));
+            }
+        }
+        words.push(last);
+        words
+    }
+}
+
+/// Replaces column names in placeholders with column numbers, such as `{name.}` with `{2.}`. In a script, `${name}` is left unchanged.
+///
+/// # Errors
+/// Returns the unknown name if a placeholder refers to a column that is not in `names`.
+pub fn number_columns(word: &OsStr, names: &[Vec<u8>], is_script: bool) -> Result<OsString, String> {
+    let mut numbered = Vec::new();
+    for piece in word.as_bytes().split_inclusive(|byte| *byte == b'{') {
+        let is_place = numbered.ends_with(b"{") && !(is_script && numbered.ends_with(b"${"));
+        let (inside, rest) = piece.split_at(memchr::memchr(b'}', piece).filter(|_| is_place).unwrap_or(0));
+        match placeholders::column(inside, names) {
+            Some((number, part)) => numbered.extend([number.to_string().as_bytes(), part, rest].concat()),
+            None if placeholders::is_name(inside) => return Err(String::from_utf8_lossy(inside).into_owned()),
+            None => numbered.extend(piece),
+        }
+    }
+    Ok(OsString::from_vec(numbered))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::process::Command;
+
+    use proptest::prelude::*;
+    use proptest::test_runner::RngSeed;
+
+    use super::*;
+
+    fn os(words: &[&str]) -> Vec<OsString> {
+        words.iter().map(OsString::from).collect()
+    }
+
+    fn filled(words: &[&str], job: &str) -> Vec<OsString> {
+        filled_with(words, 0, &[job])
+    }
+
+    fn filled_with(words: &[&str], numbered: usize, job: &[&str]) -> Vec<OsString> {
+        let places = Places { numbered, ..Places::default() };
+        Template::words(&os(words), &places).unwrap().command(&values(job), 7, 2).unwrap()
+    }
+
+    fn values(job: &[&str]) -> Vec<Vec<u8>> {
+        job.iter().map(|value| value.as_bytes().to_vec()).collect()
+    }
+
+    #[test]
+    fn template_inserts_job_into_command() {
+        assert_eq!(filled(&["cp", "{}", "{}.bak"], "a b"), os(&["cp", "a b", "a b.bak"]));
+        assert_eq!(filled(&["gzip", "-9"], "a b"), os(&["gzip", "-9", "a b"]));
+        assert_eq!(filled(&["echo", "{#}/{%}"], "x"), os(&["echo", "7/2"]));
+        assert_eq!(filled(&["{}"], "true"), os(&["true"]));
+        assert_eq!(filled(&["echo", "{", "{{}}", ""], "x"), os(&["echo", "{", "{x}", ""]));
+    }
+
+    #[test]
+    fn word_with_placeholder_is_repeated_for_each_value() {
+        let two = |words: &[&str]| filled_with(words, 2, &["a.b", "c d"]);
+        assert_eq!(two(&["cat"]), os(&["cat", "a.b", "c d"]));
+        assert_eq!(two(&["cat", "--not={}", "x"]), os(&["cat", "--not=a.b", "--not=c d", "x"]));
+        assert_eq!(two(&["mv", "{2}", "{1.}-{2}"]), os(&["mv", "c d", "a-c d"]));
+        assert_eq!(two(&["grep", "[0-9]{3}", "{0}"]), os(&["grep", "[0-9]{3}", "{0}", "a.b", "c d"]));
+        assert_eq!(filled_with(&["echo", "{}", "{2}."], 2, &["a"]), os(&["echo", "a", "."]));
+        assert_eq!(filled_with(&["date"], 1, &[]), os(&["date"]));
+    }
+
+    #[test]
+    fn template_supports_custom_placeholder() {
+        let places = Places { job: ",,".into(), numbered: 0 };
+        let command = Template::words(&os(&["find", ",,", "-exec", "wc", "{}", "{/}"]), &places).unwrap();
+        let filled = command.command(&values(&["a/b"]), 1, 1).unwrap();
+        assert_eq!(filled, os(&["find", "a/b", "-exec", "wc", "{}", "b"]));
+    }
+
+    #[test]
+    fn placeholders_inside_values_are_not_expanded() {
+        assert_eq!(filled(&["echo", "{}"], "{#}{}{%}"), os(&["echo", "{#}{}{%}"]));
+    }
+
+    #[test]
+    fn template_rejects_invalid_command() {
+        assert_eq!(Template::words(&[], &Places::default()), Err(Error::NoCommand));
+        let echo = Template::words(&os(&["echo"]), &Places::default()).unwrap();
+        assert_eq!(echo.command(&values(&["a", "a\0b"]), 1, 1), Err(Error::Nul));
+    }
+
+    #[test]
+    fn job_identity_does_not_depend_on_worker_number() {
+        let template = Template::words(&os(&["echo", "{%}", "{#}", "{}"]), &Places::default()).unwrap();
+        assert_eq!(template.identity(&values(&["a"]), 3).unwrap(), os(&["echo", "{%}", "3", "a"]));
+    }
+
+    /// Returns the script that the template `text` produces for a job with one value.
+    fn script(text: &str) -> Result<String, Error> {
+        let command = script_with(text, &["j"])?;
+        Ok(command[2].to_str().unwrap().to_owned())
+    }
+
+    fn script_with(text: &str, job: &[&str]) -> Result<Vec<OsString>, Error> {
+        Template::script(&os(&[text]), &Places { numbered: job.len(), ..Places::default() })?.command(
+            &values(job),
+            7,
+            2,
+        )
+    }
+
+    #[test]
+    fn script_receives_values_as_positional_parameters() {
+        let command = script_with("cat {} > \"{2/.} {}\"; : {1}", &["a", "b/c.d"]).unwrap();
+        let script = r#"cat "${1}" "${2}" > "${3} ${1} ${2}"; : "${1}""#;
+        assert_eq!(command, os(&["sh", "-c", script, "sh", "a", "b/c.d", "c"]));
+        assert_eq!(script_with("echo '{/}'", &["a"]), Err(Error::SingleQuotes));
+    }
+
+    #[test]
+    fn script_parameter_is_quoted_only_where_needed() {
+        for (text, becomes) in [
+            ("gzip {}", r#"gzip "${1}""#),
+            ("gzip", r#"gzip "${1}""#),
+            ("gzip < {} > {}.gz", r#"gzip < "${1}" > "${1}".gz"#),
+            (r#"echo "<{}>" {#}"#, r#"echo "<${1}>" 7"#),
+            (r#"cd "$(dirname "{}")" && ls"#, r#"cd "$(dirname "${1}")" && ls"#),
+            (r#"echo "$(wc {})" {}"#, r#"echo "$(wc "${1}")" "${1}""#),
+            (r#"echo "`wc {}`""#, r#"echo "`wc "${1}"`""#),
+            (r#"echo it\'s {}"#, r#"echo it\'s "${1}""#),
+            ("echo 'a b' {}", r#"echo 'a b' "${1}""#),
+            ("# it's {}\necho {}", "# it's \"${1}\"\necho \"${1}\""),
+            ("echo a#'b' {}", r#"echo a#'b' "${1}""#),
+        ] {
+            assert_eq!(script(text).as_deref(), Ok(becomes), "{text}");
+        }
+        assert_eq!(script("echo '{}'"), Err(Error::SingleQuotes));
+        assert_eq!(script("echo \"it's $(echo '{}')\""), Err(Error::SingleQuotes));
+    }
+
+    #[test]
+    fn column_names_are_replaced_by_column_numbers() {
+        let names = values(&["a", "", "a.", "full name"]);
+        let numbered = |word: &str, is_script| number_columns(word.as_ref(), &names, is_script).unwrap();
+        assert_eq!(number_columns("x/{A.}".as_ref(), &names, false), Err("A.".to_owned()));
+        assert_eq!(
+            numbered("{a}{a.}{a/.} {{full name}} {} { b } {a ${a}", false),
+            "{1}{3}{1/.} {{4}} {} { b } {a ${1}"
+        );
+        assert_eq!(numbered("${a} {a}", true), "${a} {1}");
+    }
+
+    #[test]
+    fn shell_arithmetic_rejects_non_numeric_values() {
+        for good in ["7", " -7", "0x1f", "(1 + 2) * 3"] {
+            assert_eq!(script_with("echo $(({} * 2))", &[good]).unwrap()[2], "echo $((${1} * 2))");
+        }
+        for bad in ["", "-", "x", "1.5", "PATH=0", "a[$(touch pwned)]", "0x1[0]"] {
+            assert_eq!(script_with("echo $(({} * 2))", &[bad]), Err(Error::NotANumber), "{bad}");
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig { cases: 2000, rng_seed: RngSeed::Fixed(1), ..ProptestConfig::default() })]
+
+        #[test]
+        fn random_template_never_panics(
+            text in r#"(\{\}|\{-?[0-3a][./]?\}|sh <<E\n|[-{}=#%$\\'" \n\[\]()a1é.]){0,16}"#,
+            job in prop::collection::vec("[a '\n]{0,3}".prop_map(Vec::from), 0..4),
+            passing in prop::sample::select(&[Passing::Usual, Passing::RepeatedWord, Passing::List, Passing::Nothing][..]),
+            (values, has_header, has_shell) in (0_usize..4, any::<bool>(), any::<bool>()),
+        ) {
+            let names = if has_header { job.clone() } else { Vec::new() };
+            let syntax = Syntax { job: b"{}".to_vec(), values, is_plain_line: values == 1, is_strict: true, names };
+            if let Ok(template) = Template::new(&os(&[&text]), has_shell.then_some("sh".as_ref()), &syntax, passing) {
+                let _ = (template.build(&job, 1, 1), template.identities(&job, 1).count(), template.inlined(&job, 1));
+                let _ = (template.max_values(), template.lets_job_choose_program(), template.empty_value(&job));
+            }
+        }
+    }
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(40))]
+
+        #[test]
+        fn shell_script_receives_arbitrary_bytes_unchanged(job in prop::collection::vec(1_u8..=255, 0..20)) {
+            for text in ["printf '%s' {}", r#"printf '%s' "{}""#, r#"printf %s "$(printf %s "{}"; echo .)""#] {
+                let command = Template::script(&os(&[text]), &Places::default()).unwrap().command(std::slice::from_ref(&job), 1, 1).unwrap();
+                let output = Command::new(&command[0]).args(&command[1..]).output().unwrap();
+                let mut got = output.stdout;
+                if text.contains("echo .") {
+                    prop_assert_eq!(got.pop(), Some(b'.'));
+                }
+                prop_assert_eq!(&got, &job);
+            }
+        }
+    }
+}

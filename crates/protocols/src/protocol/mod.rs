@@ -1,0 +1,270 @@
+//! The contract between a protocol's state machine (a "machine") and the code that runs it and does its I/O (a "driver").
+//!
+//! A machine does no I/O. It takes an [`Input`] and the [`Time`], and returns an ordered list of [`Effect`]s. There are two drivers: `net`
+//! uses real sockets and a real disk, and `sim` runs in virtual time. Both run the same machine through the same [`host`](crate::host).
+//!
+//! # The order of effects is the durability contract
+//!
+//! Effects after an [`Effect::Persist`] wait until that record is durable. Effects before it do not have to wait. So a node sends its vote
+//! after the `Persist` of the vote. A leader may send its appends before its own `Persist`, so that its disk and its followers work in
+//! parallel.
+//!
+//! A driver may delay an effect until later records are durable too, but never releases it before an earlier record is durable. From the
+//! outside, the machine therefore looks like a slow machine that writes synchronously. The machine never has to check whether a write has
+//! finished. The same rule allows group commit: the driver handles all queued inputs, writes all their records with one `fdatasync`, and
+//! then releases the effects.
+//!
+//! Two effects never wait for the disk: [`Effect::Meanwhile`] and [`Effect::EmitAtOnce`]. They are for outputs that stay valid even if a
+//! crash loses the pending writes. With them, a node with a slow disk can still send heartbeats and report timeouts.
+//!
+//! # Randomness comes from the driver
+//!
+//! The same inputs at the same times give the same effects. A machine may own a random generator, but the driver provides the seed. The
+//! driver also draws the lengths of timers. The generator is `rand_chacha`, because its output is the same in every version. So a seed that
+//! finds a bug also finds that bug in every later build.
+//!
+//! # Protocols that do not fit
+//!
+//! The trait has six associated types. A protocol that would need a seventh is written as ordinary asynchronous code instead.
+//!
+//! # Example: a protocol and a driver
+//!
+//! ```
+//! use std::time::Duration;
+//!
+//! use netbelt_protocols::host::{Host, Output};
+//! use netbelt_protocols::protocol::{Effects, Input, Protocol, Time};
+//!
+//! /// Counts received messages, and responds with the count once the count is durable.
+//! struct Counter(u64);
+//!
+//! impl Protocol for Counter {
+//!     type Peer = u8;
+//!     type Message = u64;
+//!     type Command = ();
+//!     type Timer = ();
+//!     type Record = u64;
+//!     type Event = u64;
+//!
+//!     fn step(&mut self, _now: Time, input: Input<Self>, out: &mut Effects<Self>) {
+//!         match input {
+//!             Input::Started => out.set_timer((), Duration::from_secs(1)..=Duration::from_secs(2)),
+//!             Input::Received { from, message: _ } => {
+//!                 self.0 += 1;
+//!                 out.persist(self.0);
+//!                 out.send(from, self.0);
+//!             }
+//!             Input::Elapsed(()) | Input::Requested(()) => out.emit(self.0),
+//!             Input::Synced { .. } => {}
+//!         }
+//!     }
+//! }
+//!
+//! let now = Time::ZERO;
+//! let mut host = Host::new(Counter(0), 1);
+//! host.step(now, Input::Started);
+//! host.step(now, Input::Received { from: 7, message: 0 });
+//! assert!(host.next_output().is_none(), "the answer waits for the disk");
+//! assert_eq!(host.take_batch(now), Some(vec![1])); // a driver writes and syncs this batch
+//! host.batch_durable(now);
+//! assert!(matches!(host.next_output(), Some(Output::Send { to: 7, message: 1 })));
+//!
+//! host.fire_due(now + Duration::from_secs(2)); // a driver sleeps until `next_deadline`
+//! assert!(matches!(host.next_output(), Some(Output::Emit(1))));
+//! ```
+
+use std::fmt::{self, Debug};
+use std::ops::{Add, RangeInclusive};
+use std::time::Duration;
+
+#[cfg(test)]
+pub(crate) mod testing;
+
+/// A point in time, measured from a start time that the caller chooses. State machines never read a clock themselves.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Default)]
+pub struct Time(Duration);
+
+impl Time {
+    pub const ZERO: Self = Self(Duration::ZERO);
+
+    pub const fn after_epoch(since_epoch: Duration) -> Self {
+        Self(since_epoch)
+    }
+
+    pub const fn since_epoch(self) -> Duration {
+        self.0
+    }
+
+    /// Returns the time elapsed since `earlier`, or zero if `earlier` is in the future.
+    pub const fn since(self, earlier: Self) -> Duration {
+        self.0.saturating_sub(earlier.0)
+    }
+}
+
+impl Add<Duration> for Time {
+    type Output = Self;
+
+    fn add(self, duration: Duration) -> Self {
+        Self(self.0.saturating_add(duration))
+    }
+}
+
+impl Debug for Time {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:?}", self.0)
+    }
+}
+
+pub trait Protocol: Sized {
+    type Peer: Copy + Ord + Debug;
+    /// A decoded message between nodes.
+    type Message: Clone + Debug;
+    /// A request from the local application.
+    type Command: Debug;
+    /// The names of the machine's timers. At most one timer of each name runs at a time.
+    type Timer: Copy + Ord + Debug;
+    /// Data that must survive a crash. Recovery replays the records in the order in which they were persisted.
+    type Record: Clone + Debug;
+    /// A report to the local application.
+    type Event: Debug;
+
+    /// Handles one input at time `now`, and appends the resulting effects to `out` in order.
+    fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>);
+
+    /// Returns the approximate size of a record on disk. The caller uses it to limit the size of each disk write.
+    fn record_bytes(_record: &Self::Record) -> usize {
+        0
+    }
+}
+
+/// The record type for machines that persist nothing.
+#[derive(Clone, Debug)]
+pub enum NoRecord {}
+
+/// An input to a state machine.
+pub enum Input<P: Protocol> {
+    /// The first input after construction or recovery.
+    Started,
+    Received {
+        /// The sender. The transport determines this value, so it does not depend on the content of the message.
+        from: P::Peer,
+        message: P::Message,
+    },
+    /// A timer expired. Timers do not repeat.
+    Elapsed(P::Timer),
+    Requested(P::Command),
+    /// A disk write has completed. The driver itself releases the effects that waited for the write. A state machine therefore needs this
+    /// input only to adapt its timeouts to the speed of the disk.
+    Synced {
+        /// How long the write and its sync took.
+        took: Duration,
+        /// True if further records are still waiting to become durable.
+        more: bool,
+    },
+}
+
+/// An action that a state machine asks its caller to carry out.
+pub enum Effect<P: Protocol> {
+    /// Make this record durable; every later effect waits for it.
+    Persist(P::Record),
+    /// Send a message. The message may be lost, delayed, duplicated or reordered.
+    Send { to: P::Peer, message: P::Message },
+    /// Start a timer with a random duration from the range, replacing any running timer of the same name. A timer of length zero expires
+    /// once all queued inputs have been handled.
+    SetTimer(P::Timer, RangeInclusive<Duration>),
+    /// Stop a timer if it is running.
+    CancelTimer(P::Timer),
+    /// Report an event to the local application.
+    Emit(P::Event),
+    /// If a disk write is pending, send this message immediately, without waiting for the write. Otherwise drop the message. It is then
+    /// redundant, because no write delays the regular messages.
+    Meanwhile { to: P::Peer, message: P::Message },
+    /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
+    EmitAtOnce(P::Event),
+}
+
+pub struct Effects<P: Protocol>(Vec<Effect<P>>);
+
+impl<P: Protocol> Effects<P> {
+    pub const fn new() -> Self {
+        Self(Vec::new())
+    }
+
+    pub fn persist(&mut self, record: P::Record) {
+        self.0.push(Effect::Persist(record));
+    }
+
+    pub fn send(&mut self, to: P::Peer, message: P::Message) {
+        self.0.push(Effect::Send { to, message });
+    }
+
+    pub fn set_timer(&mut self, timer: P::Timer, length: RangeInclusive<Duration>) {
+        self.0.push(Effect::SetTimer(timer, length));
+    }
+
+    pub fn cancel_timer(&mut self, timer: P::Timer) {
+        self.0.push(Effect::CancelTimer(timer));
+    }
+
+    pub fn emit(&mut self, event: P::Event) {
+        self.0.push(Effect::Emit(event));
+    }
+
+    pub fn meanwhile(&mut self, to: P::Peer, message: P::Message) {
+        self.0.push(Effect::Meanwhile { to, message });
+    }
+
+    pub fn emit_at_once(&mut self, event: P::Event) {
+        self.0.push(Effect::EmitAtOnce(event));
+    }
+
+    /// Removes and returns the effects in order. The list keeps its allocated capacity.
+    pub fn drain(&mut self) -> impl Iterator<Item = Effect<P>> {
+        self.0.drain(..)
+    }
+
+    pub fn as_slice(&self) -> &[Effect<P>] {
+        &self.0
+    }
+}
+
+impl<P: Protocol> Default for Effects<P> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+// Not derived, because a derived impl would needlessly require `P: Debug`.
+impl<P: Protocol> Debug for Input<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Started => f.write_str("Started"),
+            Self::Received { from, message } => write!(f, "Received from {from:?}: {message:?}"),
+            Self::Elapsed(timer) => write!(f, "Elapsed {timer:?}"),
+            Self::Requested(command) => write!(f, "Requested {command:?}"),
+            Self::Synced { took, more } => {
+                write!(f, "Synced after {took:?}{}", if *more { ", with more to come" } else { "" })
+            }
+        }
+    }
+}
+
+impl<P: Protocol> Debug for Effect<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Persist(record) => write!(f, "Persist {record:?}"),
+            Self::Send { to, message } => write!(f, "Send to {to:?}: {message:?}"),
+            Self::SetTimer(timer, length) => write!(f, "SetTimer {timer:?} {length:?}"),
+            Self::CancelTimer(timer) => write!(f, "CancelTimer {timer:?}"),
+            Self::Emit(event) => write!(f, "Emit {event:?}"),
+            Self::Meanwhile { to, message } => write!(f, "Meanwhile to {to:?}: {message:?}"),
+            Self::EmitAtOnce(event) => write!(f, "EmitAtOnce {event:?}"),
+        }
+    }
+}
+
+impl<P: Protocol> Debug for Effects<P> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_list().entries(&self.0).finish()
+    }
+}

@@ -1,0 +1,206 @@
+//! Script support for bully elections.
+//!
+//! In quorum mode, two properties are checked after each script line: every term has at most one leader, and every node votes at most once
+//! per term. Without quorum mode, a script may `expect` two leaders.
+
+use serde_json::json;
+
+use super::checker::Checker;
+use super::observe::MESSAGE_TYPES;
+use crate::observe::{Facts, facts};
+use crate::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words};
+use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, Promise, RoleName, Rule, Timer, invariants};
+use netbelt_protocols::protocol::Input;
+
+#[derive(Default)]
+pub struct BullyScript {
+    checker: Checker,
+}
+
+#[derive(Clone, Copy)]
+pub enum Setting {
+    /// Selects whether the highest or the lowest id wins.
+    Rule(Rule),
+    /// True if a leader needs the votes of a majority.
+    Quorum(bool),
+    /// If true, the current leader keeps the leadership when a higher-ranked node rejoins.
+    Sticky(bool),
+}
+
+#[derive(Clone, Copy, Default)]
+pub struct Settings {
+    rule: Rule,
+    quorum: bool,
+    sticky: bool,
+}
+
+/// The script commands that are specific to Bully.
+pub enum Own {
+    /// Makes a leader resign.
+    Resign(usize),
+    /// Notifies a former leader that its child process has exited.
+    Ended(usize),
+}
+
+impl Scripted for BullyScript {
+    type Machine = Bully;
+    type Setting = Setting;
+    type Settings = Settings;
+    type Application = ();
+    type Own = Own;
+
+    const NODES: &'static str = "nodes COUNT [rule=lowest] [quorum=on] [sticky=on] [N:OPTION=..]";
+    const FIRE: &'static str = "fire N silence|heartbeat";
+    const OWN: &'static [&'static str] = &["resign N", "ended N"];
+    const OPTIONS: &'static str = "rule=highest|lowest, quorum=on|off and sticky=on|off";
+    const MESSAGE_TYPES: &'static [&'static str] = MESSAGE_TYPES;
+    const FIELDS: &'static [Field] = &[
+        Field::plain("up"),
+        Field::plain("state"),
+        Field::plain("term"),
+        Field::of_nodes("leader"),
+        Field::of_nodes("promised"),
+        Field::plain("leads_until_ms"),
+        Field::of_nodes("alive"),
+        Field::plain("durable"),
+    ];
+
+    fn peer(number: usize) -> Id {
+        Id(number as u64)
+    }
+
+    fn number(peer: Id) -> usize {
+        peer.0 as usize
+    }
+
+    fn alarm(name: &str) -> Option<Alarm<Timer>> {
+        let (timer, unset) = match name {
+            "silence" => (Timer::Silence, "has no silence timer, because it leads without a time limit"),
+            "heartbeat" => (Timer::Heartbeat, "has no heartbeat timer"),
+            _ => return None,
+        };
+        Some(Alarm { timer, unset })
+    }
+
+    fn setting(name: &str, value: &str) -> Option<Setting> {
+        let is_on = match value {
+            "on" => Some(true),
+            "off" => Some(false),
+            _ => None,
+        };
+        match name {
+            "rule" => value.parse().ok().map(Setting::Rule),
+            "quorum" => is_on.map(Setting::Quorum),
+            "sticky" => is_on.map(Setting::Sticky),
+            _ => None,
+        }
+    }
+
+    fn set(settings: &mut Settings, setting: &Setting) {
+        match *setting {
+            Setting::Rule(rule) => settings.rule = rule,
+            Setting::Quorum(on) => settings.quorum = on,
+            Setting::Sticky(on) => settings.sticky = on,
+        }
+    }
+
+    fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
+        Ok(Some(match name {
+            "resign" => Own::Resign(words.node()?),
+            "ended" => Own::Ended(words.node()?),
+            _ => return Ok(None),
+        }))
+    }
+
+    fn names(own: &Own) -> Vec<usize> {
+        match *own {
+            Own::Resign(node) | Own::Ended(node) => vec![node],
+        }
+    }
+
+    fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
+        let (node, command, role) = match *own {
+            Own::Resign(node) => (node, Command::Resign, RoleName::Leader),
+            Own::Ended(node) => (node, Command::Ended, RoleName::Leaving),
+        };
+        let Some(machine) = nodes.machine(node) else { return Ok(Answer::is_down(node)) };
+        if machine.role() != role {
+            return Ok(match role {
+                RoleName::Leaving => Answer::not_now(format!("node {node} is not waiting for its command to end")),
+                RoleName::Leader | RoleName::Follower | RoleName::Candidate => {
+                    Answer::Refused(Refusal::NotLeader { leader: machine.leader().map(Self::number) })
+                }
+            });
+        }
+        nodes.step(node, Input::Requested(command))?;
+        Ok(Answer::Done)
+    }
+
+    fn recover(nodes: &Nodes<Self>, node: usize) -> (Bully, ()) {
+        let Settings { rule, quorum, sticky } = nodes.node(node).settings;
+        let peers = (1..=nodes.began).filter(|peer| *peer != node).map(Self::peer);
+        let config = Config { rule, quorum, sticky, ..Config::new(Self::peer(node), peers) };
+        let machine = Bully::recover(config, nodes.node(node).disk.iter().copied());
+        (machine.expect("the usual times work"), ())
+    }
+
+    /// Returns the output of the `state` command. `leads_until_ms` is the lease expiry on the node's clock, or null without a lease.
+    /// `durable` is the term on the node's disk, and appears only while the script holds back disk writes.
+    fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
+        let asleep;
+        let up = nodes.up(node);
+        let machine = match up {
+            Some(up) => up.host.machine(),
+            None => {
+                asleep = Self::recover(nodes, node).0;
+                &asleep
+            }
+        };
+        let alive: Vec<_> = machine.peers().filter(|(_, alive)| *alive).map(|(peer, _)| Self::number(peer)).collect();
+        let until = machine.leads_until().map(|end| end.since_epoch().as_millis() as u64);
+        let mut state = facts([
+            ("id", json!(node)),
+            ("up", json!(up.is_some())),
+            ("state", json!(if up.is_some() { machine.role().as_str() } else { "down" })),
+            ("term", json!(machine.term().0)),
+            ("leader", json!(machine.leader().map(Self::number))),
+            ("promised", json!(machine.promise().map(|promise| Self::number(promise.to)))),
+            ("leads_until_ms", json!(until)),
+            ("alive", json!(alive)),
+        ]);
+        if up.is_some_and(|up| !up.host.is_settled()) {
+            state.insert("durable".to_owned(), json!(Self::recover(nodes, node).0.term().0));
+        }
+        state
+    }
+
+    fn field(nodes: &Nodes<Self>, node: usize, name: &str) -> Option<String> {
+        let durable = || Self::state(nodes, node).get("durable").map_or("all".to_owned(), ToString::to_string);
+        (name == "durable").then(durable)
+    }
+
+    fn on_event(&mut self, node: usize, machine: &Bully, (): &mut (), event: Event) -> Result<(), String> {
+        match event {
+            Event::Leader { leader, term, .. } if leader == Self::peer(node) && machine.config().quorum => {
+                self.checker.on_leader(leader, term)
+            }
+            Event::Leader { .. }
+            | Event::Election { .. }
+            | Event::StepDown { .. }
+            | Event::PeerDown { .. }
+            | Event::PeerUp { .. } => Ok(()),
+        }
+    }
+
+    fn on_durable(&mut self, node: usize, records: &[Promise]) -> Result<(), String> {
+        records.iter().try_for_each(|promise| self.checker.on_durable(Self::peer(node), *promise))
+    }
+
+    fn on_wiped(&mut self, node: usize) {
+        self.checker.on_wiped(Self::peer(node));
+    }
+
+    fn check(nodes: &Nodes<Self>) -> Result<(), String> {
+        invariants::one_leader_a_term(nodes.machines().filter(|machine| machine.config().quorum))
+    }
+}

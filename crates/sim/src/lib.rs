@@ -1,0 +1,29 @@
+//! The deterministic simulator: a driver with virtual time, a faulty network and disks that lose unsynced writes.
+//!
+//! The same seed gives exactly the same simulation. All randomness comes from one seeded generator, and no code reads a real clock. Every
+//! event is hashed into the [`trace`]. The simulator has these modules:
+//!
+//! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](netbelt_protocols::protocol::Protocol);
+//! - [`faults`]: the kinds of faults and their rates;
+//! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
+//! - [`sweep`](mod@sweep): runs many seeds in parallel;
+//! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON;
+//! - [`script`]: runs nodes under the control of a script, one command at a time;
+//! - [`history`]: checks client histories for linearizability;
+//! - [`raft`], [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
+
+pub mod bully;
+pub mod faults;
+pub mod history;
+pub mod jsonl;
+pub mod kademlia;
+pub mod observe;
+pub mod raft;
+pub mod replica;
+pub mod scenario;
+pub mod script;
+pub mod sweep;
+pub mod trace;
+pub mod world;
+
+pub use scenario::run;

@@ -1,0 +1,270 @@
+//! The clients of a simulated Raft cluster, and the history of their operations.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand_chacha::rand_core::Rng;
+
+use super::kv_model::{KvOperation, Write, WriteResult, check};
+use crate::faults::{draw_within, pick};
+use crate::history::Span;
+use crate::world::World;
+use netbelt_protocols::kv::command::{Outcome, SessionId, SessionRequest};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Time;
+use netbelt_protocols::raft_kv::{self, Answer, Ask, Query, RaftKv, RequestError, RequestId};
+
+/// Request timeout of a client without a session.
+pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
+/// How long a client with a session waits for a response before it retries on another node. Many elections take longer than this.
+const SESSION_TIMEOUT: Duration = Duration::from_millis(400);
+const KEYS: u64 = 3;
+
+pub(super) struct Clients {
+    clients: Vec<Client>,
+    /// The pending requests, at most one per client.
+    pending: BTreeMap<RequestId, PendingRequest>,
+    history: BTreeMap<Bytes, Vec<Span<KvOperation>>>,
+    /// The last value read from each key, used as the expected value of compare-and-set.
+    last_read: BTreeMap<Bytes, Option<Bytes>>,
+    retried: usize,
+}
+
+/// A simulated client, which sends one request at a time with a short delay between requests.
+struct Client {
+    next_at: Time,
+    in_flight: Option<RequestId>,
+    /// A write whose outcome is unknown. The write has a session, so the client can retry it on a random node.
+    retry: Option<PendingRequest>,
+    /// All client ids that this client has used, one per session. The last id belongs to the current session.
+    names: Vec<String>,
+}
+
+impl Client {
+    fn new(number: usize) -> Self {
+        Self { next_at: Time::ZERO, in_flight: None, retry: None, names: vec![format!("c{number}")] }
+    }
+}
+
+struct PendingRequest {
+    client: usize,
+    node: NodeId,
+    key: Bytes,
+    called: u64,
+    session: Option<SessionId>,
+    /// Number of earlier attempts.
+    tries: u64,
+    operation: KvOperation,
+}
+
+impl Clients {
+    pub(super) fn new(count: usize) -> Self {
+        Self {
+            clients: (0..count).map(Client::new).collect(),
+            pending: BTreeMap::new(),
+            history: BTreeMap::new(),
+            last_read: BTreeMap::new(),
+            retried: 0,
+        }
+    }
+
+    /// Returns the time at which the next idle client sends a request.
+    pub(super) fn next_at(&self) -> Option<Time> {
+        self.clients.iter().filter(|client| client.in_flight.is_none()).map(|client| client.next_at).min()
+    }
+
+    /// Returns the number of requests with a result and the number of requests with an unknown outcome.
+    pub(super) fn answered_and_open(&self) -> (usize, usize) {
+        let (all, open) = self
+            .history
+            .values()
+            .flatten()
+            .fold((0, 0), |(all, open), span| (all + 1, open + usize::from(span.returned.is_none())));
+        (all - open, open)
+    }
+
+    /// Returns the number of writes that returned a result after a retry.
+    pub(super) const fn retried(&self) -> usize {
+        self.retried
+    }
+
+    /// Checks that the history of every key is linearizable.
+    pub(super) fn check_history(&self) -> Result<(), String> {
+        self.history.iter().try_for_each(|(key, spans)| check(key, spans))
+    }
+
+    /// Marks the outcome of all pending requests to the crashed `node` as unknown.
+    pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
+        let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
+        for id in lost {
+            self.outcome_unknown(world, id);
+        }
+    }
+
+    /// Sends a request from every idle client whose delay has passed.
+    pub(super) fn send_requests(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+        let now = world.now();
+        for client in 0..self.clients.len() {
+            if self.clients[client].in_flight.is_some() || self.clients[client].next_at > now {
+                continue;
+            }
+            self.clients[client].next_at = now + Duration::from_micros(world.rng().next_u64() % 100_000);
+            let peers = world.peers().to_vec();
+            let rng = world.rng();
+            let node = pick(rng, &peers);
+            if let Some(request) = self.clients[client].retry.take() {
+                self.send_request(world, next_request, PendingRequest { node, tries: request.tries + 1, ..request });
+                continue;
+            }
+            let key = Bytes::from(format!("k{}", rng.next_u64() % KEYS));
+            let value = Bytes::from(format!("v{}", *next_request)); // every written value is unique
+            let has_session = rng.next_u64().is_multiple_of(2);
+            let (set, write) = (Some(value), |value, expected| KvOperation::Write(Write { value, expected }, None));
+            let operation = match rng.next_u64() % 10 {
+                0..4 => write(set, None),
+                4 => write(None, None),
+                5 => write(set, Some(None)),
+                6 => write(set, Some(self.last_read.get(&key).cloned().unwrap_or_default())),
+                _ => KvOperation::Get(None),
+            };
+            let session = (has_session && matches!(operation, KvOperation::Write(..)))
+                .then(|| SessionId { client: self.name_of(client), sequence: *next_request });
+            let called = now.since_epoch().as_micros() as u64;
+            self.send_request(
+                world,
+                next_request,
+                PendingRequest { client, node, key, called, session, tries: 0, operation },
+            );
+        }
+    }
+
+    fn name_of(&self, client: usize) -> Bytes {
+        self.clients[client].names.last().expect("it has one").clone().into()
+    }
+
+    /// Gives a client a new id after the cluster has evicted its session. Every second id ends in `;since=` and the store's current
+    /// version, so that ids with and without this suffix are tested.
+    fn rename(&mut self, world: &World<RaftKv>, client: usize) {
+        let number = self.clients[client].names.len();
+        let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();
+        let since = if number.is_multiple_of(2) { String::new() } else { format!(";since={version}") };
+        self.clients[client].names.push(format!("c{client}-{number}{since}"));
+    }
+
+    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, request: PendingRequest) {
+        let id = RequestId(*next_request);
+        *next_request += 1;
+        let ask = match &request.operation {
+            KvOperation::Write(write, _) => {
+                let operation = write.operation(request.key.clone());
+                Ask::Write(SessionRequest { session: request.session.clone(), operation }.encode())
+            }
+            KvOperation::Get(_) => Ask::Read(Query::Get { key: request.key.clone() }),
+        };
+        let timeout = match request.session {
+            Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
+            None => CLIENT_TIMEOUT,
+        };
+        let is_accepted = world.request(request.node, raft_kv::Command { id, ask, timeout });
+        let client = &mut self.clients[request.client];
+        if is_accepted {
+            client.in_flight = Some(id);
+            self.pending.insert(id, request);
+        } else if request.tries > 0 {
+            client.retry = Some(request); // the node is down
+        }
+    }
+
+    /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
+    fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
+        match self.pending.get(&id) {
+            Some(request) if request.session.is_some() => {
+                let request = self.pending.remove(&id).expect("it was there");
+                let client = &mut self.clients[request.client];
+                (client.in_flight, client.retry) = (None, Some(request));
+            }
+            Some(_) | None => self.finish(world, id, None),
+        }
+    }
+
+    pub(super) fn on_answer(
+        &mut self,
+        world: &World<RaftKv>,
+        id: RequestId,
+        answer: Result<Answer, RequestError>,
+    ) -> Result<(), String> {
+        let Some(request) = self.pending.get(&id) else { return Ok(()) };
+        let result = match (&request.operation, answer) {
+            (KvOperation::Write(..), Ok(Answer::Written(outcome @ (Outcome::Forgotten | Outcome::NameTaken)))) => {
+                return Err(format!("exactly-once: {id:?} got the answer {outcome:?}"));
+            }
+            (KvOperation::Write(..), Ok(Answer::Written(Outcome::NameForgotten))) => {
+                let (client, is_sure) = (request.client, request.tries == 0);
+                self.rename(world, client);
+                if is_sure {
+                    self.pending.remove(&id); // a rejected first attempt had no effect, so it is not recorded
+                    self.clients[client].in_flight = None;
+                } else {
+                    self.finish(world, id, None);
+                }
+                return Ok(());
+            }
+            (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome)))
+                if let Some(write_result) = WriteResult::new(outcome) =>
+            {
+                Some(KvOperation::Write(write.clone(), Some(write_result)))
+            }
+            (KvOperation::Get(_), Ok(Answer::Value(value))) => Some(KvOperation::Get(Some(value.map(|v| v.value)))),
+            (KvOperation::Write(..), Err(RequestError::OutcomeUnknown)) => {
+                self.outcome_unknown(world, id);
+                return Ok(());
+            }
+            (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if request.tries > 0 => {
+                self.outcome_unknown(world, id); // this attempt had no effect, but an earlier attempt may have had one
+                return Ok(());
+            }
+            // The request certainly had no effect, so it is left out of the linearizability check.
+            (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
+                let request = self.pending.remove(&id).expect("it was there");
+                self.clients[request.client].in_flight = None;
+                return Ok(());
+            }
+            (operation, answer) => {
+                return Err(format!("{id:?} requested {operation:?} and got the unexpected answer {answer:?}"));
+            }
+        };
+        self.finish(world, id, result);
+        Ok(())
+    }
+
+    /// Completes a request and adds it to the history. `seen` is the result that the client received, or `None` if the outcome is unknown.
+    fn finish(&mut self, world: &World<RaftKv>, id: RequestId, seen: Option<KvOperation>) {
+        let Some(request) = self.pending.remove(&id) else { return };
+        self.clients[request.client].in_flight = None;
+        self.retried += usize::from(request.tries > 0 && seen.is_some());
+        self.record(world, request, seen);
+    }
+
+    fn record(&mut self, world: &World<RaftKv>, request: PendingRequest, seen: Option<KvOperation>) {
+        if let Some(KvOperation::Get(Some(value))) = &seen {
+            self.last_read.insert(request.key.clone(), value.clone());
+        }
+        let returned = seen.is_some().then(|| world.now().since_epoch().as_micros() as u64);
+        let operation = seen.unwrap_or(request.operation);
+        if matches!(operation, KvOperation::Get(None)) {
+            return; // an unanswered read is irrelevant to the linearizability check
+        }
+        self.history.entry(request.key).or_default().push(Span { called: request.called, returned, operation });
+    }
+
+    /// Stops all clients, and records the outcome of their pending writes as unknown.
+    pub(super) fn abandon(&mut self, world: &World<RaftKv>) {
+        for id in self.pending.keys().copied().collect::<Vec<_>>() {
+            self.finish(world, id, None);
+        }
+        for request in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
+            self.record(world, request, None);
+        }
+    }
+}

@@ -1,0 +1,335 @@
+//! The Raft scenario: a simulated key-value cluster with clients, whose properties are checked throughout the run.
+//!
+//! | property | check |
+//! |---|---|
+//! | election safety | at most one leader per term, over the whole run |
+//! | log matching | durable entries with the same term and index have the same payload and predecessor |
+//! | leader completeness | a new leader has every entry committed so far |
+//! | state-machine safety | all nodes commit the same entry at an index, over the whole run |
+//! | durability | committed entries never change, and leader completeness holds after crashes |
+//! | linearizability | the client history of each key is linearizable ([`history`](crate::history)) |
+//! | exactly-once | in that history, all retries of a write with a session count as one operation |
+//! | liveness | after the faults end, every node serves a write within [`RECOVERY`] |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::ops::{AddAssign, RangeInclusive};
+use std::time::Duration;
+
+use bytes::Bytes;
+use rand_chacha::ChaCha8Rng;
+use rand_chacha::rand_core::Rng;
+use serde::Serialize;
+
+use super::checker::Checker;
+use super::clients::{CLIENT_TIMEOUT, Clients};
+use super::operator::{self, MEMBERS, Operator};
+use crate::faults::{Kind, TICK, draw_rate, percent};
+use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
+use crate::world::{Occurrence, Spawn, World};
+use netbelt_protocols::kv::command::{Operation, SessionRequest};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Time;
+use netbelt_protocols::raft::progress::Window;
+use netbelt_protocols::raft::{self, RoleName, invariants};
+use netbelt_protocols::raft_kv::{self, Answer, Ask, Event, RaftKv, RequestError, RequestId};
+
+/// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
+pub const RECOVERY: Duration = Duration::from_secs(3);
+
+const CLIENTS: usize = 4;
+/// Number of applied bytes that triggers a snapshot. This value causes a snapshot every few dozen writes.
+const SNAPSHOT_EVERY: u64 = 2000;
+/// After the faults end, removed nodes are shut down at this interval.
+const CLEANUP_INTERVAL: Duration = Duration::from_millis(50);
+
+#[derive(Clone, Copy, Debug, Default, Serialize)]
+pub struct Figures {
+    /// Number of terms that had a leader.
+    pub leaders: usize,
+    pub committed: u64,
+    /// Number of requests that returned a result.
+    pub answered: usize,
+    /// Number of requests with an unknown outcome.
+    pub open: usize,
+    /// Number of writes that returned a result after a retry.
+    #[serde(skip)]
+    pub retried: usize,
+}
+
+impl AddAssign for Figures {
+    fn add_assign(&mut self, other: Self) {
+        self.leaders += other.leaders;
+        self.committed += other.committed;
+        self.answered += other.answered;
+        self.open += other.open;
+        self.retried += other.retried;
+    }
+}
+
+impl fmt::Display for Figures {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let Self { leaders, committed, answered, open, .. } = self;
+        write!(f, "{leaders} leaders, {committed} entries committed, {answered} requests answered, {open} open")
+    }
+}
+
+/// A simulated test of a Raft cluster. The seed determines its parameters.
+pub struct Cluster {
+    peers: Vec<NodeId>,
+    draws: Draws,
+    /// True if pre-vote is enabled. Some seeds disable pre-vote or check-quorum, because Raft must be safe without them.
+    pre_vote: bool,
+    /// If true, a leader steps down when it loses its majority, and a node rejects vote requests while it has a live leader.
+    check_quorum: bool,
+    /// Range of election timeouts. Some seeds use a narrow range, so that most elections have several candidates.
+    election_timeout: RangeInclusive<Duration>,
+    /// Probability per tick, in millionths, that the operator requests a membership change, a leadership transfer or a snapshot.
+    operator_rate: u32,
+    /// Maximum number of client sessions in the store, if set. It is deliberately low, so that sessions are evicted while clients retry.
+    session_limit: Option<usize>,
+    checker: Checker,
+    clients: Clients,
+    operator: Operator,
+    next_request: u64,
+    /// The pending test writes, one per node, that must succeed after the faults end.
+    probes: BTreeMap<RequestId, NodeId>,
+    /// Time of the next cleanup, which shuts down the nodes that were removed from the cluster. `None` until fault injection ends.
+    cleanup_at: Option<Time>,
+}
+
+impl fmt::Display for Cluster {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let on = |on| if on { "on" } else { "off" };
+        let (pre_vote, check_quorum, timeout) = (on(self.pre_vote), on(self.check_quorum), &self.election_timeout);
+        let (faults, members, tick) = (&self.draws.faults, percent(self.operator_rate), TICK.as_millis());
+        write!(
+            f,
+            "pre-vote {pre_vote}, check-quorum {check_quorum}, election timeout {timeout:?}, {faults}, membership changes \
+             {members:.2} %; cuts, crashes, pauses and membership changes are drawn every {tick} ms"
+        )?;
+        self.session_limit.map_or(Ok(()), |clients| write!(f, ", the store remembers {clients} clients"))
+    }
+}
+
+impl Scenario for Cluster {
+    type Machine = RaftKv;
+    type Figures = Figures;
+
+    const OWN_FAULTS: &'static [Kind] = &[MEMBERS];
+    const RECOVERY: Duration = RECOVERY;
+    const RECOVERED: &'static str = "served a write";
+
+    fn draw(rng: &mut ChaCha8Rng, plan: &Plan) -> Self {
+        let latest = Duration::from_millis(if rng.next_u64().is_multiple_of(3) { 165 } else { 300 });
+        let pre_vote = !rng.next_u64().is_multiple_of(4);
+        let check_quorum = !rng.next_u64().is_multiple_of(4);
+        let draws = Draws::new(rng, plan);
+        let changes = draw_rate(rng, 20_000);
+        let operator_rate = if plan.has(MEMBERS) { changes } else { 0 };
+        Self {
+            peers: (1..=plan.nodes).map(NodeId::numbered).collect(),
+            draws,
+            pre_vote,
+            check_quorum,
+            election_timeout: Duration::from_millis(150)..=latest,
+            operator_rate,
+            session_limit: rng.next_u64().is_multiple_of(4).then_some(2),
+            checker: Checker::default(),
+            clients: Clients::new(CLIENTS),
+            operator: Operator::new(plan.nodes, operator_rate),
+            next_request: 0,
+            probes: BTreeMap::new(),
+            cleanup_at: None,
+        }
+    }
+
+    fn draws(&self) -> &Draws {
+        &self.draws
+    }
+
+    fn peers(&self) -> Vec<NodeId> {
+        self.peers.clone()
+    }
+
+    fn spawn(&self) -> Spawn<RaftKv> {
+        let config = raft::Config {
+            batch_delay: Duration::from_millis(1), // same as in the real driver
+            note_commit: Duration::from_millis(20),
+            election_timeout: self.election_timeout.clone(),
+            // The limits are small, so that the light load of the simulation reaches them.
+            max_append_bytes: 400,
+            window: Window { appends: 4, bytes: 1000 },
+            retained_bytes: 200,
+            memory_bytes: 2000,
+            apply_batch: 5,
+            pre_vote: self.pre_vote,
+            check_quorum: self.check_quorum,
+            ..raft::Config::new(self.peers[0], 0, self.peers.iter().copied())
+        };
+        let remembered = self.session_limit;
+        Box::new(move |id, boot_nonce, records| {
+            let mut config = raft::Config { id, boot_nonce, ..config.clone() };
+            if !config.initial.contains(id) {
+                config.initial = raft::Configuration::default(); // the node joined after the cluster was founded
+            }
+            let node = RaftKv::recover(config, SNAPSHOT_EVERY, records);
+            let node = node.expect("the configuration and its records are valid");
+            if let Some(clients) = remembered { node.remembering(clients) } else { node }
+        })
+    }
+
+    fn next_at(&self) -> Option<Time> {
+        [self.clients.next_at(), self.operator.next_at(), self.cleanup_at].into_iter().flatten().min()
+    }
+
+    fn act(&mut self, world: &mut World<RaftKv>) {
+        self.clients.send_requests(world, &mut self.next_request);
+        self.operator.send_request(world, &mut self.next_request);
+        if self.cleanup_at.is_some_and(|at| at <= world.now()) {
+            self.retire_non_members(world);
+        }
+    }
+
+    fn on_occurrence(&mut self, world: &mut World<RaftKv>, occurrence: Occurrence<RaftKv>) -> Result<(), String> {
+        match occurrence {
+            Occurrence::Emitted { node, event: Event::Answered { id, answer } } => {
+                self.check_commit(world, node)?;
+                self.on_answer(world, node, id, answer)
+            }
+            Occurrence::Emitted { node, event: Event::Changed { through } } => {
+                let latest = world.machine(node).map(|machine| machine.changes().latest());
+                match latest {
+                    Some(latest) if latest < through => {
+                        Err(format!("{node} announced changes up to version {through}, but has only {latest}"))
+                    }
+                    Some(_) | None => Ok(()),
+                }
+            }
+            Occurrence::Emitted { node: _, event: Event::MembersChanged(_) } => Ok(()),
+            Occurrence::Emitted { node, event: Event::SnapshotRefused { from, why } } => {
+                Err(format!("{node} rejects the snapshot of {from}: {why}"))
+            }
+            Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
+                if role == RoleName::Leader {
+                    // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
+                    self.checker.on_leader(node, term, world.machine(node).map(RaftKv::raft))?;
+                }
+                invariants::election_safety(world.machines().map(RaftKv::raft))
+            }
+            Occurrence::Durable { node, records } => {
+                self.checker.on_durable(node, &records)?;
+                self.check_commit(world, node)
+            }
+            Occurrence::Crashed { node } => {
+                self.clients.on_crash(world, node);
+                self.checker.on_restart(node);
+                Ok(())
+            }
+            Occurrence::Restarted { node } => {
+                self.checker.on_restart(node);
+                Ok(())
+            }
+        }
+    }
+
+    fn on_healed(&mut self, world: &mut World<RaftKv>) {
+        self.clients.abandon(world);
+        self.operator.stop();
+        self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
+        for node in world.peers().to_vec() {
+            self.probe(world, node);
+        }
+    }
+
+    fn has_recovered(&self, _: &World<RaftKv>) -> bool {
+        self.probes.is_empty()
+    }
+
+    fn missing(&self, _: &World<RaftKv>) -> String {
+        let waiting: BTreeSet<_> = self.probes.values().collect();
+        format!("these nodes have not served a write: {waiting:?}")
+    }
+
+    /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
+    fn check_end(&self, world: &World<RaftKv>) -> Result<(), String> {
+        for a in world.machines() {
+            for b in world.machines() {
+                if a.raft().last_applied() == b.raft().last_applied() && a.state() != b.state() {
+                    return Err(format!("the states of {} and {} differ", a.raft().config().id, b.raft().config().id));
+                }
+            }
+        }
+        let nodes: Vec<_> = world.machines().map(RaftKv::raft).collect();
+        for a in &nodes {
+            for b in &nodes {
+                invariants::log_matching(a, b)?;
+                invariants::committed_agree(a, b)?;
+                invariants::leader_completeness(a, b)?;
+            }
+        }
+        self.clients.check_history()
+    }
+
+    fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
+        perform::<Self>(seed, plan)
+    }
+
+    fn figures(&self) -> Figures {
+        let (answered, open) = self.clients.answered_and_open();
+        Figures {
+            leaders: self.checker.leaders.len(),
+            committed: self.checker.committed.len() as u64,
+            answered,
+            open,
+            retried: self.clients.retried(),
+        }
+    }
+}
+
+impl Cluster {
+    /// Shuts down each node whose removal from the cluster is committed. The simulated operator normally does this, but a fault can prevent
+    /// the operator from noticing a removal.
+    fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
+        for node in operator::non_members(world) {
+            world.retire(node);
+        }
+        let peers = world.peers();
+        self.probes.retain(|_, probed| peers.contains(probed));
+        self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
+    }
+
+    /// Checks that all nodes agree with the committed entries of `node`. Skips the check while `node` has pending disk writes, because a
+    /// leader counts its own copy of an entry before that copy is durable. Its commit index is therefore not reliable yet.
+    fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
+        world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
+    }
+
+    fn on_answer(
+        &mut self,
+        world: &mut World<RaftKv>,
+        node: NodeId,
+        id: RequestId,
+        answer: Result<Answer, RequestError>,
+    ) -> Result<(), String> {
+        if self.operator.on_answer(id, &answer, world) {
+            return Ok(());
+        }
+        if self.probes.remove(&id).is_some() {
+            if !matches!(answer, Ok(Answer::Written(_))) {
+                self.probe(world, node); // retry like a client, because an election may still have been running
+            }
+            return Ok(());
+        }
+        self.clients.on_answer(world, id, answer)
+    }
+
+    fn probe(&mut self, world: &mut World<RaftKv>, node: NodeId) {
+        let id = RequestId(self.next_request);
+        self.next_request += 1;
+        let set = Operation::Set { key: Bytes::from("probe"), value: Bytes::from(format!("{node}")), condition: None };
+        self.probes.insert(id, node);
+        let ask = Ask::Write(SessionRequest::once(set).encode());
+        world.request(node, raft_kv::Command { id, ask, timeout: CLIENT_TIMEOUT });
+    }
+}

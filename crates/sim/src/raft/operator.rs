@@ -1,0 +1,106 @@
+//! A simulated operator, which adds and removes nodes, transfers leadership and requests snapshots.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use rand_chacha::rand_core::Rng;
+
+use crate::faults::{Kind, TICK, draw_within, pick};
+use crate::world::World;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Time;
+use netbelt_protocols::raft::{Change, RoleName};
+use netbelt_protocols::raft_kv::{Administration, Answer, Ask, Command, RaftKv, RequestError, RequestId};
+
+/// Maximum number of nodes in a run, including removed nodes.
+const MAX_NODES: usize = 15;
+const REQUEST_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// The statistics count each request of the simulated operator as a fault of this kind.
+pub(super) const MEMBERS: Kind = Kind::Own("members");
+
+/// Sends administrative requests at random intervals.
+pub(super) struct Operator {
+    /// Time of the next request. `None` if the operator is stopped.
+    next_at: Option<Time>,
+    /// Mean time between two requests.
+    mean_interval: Duration,
+    pending: BTreeMap<RequestId, Option<NodeId>>,
+    nodes: usize,
+    initial_nodes: usize,
+}
+
+impl Operator {
+    /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
+    pub(super) fn new(nodes: usize, rate: u32) -> Self {
+        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |fraction| fraction * 1_000_000);
+        let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
+        Self { next_at, mean_interval, pending: BTreeMap::new(), nodes, initial_nodes: nodes }
+    }
+
+    pub(super) const fn next_at(&self) -> Option<Time> {
+        self.next_at
+    }
+
+    pub(super) fn stop(&mut self) {
+        self.next_at = None;
+    }
+
+    /// Sends a random request if one is due.
+    pub(super) fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+        let now = world.now();
+        if self.next_at.is_none_or(|at| at > now) {
+            return;
+        }
+        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.mean_interval * 2)));
+        let peers = world.peers().to_vec();
+        let at = pick(world.rng(), &peers);
+        let member = pick(world.rng(), &peers);
+        let (ask, removed) = match world.rng().next_u64() % 6 {
+            // Nodes are removed only while the cluster is above its initial size, and added only up to `MAX_NODES`.
+            0 | 1 if peers.len() > self.initial_nodes => {
+                (Ask::Administer(Administration::Change(Change::Remove { node: member })), Some(member))
+            }
+            0..=2 if self.nodes < MAX_NODES => {
+                self.nodes += 1;
+                let node = NodeId::numbered(self.nodes);
+                world.add(node);
+                (Ask::Administer(Administration::Change(Change::Add { node, addr: String::new() })), None)
+            }
+            3 => (Ask::Administer(Administration::Transfer(Some(member))), None),
+            _ => (Ask::Snapshot, None),
+        };
+        world.count(MEMBERS);
+        let id = RequestId(*next_request);
+        *next_request += 1;
+        if world.request(at, Command { id, ask, timeout: REQUEST_TIMEOUT }) {
+            self.pending.insert(id, removed);
+        }
+    }
+
+    /// Returns true if the operator sent the request `id`. If the response confirms the removal of a node, shuts that node down.
+    pub(super) fn on_answer(
+        &mut self,
+        id: RequestId,
+        answer: &Result<Answer, RequestError>,
+        world: &mut World<RaftKv>,
+    ) -> bool {
+        let Some(removed) = self.pending.remove(&id) else { return false };
+        if let (Some(node), Ok(Answer::Done)) = (removed, answer) {
+            world.retire(node);
+        }
+        true
+    }
+}
+
+/// Returns the nodes that are not in the leader's configuration. Returns an empty list unless that configuration is committed.
+pub(super) fn non_members(world: &World<RaftKv>) -> Vec<NodeId> {
+    let leaders = world.machines().map(RaftKv::raft).filter(|raft| raft.role() == RoleName::Leader);
+    let Some(leader) = leaders.max_by_key(|raft| raft.hard_state().current_term) else { return Vec::new() };
+    // A leader that has not committed an entry of its own term may be stale.
+    let commit = leader.log().position(leader.commit_index());
+    let is_known = commit.is_some_and(|position| position.term == leader.hard_state().current_term)
+        && leader.log().configuration_position().index <= leader.commit_index();
+    let outside = |node: &NodeId| is_known && !leader.configuration().contains(*node);
+    world.peers().iter().copied().filter(outside).collect()
+}

@@ -1,0 +1,153 @@
+//! State for Raft scripts: each node's options and application state, and the state that all nodes share.
+
+use std::collections::BTreeMap;
+
+use bytes::Bytes;
+
+use crate::raft::checker::Checker;
+use crate::script::Node;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
+
+#[derive(Default)]
+pub struct RaftScript {
+    pub(super) checker: Checker,
+    pub(super) latest_ticket: u64,
+    /// Read results that the script has not reported yet.
+    pub(super) answers: Vec<ReadAnswer>,
+    /// The result of the latest read on each node.
+    pub(super) latest_reads: BTreeMap<usize, ReadAnswer>,
+    pub(super) refused: BTreeMap<Ticket, raft::Refusal>,
+    /// Each node's log as last written to the trace: the first index, and the term of each entry.
+    pub(super) shown_logs: BTreeMap<usize, (u64, Vec<u64>)>,
+}
+
+#[derive(Clone)]
+pub(super) struct ReadAnswer {
+    /// The node that served the read.
+    pub(super) node: usize,
+    /// The result of the read: the index of the last applied entry, and all applied commands. `None` if the node abandoned the read.
+    pub(super) found: Option<(u64, Vec<String>)>,
+}
+
+impl RaftScript {
+    pub(super) fn answer(&mut self, answer: ReadAnswer) {
+        self.latest_reads.insert(answer.node, answer.clone());
+        self.answers.push(answer);
+    }
+}
+
+#[derive(Clone, Copy)]
+pub enum Setting {
+    /// True if elections start with a pre-vote (Raft thesis §9.6).
+    PreVote(bool),
+    /// If true, a leader steps down when it loses its majority, and a node rejects vote requests while it has a live leader (Raft thesis
+    /// §4.2.3, §6.2).
+    CheckQuorum(bool),
+    /// Size limit of an append in bytes. With a limit of 1, each append carries one entry.
+    MaxAppend(usize),
+}
+
+impl Setting {
+    pub(super) fn parse(name: &str, value: &str) -> Option<Self> {
+        let is_on = match value {
+            "on" => Some(true),
+            "off" => Some(false),
+            _ => None,
+        };
+        match name {
+            "prevote" => is_on.map(Self::PreVote),
+            "checkquorum" => is_on.map(Self::CheckQuorum),
+            "maxappend" => value.parse().ok().filter(|bytes| *bytes > 0).map(Self::MaxAppend),
+            _ => None,
+        }
+    }
+}
+
+#[derive(Clone, Copy)]
+pub struct Settings {
+    pre_vote: bool,
+    check_quorum: bool,
+    max_append: Option<usize>,
+}
+
+impl Default for Settings {
+    fn default() -> Self {
+        Self { pre_vote: true, check_quorum: true, max_append: None }
+    }
+}
+
+impl Settings {
+    pub(super) fn set(&mut self, change: Setting) {
+        match change {
+            Setting::PreVote(on) => self.pre_vote = on,
+            Setting::CheckQuorum(on) => self.check_quorum = on,
+            Setting::MaxAppend(bytes) => self.max_append = Some(bytes),
+        }
+    }
+}
+
+#[derive(Default)]
+pub struct Application {
+    /// The commit index that script output shows. Updated only when the node has no pending disk writes.
+    pub(super) commit: Index,
+    pub(super) applied: Index,
+    pub(super) data: Vec<String>,
+    /// The snapshot chunks received from the leader so far.
+    pub(super) incoming: Vec<Bytes>,
+    /// The snapshot chunks that followers need, as pairs of follower and chunk number.
+    pub(super) requested_chunks: Vec<(NodeId, u64)>,
+    pub(super) pending: BTreeMap<Ticket, RequestKind>,
+}
+
+pub(super) enum RequestKind {
+    Other,
+    Read,
+}
+
+/// Rebuilds a node's Raft state and application state from its disk.
+pub(super) fn recover(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> (Raft, Application) {
+    let config = config(state, node, initial_nodes);
+    let mut recovery = Recovery::new(config.initial.clone());
+    let (mut parts, mut data) = (Vec::new(), Vec::new());
+    for record in state.disk.iter().cloned() {
+        match recovery.push(record) {
+            Recovered::Nothing => {}
+            Recovered::Begun => parts.clear(),
+            Recovered::Chunk(part) => parts.push(part),
+            Recovered::Whole => data = decode(&parts),
+        }
+    }
+    let raft = Raft::recovered(config, recovery).expect("a disk has what became durable, from the beginning");
+    let (commit, applied) = (raft.commit_index(), raft.last_applied());
+    (raft, Application { commit, applied, data, ..Application::default() })
+}
+
+/// Returns the Raft configuration of a node. A node that is added later starts with an empty member list.
+fn config(state: &Node<RaftScript>, node: usize, initial_nodes: usize) -> Config {
+    let Settings { pre_vote, check_quorum, max_append } = state.settings;
+    let voters = (1..=initial_nodes).filter(|_| node <= initial_nodes).map(NodeId::numbered);
+    let usual = Config::new(NodeId::numbered(node), (state.boot + 1) << 32, voters);
+    Config {
+        pre_vote,
+        check_quorum,
+        max_append_bytes: max_append.unwrap_or(usual.max_append_bytes),
+        retained_bytes: 0,    // a snapshot compacts the log immediately
+        apply_batch: 1 << 32, // apply all committed entries within one script line
+        ..usual
+    }
+}
+
+/// Encodes the list of applied commands as a snapshot.
+pub(super) fn encode(data: &[String]) -> Bytes {
+    serde_json::to_vec(data).expect("texts are JSON").into()
+}
+
+pub(super) fn decode(parts: &[Bytes]) -> Vec<String> {
+    serde_json::from_slice(&parts.concat()).expect("the parts are those that were made")
+}
+
+/// Returns the number in a node name, such as 3 for `n3`.
+pub(super) fn number(node: NodeId) -> usize {
+    node.as_str().strip_prefix('n').and_then(|number| number.parse().ok()).expect("simulated nodes are numbered")
+}

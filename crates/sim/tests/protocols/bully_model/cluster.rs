@@ -1,0 +1,240 @@
+//! A small Bully cluster as a `stateright` model, which lists the possible actions in each state.
+
+use std::fmt;
+use std::hash::{DefaultHasher, Hash, Hasher};
+
+use netbelt_protocols::bully::{Body, Command, Config, Id, Message, Rule, Term, Timer, invariants};
+use netbelt_protocols::protocol::Input;
+use stateright::{Model, Property};
+
+use crate::bully_model::node::{ModelNode, Output, is_greeting};
+
+/// The configuration of the modelled cluster and the limits of the search. Node ids start at 1.
+#[derive(Clone, Debug)]
+pub(crate) struct Scope {
+    pub(crate) name: &'static str,
+    pub(crate) nodes: u64,
+    pub(crate) quorum: bool,
+    pub(crate) sticky: bool,
+    pub(crate) rule: Rule,
+    /// Links `(from, to)` on which every message is lost.
+    pub(crate) cuts: &'static [(u64, u64)],
+    /// If true, every message arrives exactly once, and no timeout fires while a message is in flight. If false, a message may arrive at
+    /// any later time, any number of times, or never.
+    pub(crate) prompt: bool,
+    /// If true, the `Alive` messages of nodes other than the leader are delivered. Otherwise they are lost.
+    pub(crate) greetings: bool,
+    /// Highest term to explore.
+    pub(crate) terms: u64,
+    pub(crate) budget: Budget,
+}
+
+/// Maximum number of actions of each kind in one execution. Without these limits, the state space would be infinite.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Hash)]
+pub(crate) struct Budget {
+    pub(crate) crashes: u8,
+    pub(crate) heartbeats: u8,
+    /// Maximum number of times that a node times out waiting for a message (`Timer::Silence`).
+    pub(crate) silences: u8,
+    pub(crate) resigns: u8,
+    /// Maximum number of clock jumps. Each jump advances one node's clock by an hour.
+    pub(crate) hours: u8,
+}
+
+#[derive(Clone, Debug, PartialEq, Hash)]
+pub(crate) struct State {
+    nodes: Vec<ModelNode>,
+    /// Messages that can be delivered, sorted and without duplicates.
+    network: Vec<Envelope>,
+    remaining: Budget,
+    /// Every leader that has been announced so far, with its term.
+    leaders: Vec<(Term, Id)>,
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct Envelope {
+    pub(crate) from: Id,
+    pub(crate) to: Id,
+    pub(crate) message: Message,
+}
+
+#[derive(Clone, Debug, PartialEq)]
+pub(crate) enum Action {
+    Elapse(Id, Timer),
+    Jump(Id),
+    Sync(Id),
+    Crash(Id),
+    Resign(Id),
+    Deliver(Envelope),
+}
+
+impl Scope {
+    /// Creates a cluster in which a leader needs a majority of votes. The search is limited to one term and three timeouts.
+    pub(crate) fn of(nodes: u64) -> Self {
+        Self {
+            name: "",
+            nodes,
+            quorum: true,
+            sticky: false,
+            rule: Rule::Highest,
+            cuts: &[],
+            prompt: false,
+            greetings: false,
+            terms: 1,
+            budget: Budget { silences: 3, ..Budget::default() },
+        }
+    }
+
+    fn node(&self, id: u64) -> ModelNode {
+        let others = (1..=self.nodes).filter(|other| *other != id).map(Id);
+        let config =
+            Config { quorum: self.quorum, sticky: self.sticky, rule: self.rule, ..Config::new(Id(id), others) };
+        ModelNode::new(config)
+    }
+
+    /// Updates `state` with the outputs of one node: the messages that the node sent, and the terms in which it became the leader.
+    fn apply_outputs(&self, state: &mut State, from: Id, outputs: Vec<Output>) {
+        for output in outputs {
+            match output {
+                Output::Send(to, message) => {
+                    let envelope = Envelope { from, to, message };
+                    let is_lost = self.cuts.contains(&(from.0, to.0)) || (is_greeting(&message) && !self.greetings);
+                    if !is_lost && !state.network.contains(&envelope) {
+                        state.network.push(envelope);
+                        state.network.sort_by_cached_key(fingerprint);
+                    }
+                }
+                Output::BecameLeader(term) => {
+                    if !state.leaders.contains(&(term, from)) {
+                        state.leaders.push((term, from));
+                        state.leaders.sort_unstable();
+                    }
+                }
+            }
+        }
+    }
+}
+
+impl Model for Scope {
+    type State = State;
+    type Action = Action;
+
+    fn init_states(&self) -> Vec<State> {
+        let nodes = (1..=self.nodes).map(|id| self.node(id)).collect();
+        vec![State { nodes, network: Vec::new(), remaining: self.budget, leaders: Vec::new() }]
+    }
+
+    fn actions(&self, state: &State, actions: &mut Vec<Action>) {
+        let Budget { crashes, heartbeats, silences, resigns, hours } = state.remaining;
+        let is_quiet = state.network.is_empty() || !self.prompt;
+        for (node, id) in state.nodes.iter().zip((1..).map(Id)) {
+            let may_elapse = silences > 0 && node.timers.contains(&Timer::Silence) && is_quiet;
+            actions.extend(may_elapse.then_some(Action::Elapse(id, Timer::Silence)));
+            actions.extend((heartbeats > 0).then_some(Action::Elapse(id, Timer::Heartbeat)));
+            actions.extend((hours > 0 && is_quiet).then_some(Action::Jump(id)));
+            actions.extend(node.is_writing().then_some(Action::Sync(id)));
+            actions.extend((crashes > 0).then_some(Action::Crash(id)));
+            actions.extend((resigns > 0 && node.is_leader()).then_some(Action::Resign(id)));
+        }
+        actions.extend(state.network.iter().copied().map(Action::Deliver));
+    }
+
+    fn next_state(&self, state: &State, action: Action) -> Option<State> {
+        let mut next = state.clone();
+        let mut outputs = Vec::new();
+        let id = match &action {
+            Action::Elapse(id, _) | Action::Jump(id) | Action::Sync(id) | Action::Crash(id) | Action::Resign(id) => *id,
+            Action::Deliver(envelope) => envelope.to,
+        };
+        let node = &mut next.nodes[id.0 as usize - 1];
+        match &action {
+            Action::Elapse(_, timer) => {
+                match timer {
+                    Timer::Heartbeat => next.remaining.heartbeats -= 1,
+                    Timer::Silence => next.remaining.silences -= 1,
+                }
+                node.elapse(*timer, &mut outputs);
+            }
+            Action::Jump(_) => {
+                next.remaining.hours -= 1;
+                node.jump();
+            }
+            Action::Sync(_) => node.sync(&mut outputs),
+            Action::Crash(_) => {
+                next.remaining.crashes -= 1;
+                node.crash(&mut outputs);
+            }
+            Action::Resign(_) => {
+                next.remaining.resigns -= 1;
+                node.step(Input::Requested(Command::Resign), &mut outputs);
+            }
+            Action::Deliver(envelope) => {
+                let Envelope { from, message, .. } = *envelope;
+                node.step(Input::Received { from, message }, &mut outputs);
+                next.network.retain(|other| !self.prompt || other != envelope);
+            }
+        }
+        self.apply_outputs(&mut next, id, outputs);
+        (next != *state).then_some(next)
+    }
+
+    fn within_boundary(&self, state: &State) -> bool {
+        // Limiting the unsynced votes keeps the search finite even if a bug makes a node vote repeatedly. A correct node votes once per
+        // term, so it never exceeds this limit.
+        state
+            .nodes
+            .iter()
+            .all(|node| node.machine.term().0 <= self.terms && node.unsynced_records() as u64 <= self.terms)
+    }
+
+    fn properties(&self) -> Vec<Property<Self>> {
+        let mut properties: Vec<Property<Self>> = vec![
+            Property::always("a term never has two leaders", |_, state: &State| {
+                state.leaders.windows(2).all(|pair| pair[0].0 != pair[1].0)
+                    && invariants::one_leader_a_term(state.nodes.iter().map(|node| &node.machine)).is_ok()
+            }),
+            Property::always("a promise in flight is durable", |_, state: &State| {
+                state.network.iter().all(|Envelope { from, message, .. }| {
+                    let durable = state.nodes[from.0 as usize - 1].disk.map_or(Term(0), |promise| promise.term);
+                    !matches!(message.body, Body::Promise { .. } | Body::Following { .. }) || durable >= message.term
+                })
+            }),
+            Property::sometimes("a node leads", |_, state: &State| !state.leaders.is_empty()),
+        ];
+        if self.terms > 1 && self.quorum {
+            properties
+                .push(Property::sometimes("two terms have had a leader", |_, state: &State| state.leaders.len() > 1));
+        }
+        if self.budget.crashes > 0 {
+            properties.push(Property::sometimes("a leader after a crash", |scope: &Self, state: &State| {
+                state.remaining.crashes < scope.budget.crashes && state.nodes.iter().any(ModelNode::is_leader)
+            }));
+        }
+        if self.budget.resigns > 0 {
+            properties
+                .push(Property::sometimes("a leader has resigned", |_, state: &State| state.remaining.resigns == 0));
+        }
+        properties
+    }
+}
+
+fn fingerprint(value: &impl Hash) -> u64 {
+    let mut hasher = DefaultHasher::new();
+    value.hash(&mut hasher);
+    hasher.finish()
+}
+
+impl fmt::Display for Action {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        match self {
+            Self::Deliver(Envelope { from, to, message: Message { term, body } }) => {
+                write!(f, "{to}: hears {from} say {body:?} in term {}", term.0)
+            }
+            Self::Elapse(id, timer) => write!(f, "{id}: {timer:?} runs out"),
+            Self::Jump(id) => write!(f, "{id}: an hour passes"),
+            Self::Sync(id) => write!(f, "{id}: its promise is durable"),
+            Self::Crash(id) => write!(f, "{id}: crashes and starts again"),
+            Self::Resign(id) => write!(f, "{id}: resigns"),
+        }
+    }
+}

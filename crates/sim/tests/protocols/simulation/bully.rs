@@ -1,0 +1,59 @@
+//! Simulates Bully elections with many seeds.
+
+use std::time::Duration;
+
+use netbelt_sim::bully::electors::{Electors, Figures};
+use netbelt_sim::run;
+use netbelt_sim::scenario::Plan;
+
+use super::{cluster_size, seeds};
+
+/// Set `NETBELT_SEEDS` to run more seeds.
+#[test]
+fn every_seed_of_bully_simulation_is_safe() {
+    let seeds = seeds();
+    let mut sum = Figures::default();
+    for seed in 0..seeds {
+        let nodes = cluster_size(seed);
+        let report = run::<Electors>(seed, &Plan { nodes, ..Plan::default() })
+            .unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes {nodes})"));
+        sum += report.figures;
+    }
+    println!("{seeds} seeds: {sum}");
+    assert!(
+        sum.leaders > 5 * seeds && sum.commands > 3 * seeds && sum.elections > sum.leaders,
+        "the runs must do something: {sum}"
+    );
+}
+
+#[test]
+fn classic_bully_elects_two_leaders_only_if_faults_occur() {
+    let figures = |quorum: &str, faults: Option<Vec<_>>| {
+        let choices = [("quorum", quorum.to_owned())].into();
+        let plan = Plan { faults, choices, ..Plan::default() };
+        let mut sum = Figures::default();
+        for seed in 0..20 {
+            sum += run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).figures;
+        }
+        sum
+    };
+    assert!(figures("off", None).double_leader_ms > 1000, "a split brain is what it is known for");
+    let quiet = figures("off", Some(Vec::new()));
+    assert_eq!((quiet.double_leader_ms, quiet.leaders), (0, 20), "the paper's assumptions hold");
+}
+
+#[test]
+fn large_cluster_recovers_from_faults() {
+    for seed in 0..3 {
+        let plan = Plan { nodes: 25, faults_for: Duration::from_secs(10), ..Plan::default() };
+        run::<Electors>(seed, &plan).unwrap_or_else(|e| panic!("{e} (netsim bully --seed {seed} --nodes 25)"));
+    }
+}
+
+#[test]
+fn same_seed_gives_same_bully_trace() {
+    for seed in 0..20 {
+        let hash = || run::<Electors>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
+        assert_eq!(hash(), hash(), "seed {seed}");
+    }
+}

@@ -1,0 +1,103 @@
+//! Reports that a server is ready: prints the `ready on` line in a single write, writes the `--ready-file`, and notifies systemd.
+
+use std::cell::Cell;
+use std::fmt::Display;
+use std::fs;
+use std::io::Write;
+use std::os::linux::net::SocketAddrExt;
+use std::os::unix::ffi::OsStrExt;
+use std::os::unix::net::{self, UnixDatagram};
+use std::path::Path;
+use std::sync::{Mutex, MutexGuard, PoisonError};
+
+use netbelt_net::atomic_file::AtomicFile;
+use serde::Serialize;
+
+use super::{Failure, OrFail, Output};
+
+/// Start-up progress of the server threads: the number that are still starting, and true once at least one is ready.
+static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
+
+thread_local! {
+    static IS_COUNTED: Cell<bool> = const { Cell::new(false) };
+}
+
+#[derive(Serialize)]
+struct Ready<'a, I, A> {
+    event: &'static str,
+    tool: &'a str,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    id: Option<I>,
+    addr: A,
+    pid: u32,
+}
+
+/// Removes the `--ready-file` of an earlier process. Errors are ignored here, because they recur when the new file is written.
+pub fn forget(ready_file: Option<&Path>) {
+    let _ = ready_file.map(fs::remove_file);
+}
+
+/// Reports that `tool` listens on `addr`. The report goes to stdout, `ready_file` and systemd. `id` is the node's name, if it has one.
+pub(crate) fn announce(
+    output: &Output,
+    tool: &str,
+    id: Option<impl Serialize + Display>,
+    addr: impl Serialize + Display,
+    ready_file: Option<&Path>,
+) -> Result<(), Failure> {
+    let ready = Ready { event: "ready", tool, id, addr, pid: std::process::id() };
+    if let Some(file) = ready_file {
+        let json = serde_json::to_string(&ready).expect("a ready line is JSON");
+        let written = AtomicFile::create(file, 0o666)
+            .and_then(|mut new| writeln!(new, "{json}").and_then(|()| new.commit_unsynced()));
+        written.or_local(|| format!("cannot write --ready-file {}", file.display()))?;
+    }
+    output.result(&ready, || match &ready.id {
+        Some(id) => format!("{tool} {id} ready on {}", ready.addr),
+        None => format!("{tool} ready on {}", ready.addr),
+    })?;
+    end_wait(true);
+    Ok(())
+}
+
+/// Sets the number of server threads. systemd is notified once each has called `announce` or `fail`, unless all of them failed.
+pub fn expect(parts: usize) {
+    lock_parts().0 = parts;
+}
+
+/// Records that the current server thread failed to start, so that systemd can be notified without waiting for this thread.
+pub fn fail() {
+    end_wait(false);
+}
+
+fn end_wait(is_ready: bool) {
+    let mut parts = lock_parts();
+    if parts.0 == 0 || IS_COUNTED.replace(true) {
+        return;
+    }
+    *parts = (parts.0 - 1, parts.1 || is_ready);
+    if *parts == (0, true) {
+        notify("READY=1");
+    }
+}
+
+fn lock_parts() -> MutexGuard<'static, (usize, bool)> {
+    PARTS.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Notifies systemd that the tool is shutting down.
+pub fn stopping() {
+    notify("STOPPING=1");
+}
+
+/// Sends `state` to systemd if `NOTIFY_SOCKET` is set (sd_notify(3)).
+fn notify(state: &str) {
+    let Some(socket) = std::env::var_os("NOTIFY_SOCKET") else { return };
+    let sent = UnixDatagram::unbound().and_then(|datagram| match socket.as_bytes().strip_prefix(b"@") {
+        Some(name) => datagram.send_to_addr(state.as_bytes(), &net::SocketAddr::from_abstract_name(name)?),
+        None => datagram.send_to(state.as_bytes(), Path::new(&socket)),
+    });
+    if let Err(error) = sent {
+        tracing::warn!("cannot notify {}: {error}", socket.display());
+    }
+}
