@@ -1,11 +1,14 @@
-//! Synchronises a directory between several computers. This crate is the engine of `sync-peer`, without the networking.
+//! Synchronises a directory between several computers. This crate is the engine of `sync-peer`.
 //!
 //! 1. [`merge`] computes the current file tree from the log of file changes, without I/O.
 //! 2. [`folder`] accesses the disk, stores old versions, and watches for file changes.
 //! 3. [`sync`] is the engine that keeps the files on disk equal to that tree.
 //! 4. [`sim`] runs the same engine with simulated disks and users.
+//! 5. `peer` runs the engine on a real directory, with connections to other peers.
 
 pub mod folder;
 pub mod merge;
+#[doc(hidden)]
+pub mod peer;
 pub mod sim;
 pub mod sync;

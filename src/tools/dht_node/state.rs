@@ -94,7 +94,7 @@ impl StateFile {
                         path.display(),
                         Path::new(&aside).display()
                     );
-                    Ok(State::default())
+                    Ok::<_, Failure>(State::default())
                 })?
             }
             None => State::default(),

@@ -199,7 +199,7 @@ fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
     let all = |from: &str, source: &mut dyn Read| {
         let mut bytes = Vec::new();
         source.take(MAX_VALUE as u64 + 1).read_to_end(&mut bytes).map_err(|error| failed(from, error))?;
-        Ok(bytes)
+        Ok::<_, Failure>(bytes)
     };
     let bytes = match value {
         None if std::io::stdin().is_terminal() => {

@@ -105,7 +105,7 @@ async fn watch(cluster: &Cluster, interval: Duration, output: &Output) -> Result
             }
             rounds += 1;
             tokio::time::sleep_until(next).await;
-            Ok(())
+            Ok::<_, Failure>(())
         };
         tokio::select! {
             printed = round => printed?,

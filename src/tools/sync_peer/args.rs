@@ -74,25 +74,7 @@ pub(super) enum Command {
     ///
     /// Run the command on both sides. On the same local network, they find each other. On different networks, pass the address of the
     /// side that waits.
-    Pair {
-        /// Synchronised directory
-        dir: PathBuf,
-        /// Address of the side that waits
-        #[arg(value_name = "HOST:PORT", value_parser = args::address)]
-        addr: Option<String>,
-        /// Address on which this side waits
-        #[arg(long, value_name = "HOST:PORT", default_value = "[::]:0", value_parser = args::address, conflicts_with = "addr")]
-        listen: String,
-        /// Name for this peer in the output of log, blame and other commands
-        #[arg(long, value_name = "NAME")]
-        name: Option<String>,
-        /// Do not search for the peer on the local network
-        #[arg(long)]
-        no_discovery: bool,
-        /// Time limit for finding the peer, and again for comparing the code
-        #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = args::duration)]
-        timeout: Duration,
-    },
+    Pair(Pair),
     /// Stop trusting a peer, and disconnect it
     Untrust {
         /// Synchronised directory
@@ -258,7 +240,7 @@ impl Command {
             Self::Init { dir, .. }
             | Self::Id { dir }
             | Self::Trust { dir, .. }
-            | Self::Pair { dir, .. }
+            | Self::Pair(Pair { dir, .. })
             | Self::Untrust { dir, .. }
             | Self::Wait { dir, .. }
             | Self::Top { dir }
@@ -276,6 +258,27 @@ impl Command {
             | Self::Gc { dir, .. } => dir,
         }
     }
+}
+
+#[derive(Debug, Arguments)]
+pub(super) struct Pair {
+    /// Synchronised directory
+    pub(super) dir: PathBuf,
+    /// Address of the side that waits
+    #[arg(value_name = "HOST:PORT", value_parser = args::address)]
+    pub(super) addr: Option<String>,
+    /// Address on which this side waits
+    #[arg(long, value_name = "HOST:PORT", default_value = "[::]:0", value_parser = args::address, conflicts_with = "addr")]
+    pub(super) listen: String,
+    /// Name for this peer in the output of log, blame and other commands
+    #[arg(long, value_name = "NAME")]
+    pub(super) name: Option<String>,
+    /// Do not search for the peer on the local network
+    #[arg(long)]
+    pub(super) no_discovery: bool,
+    /// Time limit for finding the peer, and again for comparing the code
+    #[arg(long, value_name = "DURATION", default_value = "2m", value_parser = args::duration)]
+    pub(super) timeout: Duration,
 }
 
 /// Limits for the old versions of replaced and deleted files.

@@ -1,13 +1,10 @@
 //! Prints synchronisation events as log lines or as JSON.
 
-use std::cell::Cell;
-use std::time::Duration;
-
+use netbelt_sync::peer::engine::Event;
+use netbelt_sync::peer::paths::{path_event, put_path};
 use serde_json::{Value, json};
 
-use super::paths::{path_event, put_path};
 use crate::command::{Failure, Output};
-use crate::merge::DeviceId;
 use crate::sync::Notice;
 use crate::tools::counted;
 
@@ -15,31 +12,16 @@ use crate::tools::counted;
 /// changes. Counting restarts whenever the directory is up to date.
 const MAX_LOGGED_CHANGES: usize = 100;
 
-pub(super) enum Event<'a> {
-    Notice(&'a Notice),
-    Joined(DeviceId),
-    Left(DeviceId),
-    /// A scan of all files in the directory has finished.
-    Scanned {
-        files: usize,
-        took: Duration,
-    },
-}
-
+/// The default printer logs only warnings, for commands that print their own result.
+#[derive(Default)]
 pub(super) struct EventPrinter {
     /// The destination of JSON lines. If `None`, only warnings are logged.
     output: Option<Output>,
     /// The name of the directory, if the process synchronises more than one.
     dir: Option<String>,
     /// Number of changes since the directory was last up to date.
-    changes: Cell<usize>,
-    totals: Cell<Totals>,
-}
-
-/// Counters since the start of the process, for the summary.
-#[derive(Clone, Copy, Debug, Default)]
-struct Totals {
-    /// Number of changes that were made in this directory.
+    changes: usize,
+    /// Number of changes that were made in this directory since the start.
     sent: u64,
     /// Number of changes that peers have made.
     received: u64,
@@ -51,17 +33,12 @@ struct Totals {
 impl EventPrinter {
     /// Creates a printer that logs events to stderr, or prints them to stdout with `--json`. If `dir` is set, each JSON event includes it.
     pub(super) fn new(output: &Output, dir: Option<String>) -> Self {
-        Self { output: Some(output.clone()), dir, changes: Cell::default(), totals: Cell::default() }
+        Self { output: Some(output.clone()), dir, ..Self::default() }
     }
 
     /// Prints a JSON `error` event when this directory fails but the process keeps synchronising other directories.
     pub(super) fn failed(&self, failure: &Failure) {
         self.print_json(|| json!({ "event": "error", "kind": failure.kind.as_str(), "message": failure.to_string() }));
-    }
-
-    /// Creates a printer that logs only warnings, for commands that print their own result.
-    pub(super) fn warnings_only() -> Self {
-        Self { output: None, dir: None, changes: Cell::default(), totals: Cell::default() }
     }
 
     /// Prints a JSON line if `--json` is set.
@@ -75,45 +52,34 @@ impl EventPrinter {
         }
     }
 
-    /// Prints the final JSON `summary` event.
-    pub(super) fn summary(&self, took: Duration) {
-        let Totals { sent, received, bytes, conflicts } = self.totals.get();
-        self.print_json(|| {
-            json!({
-                "event": "summary", "sent": sent, "received": received, "received_bytes": bytes, "conflicts": conflicts,
-                "seconds": took.as_secs_f64(),
-            })
-        });
+    pub(super) fn print(&mut self, event: &Event<'_>) {
+        match event {
+            Event::Notice(notice) => self.notice(notice),
+            Event::Joined(id) | Event::Left(id) => self.print_json(
+                || json!({ "event": "peer", "id": id.to_string(), "connected": matches!(event, Event::Joined(_)) }),
+            ),
+            Event::Scanned { files, took } => {
+                self.print_json(|| json!({ "event": "scan", "files": files, "seconds": took.as_secs_f64() }))
+            }
+            Event::Stopped(took) => self.print_json(|| {
+                json!({
+                    "event": "summary", "sent": self.sent, "received": self.received, "received_bytes": self.bytes,
+                    "conflicts": self.conflicts, "seconds": took.as_secs_f64(),
+                })
+            }),
+        }
     }
 
-    fn count(&self, notice: &Notice) {
-        let mut totals = self.totals.get();
+    fn notice(&mut self, notice: &Notice) {
         match notice {
-            Notice::Sent { .. } => totals.sent += 1,
+            Notice::Sent { .. } => self.sent += 1,
             Notice::Received { bytes, .. } => {
-                totals.received += 1;
-                totals.bytes += bytes.unwrap_or_default();
+                self.received += 1;
+                self.bytes += bytes.unwrap_or_default();
             }
-            Notice::Conflict { .. } => totals.conflicts += 1,
+            Notice::Conflict { .. } => self.conflicts += 1,
             _ => {}
         }
-        self.totals.set(totals);
-    }
-
-    pub(super) fn print(&self, event: &Event<'_>) {
-        let notice = match event {
-            Event::Notice(notice) => notice,
-            Event::Joined(id) => {
-                return self.print_json(|| json!({ "event": "peer", "id": id.to_string(), "connected": true }));
-            }
-            Event::Left(id) => {
-                return self.print_json(|| json!({ "event": "peer", "id": id.to_string(), "connected": false }));
-            }
-            Event::Scanned { files, took } => {
-                return self.print_json(|| json!({ "event": "scan", "files": files, "seconds": took.as_secs_f64() }));
-            }
-        };
-        self.count(notice);
         if self.output.as_ref().is_some_and(Output::is_json) {
             return self.print_json(|| json(notice));
         }
@@ -121,10 +87,10 @@ impl EventPrinter {
             ((true, text), _) => tracing::warn!("{text}"),
             _ if self.output.is_none() => {}
             ((_, text), Notice::Sent { .. } | Notice::Received { .. }) => {
-                let before = self.changes.replace(self.changes.get() + 1);
-                if before < MAX_LOGGED_CHANGES { tracing::info!("{text}") } else { tracing::debug!("{text}") }
+                self.changes += 1;
+                if self.changes <= MAX_LOGGED_CHANGES { tracing::info!("{text}") } else { tracing::debug!("{text}") }
             }
-            ((_, text), Notice::Idle { .. }) => match self.changes.take() {
+            ((_, text), Notice::Idle { .. }) => match std::mem::take(&mut self.changes) {
                 0..=MAX_LOGGED_CHANGES => tracing::info!("{text}"),
                 all => {
                     let more = counted((all - MAX_LOGGED_CHANGES) as u64, "change");
@@ -136,8 +102,14 @@ impl EventPrinter {
     }
 }
 
+/// Formats a notice for `top`.
+pub(super) fn describe(notice: &Notice) -> Value {
+    let (must, text) = text(notice);
+    json!({ "must": must, "text": text, "event": json(notice) })
+}
+
 /// Returns the log message for `notice`, with a flag that is true for a warning.
-pub(super) fn text(notice: &Notice) -> (bool, String) {
+fn text(notice: &Notice) -> (bool, String) {
     let (warning, info) = (|text| (true, text), |text| (false, text));
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => {
@@ -193,7 +165,7 @@ pub(super) fn text(notice: &Notice) -> (bool, String) {
     }
 }
 
-pub(super) fn json(notice: &Notice) -> Value {
+fn json(notice: &Notice) -> Value {
     match notice {
         Notice::Sent { path, bytes: Some(bytes) } => path_event("send", path, json!({ "bytes": bytes })),
         Notice::Sent { path, bytes: None } => path_event("delete", path, json!({ "here": true })),
@@ -208,14 +180,15 @@ pub(super) fn json(notice: &Notice) -> Value {
             put_path(&mut json, "copy", copy);
             json
         }
-        Notice::Skipped { path, why } => path_event("skip", path, json!({ "why": why })),
+        Notice::Skipped { path, why } | Notice::NotRestored { path, why } => {
+            path_event("skip", path, json!({ "why": why }))
+        }
         Notice::Doubtful { files, of } => json!({ "event": "doubt", "files": files, "of": of }),
         Notice::Offence { peer, what } => json!({ "event": "offence", "id": peer.to_string(), "what": what }),
         Notice::Refused { device } => json!({ "event": "refused", "id": device.to_string() }),
         Notice::ReadOnly { peer } => json!({ "event": "read_only", "id": peer.to_string() }),
         Notice::BadRule { why } => json!({ "event": "bad_rule", "why": why }),
         Notice::Restored { path } => path_event("restore", path, json!({})),
-        Notice::NotRestored { path, why } => path_event("skip", path, json!({ "why": why })),
         Notice::Cleaned { contents, bytes, left, is_dry } => {
             json!({ "event": "gc", "contents": contents, "bytes": bytes, "left": left, "dry_run": is_dry })
         }

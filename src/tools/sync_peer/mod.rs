@@ -2,57 +2,43 @@
 
 use std::ffi::{OsStr, OsString};
 use std::io::IsTerminal;
-use std::path::Path;
 use std::time::Duration;
 
+use netbelt_sync::peer::home::Home;
+use netbelt_sync::peer::paths::display_path;
+use netbelt_sync::peer::request::Request;
+use netbelt_sync::peer::status::SyncStatus;
+use netbelt_sync::peer::worker::{self, BLOCKED_TIMEOUT};
+use netbelt_sync::peer::{Error, control, trace::trace};
 use serde_json::{Value, json};
 use tokio::time::{Instant, timeout};
 use tokio_util::sync::CancellationToken;
 
-use crate::command::{Common, Failure, Kind, Output, Tool, signals};
+use crate::command::signals::{self, interruptible};
+use crate::command::{Common, Failure, Kind, Output, Tool};
 use crate::merge::{DeviceId, RelPath};
-use crate::sync::{Access, Keep};
+use crate::sync::Keep;
 use crate::tools::counted;
 use crate::wire::hex;
 
 mod args;
-mod connect;
-mod control;
-mod device_names;
-mod discover;
-mod engine;
+mod errors;
 mod event_output;
 mod history;
-mod home;
-mod last_in_sync;
-mod lines;
-mod log;
 mod pair;
 mod path_args;
-mod paths;
-mod progress;
-mod rate;
-mod recent_notices;
 mod report;
-mod request;
-mod roaming;
-mod rules_channel;
-mod status;
 mod synchronise;
 mod top;
-mod trace;
-mod verify;
-mod watch;
 
 pub use args::Args;
 use args::Command;
-use device_names::find_peer;
-use engine::Limits;
-use home::Home;
-use paths::display_path;
-use request::{Request, Response};
-use synchronise::Mode;
+use errors::{blocked_error, fail_if_skipped, not_running_error};
+use event_output::EventPrinter;
+use path_args::find_peer;
+use synchronise::{Mode, synchronise};
 
+const KEEP_ALL: Keep = Keep { age: Duration::MAX, bytes: u64::MAX };
 /// Interval at which `sync-peer wait` checks whether the synchronisation is stuck.
 const POLL_INTERVAL: Duration = Duration::from_millis(500);
 
@@ -68,106 +54,82 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let below = self.below.as_deref();
-        let path_in = |dir: &Path, path: &OsStr| path_args::path_in(dir, below, path);
+        let (dir, below) = (&self.what.dir().clone(), self.below.as_deref());
+        let home = || Home::open(dir);
+        let path_in = |path: &OsStr| path_args::path_in(dir, below, path);
+        let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
         match self.what {
-            Command::Init { dir, folder, new_id } => print_id(&Home::init(&dir, folder, new_id)?, output),
-            Command::Id { dir } => print_id(&Home::open(&dir)?, output),
-            Command::Trust { dir, id, read_only, name } => {
-                let home = Home::open(&dir)?;
+            Command::Init { folder, new_id, .. } => print_id(&Home::init(dir, folder, new_id)?, output),
+            Command::Id { .. } => print_id(&home()?, output),
+            Command::Trust { id, read_only, name, .. } => {
+                let home = home()?;
                 let id = find_peer(&home, &id)?;
                 if id == home.id() {
-                    return Err(Failure::usage(format!(
-                        "{id} is the id of {} itself: pass the id of the peer",
-                        dir.display()
-                    )));
+                    let why = format!("{id} is the id of {} itself: pass the id of the peer", dir.display());
+                    return Err(Failure::usage(why));
                 }
-                let mut peers = home.trusted()?;
-                peers.insert(id, if read_only { Access::ReadOnly } else { Access::ReadWrite });
-                home.set_trusted(&peers)?;
-                name.map_or(Ok(()), |name| home.set_name(id, &name))?;
+                home.trust(id, |peer| (peer.read_only, peer.name) = (read_only, name.or(peer.name.take())))?;
                 reload_trusted(&home).await
             }
-            Command::Pair { dir, addr, listen, name, no_discovery, timeout } => {
-                let (home, wish) = (Home::open(&dir)?, pair::PairOptions { addr, listen, name, no_discovery, timeout });
-                signals::interruptible(pair::pair(&home, wish, output)).await
-            }
-            Command::Untrust { dir, id } => {
-                let home = Home::open(&dir)?;
-                let (id, mut peers) = (find_peer(&home, &id)?, home.trusted()?);
+            Command::Pair(options) => interruptible(pair::pair(&home()?, options, output)).await,
+            Command::Untrust { id, .. } => {
+                let home = home()?;
+                let (id, mut peers, dir) = (find_peer(&home, &id)?, home.peers()?, dir.display());
                 if peers.remove(&id).is_none() {
-                    let dir = dir.display();
                     let why = format!("{dir} does not trust {id}: sync-peer status {dir} lists the trusted peers");
                     return Err(Failure::new(Kind::No, why));
                 }
-                home.set_trusted(&peers)?;
+                home.set_peers(&peers)?;
                 reload_trusted(&home).await
             }
             Command::Run(run) => {
-                let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
-                let mode = Mode { once: None, stop: signals::stop_token()?, shows_progress };
-                synchronise::synchronise(run, mode, output).await
+                synchronise(run, Mode { once: None, stop: signals::stop_token()?, shows_progress }, output).await
             }
             // For `sync-peer once`, a signal is an error, because the synchronisation is then incomplete.
             Command::Once { run, timeout } => {
-                let shows_progress = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
                 let mode = Mode { once: Some(timeout), stop: CancellationToken::new(), shows_progress };
-                signals::interruptible(synchronise::synchronise(run, mode, output)).await
+                interruptible(synchronise(run, mode, output)).await
             }
-            Command::Wait { dir, peer, reachable, yes_delete, timeout } => {
-                let home = Home::open(&dir)?;
+            Command::Wait { peer, reachable, yes_delete, timeout, .. } => {
+                let home = home()?;
                 let peers = peer.iter().map(|peer| find_peer(&home, peer)).collect::<Result<Vec<_>, _>>()?;
-                signals::interruptible(wait(&home, &peers, reachable, yes_delete, timeout, output)).await
+                interruptible(wait(&home, &peers, reachable, yes_delete, timeout, output)).await
             }
-            Command::Top { dir } => {
+            Command::Top { .. } => {
                 console::set_colors_enabled(self.common.colours(&std::io::stdout()));
-                let stop = signals::stop_token()?;
-                tokio::select! {
-                    ended = top::top(&dir, output) => ended,
-                    () = stop.cancelled() => Ok(()), // a signal is a normal way to end `top`
-                }
+                // A signal is a normal way to end `top`.
+                signals::stop_token()?.run_until_cancelled(top::top(&home()?, output)).await.unwrap_or(Ok(()))
             }
-            Command::Status { dir } => report::status(&dir, output).await,
-            Command::Conflicts { dir } => report::conflicts(&dir, output),
-            Command::Log { dir, path, trace: false } => {
-                report::log(&dir, &path.map_or(Ok(RelPath::root()), |path| path_in(&dir, path.as_ref()))?, output)
+            Command::Status { .. } => report::status(&home()?, output).await,
+            Command::Conflicts { .. } => report::conflicts(&home()?, output),
+            Command::Log { path, trace: false, .. } => {
+                report::log(&path.map_or(Ok(RelPath::root()), |path| path_in(path.as_ref()))?, &home()?, output)
             }
-            Command::Log { dir, path, trace: true } => {
-                trace::trace(&dir, &path_in(&dir, path.unwrap_or_default().as_ref())?, output)
+            Command::Log { path, trace: true, .. } => {
+                let (names, moments) = trace(&path_in(path.unwrap_or_default().as_ref())?, &home()?)?;
+                output.write_with(|out| crate::sim::jsonl::write_named(out, &names, &moments))
             }
-            Command::Blame { dir, path } => {
-                signals::interruptible(history::blame(&dir, &path_in(&dir, &path)?, output)).await
+            Command::Blame { path, .. } => interruptible(history::blame(&path_in(&path)?, &home()?, output)).await,
+            Command::Why { path, .. } => history::why(&path_in(&path)?, &home()?, output),
+            Command::Ls { path, at, remote, .. } => {
+                let path = path.map_or(Ok(RelPath::root()), |path| path_in(&path))?;
+                history::ls(&path, &home()?, at.as_deref(), remote.as_deref(), output).await
             }
-            Command::Why { dir, path } => history::why(&dir, &path_in(&dir, &path)?, output),
-            Command::Ls { dir, path, at, remote } => {
-                let path = path.map_or(Ok(RelPath::root()), |path| path_in(&dir, &path))?;
-                match remote {
-                    Some(peer) => history::ls_remote(&dir, &path, &peer, output).await,
-                    None => history::ls(&dir, &path, at.as_deref(), output),
-                }
+            Command::Diff { from, to, patch, .. } => {
+                interruptible(history::diff(&home()?, &from, to.as_deref(), patch, output)).await
             }
-            Command::Diff { dir, from, to, patch } => {
-                signals::interruptible(history::diff(&dir, &from, to.as_deref(), patch, output)).await
+            Command::Checkout { out, at, .. } => {
+                interruptible(history::checkout(&home()?, at.as_deref(), &out, output)).await
             }
-            Command::Checkout { dir, out, at } => {
-                signals::interruptible(history::checkout(&dir, at.as_deref(), &out, output)).await
+            Command::Forget { path, timeout, .. } => {
+                let (home, path) = (home()?, path_args::unambiguous_path_in(dir, below, &path)?);
+                interruptible(forget(&home, &path, timeout, output)).await
             }
-            Command::Forget { dir, path, timeout } => {
-                signals::interruptible(forget(
-                    &Home::open(&dir)?,
-                    &path_args::unambiguous_path_in(&dir, below, &path)?,
-                    timeout,
-                    output,
-                ))
-                .await
+            Command::Restore { path, at, timeout, .. } => {
+                interruptible(restore(&home()?, &path_in(&path)?, at, timeout, output)).await
             }
-            Command::Restore { dir, path, at, timeout } => {
-                signals::interruptible(restore(&Home::open(&dir)?, &path_in(&dir, &path)?, at, timeout, output)).await
-            }
-            Command::Verify { dir } => verify::verify(&dir, output),
-            Command::Gc { dir, keep, dry_run } => {
-                signals::interruptible(clean(&Home::open(&dir)?, keep.into(), dry_run, output)).await
-            }
+            Command::Verify { .. } => report::verify(&home()?, output),
+            Command::Gc { keep, dry_run, .. } => interruptible(clean(&home()?, keep.into(), dry_run, output)).await,
         }
     }
 }
@@ -179,7 +141,7 @@ fn print_id(home: &Home, output: &Output) -> Result<(), Failure> {
 
 /// Makes a running process apply the changed list of trusted peers.
 async fn reload_trusted(home: &Home) -> Result<(), Failure> {
-    let answer = synchronise::send_quick_request(home, &Request::Trust).await;
+    let answer = control::send_quick::<Value>(home, &Request::Trust).await.map_err(Failure::from);
     answer.map(drop).inspect_err(|_| tracing::warn!("the change is saved, but open connections are not affected"))
 }
 
@@ -193,63 +155,52 @@ async fn wait(
     time: Duration,
     output: &Output,
 ) -> Result<(), Failure> {
-    let trusted = home.trusted()?;
+    let (trusted, dir) = (home.trusted()?, home.root.display());
     if let Some(stranger) = peers.iter().find(|peer| !trusted.contains_key(peer)) {
-        let dir = home.root.display();
         return Err(Failure::usage(format!("{dir} does not trust {stranger}: sync-peer status {dir} lists its peers")));
     }
-    let peers = match (reachable, peers) {
-        (true, _) => Vec::new(),
-        (false, []) if trusted.is_empty() && yes_delete.is_some() => {
-            let files = yes_delete.unwrap_or_default();
-            let answer = synchronise::send_quick_request(home, &Request::Confirm { files }).await?;
-            return answer.map(drop).ok_or_else(|| not_running_error(home));
+    let peers = match peers {
+        _ if reachable => Vec::new(),
+        [] if trusted.is_empty() => {
+            let no_peers = || Failure::usage(format!("{dir} has no peers yet: add one with sync-peer pair {dir}"));
+            let request = Request::Confirm { files: yes_delete.ok_or_else(no_peers)? };
+            return control::send_quick::<Value>(home, &request)
+                .await?
+                .map(drop)
+                .ok_or_else(|| not_running_error(home));
         }
-        (false, []) if trusted.is_empty() => {
-            let dir = home.root.display();
-            return Err(Failure::usage(format!("{dir} has no peers yet: add one with sync-peer pair {dir}")));
-        }
-        (false, []) => request::id_strings(trusted.keys()),
-        (false, peers) => request::id_strings(peers),
+        [] => trusted.keys().map(DeviceId::to_string).collect(),
+        peers => peers.iter().map(DeviceId::to_string).collect(),
     };
     let request = Request::Wait { peers: peers.clone(), yes_delete };
     let answer = tokio::select! {
-        answer = timeout(time, synchronise::send_request(home, &request)) => answer,
-        now = wait_until_blocked(home, &peers) => return Err(synchronise::blocked_error(&now)),
+        answer = timeout(time, control::send::<SyncStatus>(home, &request)) => answer,
+        now = wait_until_blocked(home, &peers) => return Err(blocked_error(&now)),
     };
     let Ok(answer) = answer else { return Err(wait_timeout_error(home, &peers).await) };
-    let now = answer?.ok_or_else(|| not_running_error(home))?;
-    let now = now.map_err(|why| Failure::new(Kind::No, why))?;
-    output.result(&json!({ "event": "in_step", "peers": now["peers"], "skipped": now["skipped"] }), || {
-        let refused = now["refused"].as_array().is_some_and(|refused| !refused.is_empty());
-        let but = if refused { ", except for files that a read-only peer changed" } else { "" };
-        let connected = now["peers"].as_object().map_or(0, serde_json::Map::len);
-        let count = if peers.is_empty() { connected } else { peers.len() };
-        format!("in sync with {}{but}", counted(count as u64, "peer"))
+    let now = answer?.ok_or_else(|| not_running_error(home))?.map_err(Error::Rejected)?;
+    output.result(&json!({ "event": "in_step", "peers": now.peers, "skipped": now.skipped }), || {
+        let but = if now.refused.is_empty() { "" } else { ", except for files that a read-only peer changed" };
+        format!("in sync with {}{but}", counted(now.named_or_connected(&peers).len() as u64, "peer"))
     })?;
-    status::fail_if_skipped(&now)
-}
-
-fn not_running_error(home: &Home) -> Failure {
-    let dir = home.root.display();
-    Failure::new(Kind::Unreachable, format!("sync-peer run is not running for {dir}: start it first"))
+    fail_if_skipped(&now.skipped)
 }
 
 /// Waits until the synchronisation with `peers` has been stuck for `BLOCKED_TIMEOUT`, and returns the status.
-async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
-    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * synchronise::BLOCKED_TIMEOUT));
+async fn wait_until_blocked(home: &Home, peers: &[String]) -> SyncStatus {
+    let (mut since, mut warn_at) = (Instant::now(), Some(Instant::now() + 2 * BLOCKED_TIMEOUT));
     loop {
         tokio::time::sleep(POLL_INTERVAL).await;
-        let now = synchronise::send_quick_request(home, &Request::Status).await.ok().flatten().and_then(Result::ok);
+        let now = control::status(home).await;
         // If some files cannot be synchronised, the command fails, but only at the end of the wait. That can take long if other files keep
         // changing, so print a warning early.
-        if let Some(Err(skipped)) = now.as_ref().map(status::fail_if_skipped)
+        if let Some(Err(skipped)) = now.as_ref().map(|now| fail_if_skipped(&now.skipped))
             && warn_at.take_if(|at| *at <= Instant::now()).is_some()
         {
             tracing::warn!("still waiting, and {skipped}");
         }
-        match now.filter(|now| status::is_blocked(now, peers)) {
-            Some(now) if since.elapsed() >= synchronise::BLOCKED_TIMEOUT => return now,
+        match now.filter(|now| now.is_blocked(peers)) {
+            Some(now) if since.elapsed() >= BLOCKED_TIMEOUT => return now,
             Some(_) => {}
             None => since = Instant::now(),
         }
@@ -258,23 +209,20 @@ async fn wait_until_blocked(home: &Home, peers: &[String]) -> Value {
 
 async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
     let time = control::START_TIMEOUT + Duration::from_secs(1);
-    let now = match timeout(time, synchronise::send_request(home, &Request::Status)).await {
-        Ok(Err(failure)) if failure.kind == Kind::Unreachable => return failure,
-        response => response.ok().and_then(Result::ok).flatten().and_then(Result::ok).unwrap_or_default(),
+    let answer = match timeout(time, control::send::<SyncStatus>(home, &Request::Status)).await {
+        Ok(Err(error @ Error::Unreachable(..))) => return error.into(),
+        response => response.ok().and_then(Result::ok).flatten().and_then(Result::ok),
     };
-    if status::is_blocked(&now, peers) {
-        return synchronise::blocked_error(&now);
+    if peers.is_empty() && answer.as_ref().is_some_and(|now| now.peers.is_empty()) {
+        let why = format!("no peer is connected to {}", home.root.display());
+        return Failure::new(Kind::Unreachable, why).remedy(": check that sync-peer run is running on the other side");
     }
-    let (peer_states, lacks) = (&now["peers"], |peer: &&String| now["peers"][peer.as_str()] != true);
-    let late: Vec<_> = peers.iter().filter(lacks).collect();
-    let away: Vec<_> = late.iter().filter(|peer| peer_states[peer.as_str()].is_null()).map(|peer| &peer[..8]).collect();
-    if peers.is_empty() && peer_states.as_object().is_some_and(serde_json::Map::is_empty) {
-        let dir = home.root.display();
-        return Failure::new(
-            Kind::Unreachable,
-            format!("no peer is connected to {dir}: check that sync-peer run is running on the other side"),
-        );
+    let now = answer.unwrap_or_default();
+    if now.is_blocked(peers) {
+        return blocked_error(&now);
     }
+    let late: Vec<_> = peers.iter().filter(|peer| !now.is_in_step(peer)).collect();
+    let away: Vec<_> = peers.iter().filter(|peer| !now.peers.contains_key(*peer)).map(|peer| &peer[..8]).collect();
     let why = match (&late[..], &away[..]) {
         ([], _) => "timed out before everything was synchronised: see sync-peer status, or raise --timeout".to_owned(),
         (_, []) => "timed out before all peers had received everything: raise --timeout".to_owned(),
@@ -286,6 +234,12 @@ async fn wait_timeout_error(home: &Home, peers: &[String]) -> Failure {
     Failure::new(Kind::Deadline, why)
 }
 
+/// Sends a request that needs an engine. A temporary engine keeps old versions within `keep`.
+async fn request_or_run(home: &Home, request: Request, keep: Keep) -> Result<Value, Error> {
+    let mut printer = EventPrinter::default();
+    worker::request_or_run(home, request, synchronise::config(keep), Box::new(move |event| printer.print(event))).await
+}
+
 async fn restore(
     home: &Home,
     path: &RelPath,
@@ -295,16 +249,13 @@ async fn restore(
 ) -> Result<(), Failure> {
     let request = Request::Restore { path: hex::of(path.as_bytes()), at };
     let late = |_| {
-        let why = "timed out, perhaps because a peer must send the old version: raise --timeout";
-        Failure::new(Kind::Deadline, why)
+        Failure::new(Kind::Deadline, "timed out, perhaps because a peer must send the old version: raise --timeout")
     };
-    let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::request_or_run(home, request, limits)).await.map_err(late)??;
-    let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
+    let done = timeout(time, request_or_run(home, request, KEEP_ALL)).await.map_err(late)??;
     for one in done["restored"].as_array().into_iter().flatten() {
         output.result(one, || display_path(one))?;
     }
-    status::fail_if_skipped(&json!({ "skipped": done["not"] }))
+    fail_if_skipped(done["not"].as_array().map_or(&[], Vec::as_slice))
 }
 
 async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) -> Result<(), Failure> {
@@ -318,26 +269,25 @@ async fn forget(home: &Home, path: &RelPath, time: Duration, output: &Output) ->
                    shows what prevents it";
         Failure::new(Kind::Deadline, why)
     };
-    let limits = Limits::new(None, Keep { age: Duration::MAX, bytes: u64::MAX });
-    let answer = timeout(time, synchronise::request_or_run(home, request, limits)).await.map_err(late)??;
-    let done = answer.map_err(|why| Failure::new(Kind::No, format!("'{path}': {why}")))?;
-    for one in done["forgotten"].as_array().into_iter().flatten() {
-        output.result(one, || display_path(one))?;
-    }
-    for one in done["kept"].as_array().into_iter().flatten() {
-        output.result(one, || format!("{} stays in this directory, because it is ignored", display_path(one)))?;
-    }
-    for one in done["same"].as_array().into_iter().flatten() {
-        output
-            .result(one, || format!("{} has the same content as a forgotten file, and keeps it", display_path(one)))?;
+    let done = match timeout(time, request_or_run(home, request, KEEP_ALL)).await.map_err(late)? {
+        Err(error @ Error::Rejected(_)) => return Err(Failure::from(error).context(format!("'{path}'"))),
+        done => done?,
+    };
+    for (key, remark) in [
+        ("forgotten", ""),
+        ("kept", " stays in this directory, because it is ignored"),
+        ("same", " has the same content as a forgotten file, and keeps it"),
+    ] {
+        for one in done[key].as_array().into_iter().flatten() {
+            output.result(one, || display_path(one) + remark)?;
+        }
     }
     Ok(())
 }
 
 async fn clean(home: &Home, keep: Keep, is_dry: bool, output: &Output) -> Result<(), Failure> {
     let request = Request::Clean { keep: keep.age, bytes: keep.bytes, is_dry };
-    let answer: Response = synchronise::request_or_run(home, request, Limits::new(None, keep)).await?;
-    let done = answer.map_err(|why| Failure::new(Kind::No, why))?;
+    let done = request_or_run(home, request, keep).await?;
     let number = |key: &str| done[key].as_u64().unwrap_or_default();
     let (contents, bytes, left) = (number("contents"), number("bytes"), number("left"));
     let json = json!({ "event": "gc", "contents": contents, "bytes": bytes, "left": left, "dry_run": is_dry });

@@ -1,15 +1,15 @@
-//! Resolves the directory and path arguments of a command.
+//! Resolves the directory, path and peer arguments of a command.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
 use std::path::{Path, PathBuf};
 
 use clap::{CommandFactory, Parser};
+use netbelt_sync::peer::home::Home;
 
 use super::args::{Args, Command};
-use super::log::read_log;
-use crate::command::Failure;
-use crate::merge::RelPath;
+use crate::command::{Failure, Kind};
+use crate::merge::{DeviceId, RelPath};
 
 /// Adds the DIR argument if the command line has none and the working directory is inside a synchronised directory.
 pub(super) fn add_directory(given: Vec<OsString>) -> Vec<OsString> {
@@ -55,10 +55,8 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
     }
     if Path::new(path).is_absolute() {
         let root = std::path::absolute(dir).unwrap_or_default();
-        return reject_root(
-            normalise(Path::new(path).strip_prefix(root).unwrap_or_else(|_| Path::new(path)), path)?,
-            path,
-        );
+        let inside = Path::new(path).strip_prefix(root).unwrap_or_else(|_| Path::new(path));
+        return reject_root(normalise(inside, path)?, path);
     }
     if let Some(below) = below {
         return normalise(&Path::new(below).join(path), path);
@@ -70,10 +68,11 @@ pub(super) fn path_in(dir: &Path, below: Option<&OsStr>, path: &OsStr) -> Result
         // The argument `dir/x` is ambiguous: it can mean `x` in the synchronised directory, or `x` in a subdirectory that is also named
         // `dir`. Choose the second meaning if the event log contains that path or a path below it.
         (Ok(whole_path), Ok(rest)) if whole_path != rest => {
-            let paths = read_log(dir, false)?.paths();
-            let is_known =
-                paths.range(whole_path..).next().is_some_and(|at| at == whole_path || at.is_below(whole_path));
-            if is_known { whole } else { reject_root(rest.clone(), path) }
+            if is_logged(dir, whole_path)? {
+                whole
+            } else {
+                reject_root(rest.clone(), path)
+            }
         }
         _ => rest,
     }
@@ -89,13 +88,19 @@ pub(super) fn unambiguous_path_in(dir: &Path, below: Option<&OsStr>, path: &OsSt
     let other =
         absolute(Path::new(path)).strip_prefix(absolute(dir)).ok().and_then(|other| normalise(other, path).ok());
     let Some(other) = other.filter(|other| *other != found) else { return Ok(found) };
-    if read_log(dir, false)?.paths().range(&other..).next().is_some_and(|at| *at == other || at.is_below(&other)) {
+    if is_logged(dir, &other)? {
         let (dir, path) = (dir.display(), path.to_string_lossy());
         return Err(Failure::usage(format!(
             "'{path}' can mean {dir}/{found} or {dir}/{other}: pass the absolute path of the file"
         )));
     }
     Ok(found)
+}
+
+/// Returns true if the event log contains `path` or a path below it.
+fn is_logged(dir: &Path, path: &RelPath) -> Result<bool, Failure> {
+    let paths = Home::open(dir)?.read_log(false)?.paths();
+    Ok(paths.range(path..).next().is_some_and(|at| at == path || at.is_below(path)))
 }
 
 /// Fails if the path `found` is the synchronised directory itself. This catches a script that passes DIR twice by mistake.
@@ -127,4 +132,25 @@ fn normalise(path: &Path, given: &OsStr) -> Result<RelPath, Failure> {
         return Ok(RelPath::root());
     }
     RelPath::new(names.as_os_str().as_bytes().to_vec()).map_err(|why| bad(&why))
+}
+
+/// Returns the device that a command's argument names: by its id, or, if it is trusted, by its name or by at least 8 digits of its id.
+pub(super) fn find_peer(home: &Home, given: &str) -> Result<DeviceId, Failure> {
+    let not_an_id = match given.parse() {
+        Ok(id) => return Ok(id),
+        Err(error) => error,
+    };
+    let peers = home.peers()?;
+    let mut found: Vec<_> = peers.keys().filter(|id| peers[*id].name.as_deref() == Some(given)).collect();
+    if found.is_empty() && given.len() >= 8 {
+        found.extend(peers.keys().filter(|id| id.to_string().starts_with(given)));
+    }
+    let status = format!("sync-peer status {}", home.root.display());
+    let (given, count) = (given.escape_debug(), found.len());
+    match found[..] {
+        [id] => Ok(*id),
+        [] => Err(Failure::of(Kind::Usage, not_an_id)
+            .remedy(format!(". No peer has this name either: {status} lists the peers"))),
+        _ => Err(Failure::usage(format!("'{given}' matches {count} peers: pass one of the ids that {status} lists"))),
+    }
 }

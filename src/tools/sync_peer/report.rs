@@ -1,171 +1,99 @@
-//! The commands `status`, `conflicts` and `log`.
+//! The commands `status`, `conflicts`, `log` and `verify`.
 
-use std::collections::BTreeMap;
-use std::io;
-use std::path::Path;
-use std::time::Duration;
+use netbelt_sync::peer::device_names::{DeviceNames, short_id};
+use netbelt_sync::peer::home::Home;
+use netbelt_sync::peer::past::{history_bytes, logged_path, size_of};
+use netbelt_sync::peer::paths::{path_and_reason, path_event, put_path};
+use netbelt_sync::peer::status::Amount;
+use netbelt_sync::peer::{Error, control, verify};
+use serde_json::json;
 
-use serde_json::{Value, json};
-
-use super::device_names::{DeviceNames, short_id};
-use super::home::Home;
-use super::log::read_log;
-use super::paths::{display_path, path_event, put_path};
-use super::request::{Request, Response};
-use super::synchronise::send_quick_request;
-use super::verify::count_mismatches;
 use crate::command::{Failure, Kind, Output};
-use crate::folder::{Disk, IgnoreRules, Inventory};
-use crate::merge::{Entry, Event, History, RelPath};
-use crate::sync::{self, Access};
+use crate::folder::IgnoreRules;
+use crate::merge::{Entry, Event, RelPath};
+use crate::sync;
 use crate::tools::counted;
 
-const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
-
-/// Returns the status of the running process. A peer is in sync only if it has scanned its unwatched directories during this call.
-async fn verified_status(home: &Home) -> Result<Option<Response>, Failure> {
-    // Earlier releases reject the request.
-    let Some(Ok(Value::Array(asked))) = send_quick_request(home, &Request::Verify).await? else {
-        return send_quick_request(home, &Request::Status).await;
-    };
-    if !asked.is_empty() {
-        // After the time limit, the status shows the peers that have not answered as not in sync.
-        drop(tokio::time::timeout(VERIFY_TIMEOUT, send_quick_request(home, &Request::Verified)).await);
-    }
-    let mut status = send_quick_request(home, &Request::Status).await?;
-    if let Some(Ok(status)) = &mut status {
-        distrust_unasked(status, &asked);
-    }
-    Ok(status)
-}
-
-/// Clears "in sync" for the peers that have reached it only after the request to scan.
-fn distrust_unasked(status: &mut Value, asked: &[Value]) {
-    for (peer, is_in_step) in status["peers"].as_object_mut().into_iter().flatten() {
-        if !asked.iter().any(|asked| asked == peer) {
-            *is_in_step = false.into();
-        }
-    }
-}
-
-pub(super) async fn status(dir: &Path, output: &Output) -> Result<(), Failure> {
-    let (history, home) = (read_log(dir, false)?, Home::open(dir)?);
-    let (now, unreachable) = match verified_status(&home).await {
-        Err(failure) if failure.kind == Kind::Unreachable => (None, Some(failure.to_string())),
+pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> {
+    let history = home.read_log(false)?;
+    let (now, unreachable) = match control::verified_status(home).await {
+        Err(error @ Error::Unreachable(..)) => (None, Some(error.to_string())),
         now => (now?, None),
     };
-    let (runs, mut now) = (now.is_some(), now.and_then(Result::ok).unwrap_or_default());
-    let tree = history.tree();
-    let sizes =
-        tree.iter().filter_map(|(_, node)| if let Entry::File { size, .. } = node.entry { Some(size) } else { None });
-    let (files, bytes) = sizes.fold((0, 0), |(files, bytes), size| (files + 1_u64, u64::saturating_add(bytes, size)));
+    let (runs, has_answered) = (now.is_some(), matches!(now, Some(Ok(_))));
+    let mut now = now.and_then(Result::ok).unwrap_or_default();
+    let (tree, disk, mut all) = (history.tree(), home.disk()?, Amount::default());
+    tree.iter().filter_map(|(_, node)| size_of(&node.entry)).for_each(|size| all.add_file(size));
     let conflicts = tree.conflicts().count();
-    let cannot = |error| Failure::local(format!("cannot read {}: {error}", dir.display()));
-    let disk = Disk::open(dir).map_err(cannot)?;
-    let log = sync::log_bytes(&disk).map_err(cannot)?;
+    let log = sync::log_bytes(&disk).map_err(home.read_error())?;
     if !runs {
         let (rules, _) = IgnoreRules::read(&disk).unwrap_or_else(|error| {
-            now["skipped"] = json!([path_event("skip", &RelPath::root(), json!({ "why": error.to_string() }))]);
+            now.skipped.push(path_event("skip", &RelPath::root(), json!({ "why": error.to_string() })));
             Default::default()
         });
-        let (files, bytes) = count_mismatches(&disk, tree, &rules);
-        now["left"] = json!({ "files": files, "bytes": bytes });
+        now.left = verify::count_mismatches(&disk, tree, &rules);
     }
-    let kept = history_bytes(dir).map_err(cannot)?;
-    let peers: Vec<_> = home.trusted()?.into_iter().map(|(id, access)| (id.to_string(), access)).collect();
-    let lacking = now["lacking"].as_array().cloned().unwrap_or_default();
-    let is_lacking = |peer: &str| lacking.iter().any(|other| other == peer);
-    let refused = now["refused"].as_array().cloned().unwrap_or_default();
-    let is_refused = |peer: &str| refused.iter().any(|other| other == peer);
-    let ignoring = now["ignoring"].as_array().cloned().unwrap_or_default();
-    let is_ignoring = |peer: &str| ignoring.iter().any(|other| other == peer);
-    let names: BTreeMap<_, _> = home.names()?.into_iter().map(|(id, name)| (id.to_string(), name)).collect();
-    let trusts = peers.iter().map(|(id, access)| {
-        let in_step = &now["peers"][id];
-        json!({ "id": id, "name": names.get(id), "read_only": *access == Access::ReadOnly, "connected": !in_step.is_null(), "in_step": *in_step == true, "lacking": is_lacking(id), "refused": is_refused(id), "ignores_changes": is_ignoring(id) })
+    let kept = history_bytes(&home.root).map_err(home.read_error())?;
+    let peers: Vec<_> = home.peers()?.into_iter().map(|(id, peer)| (id.to_string(), peer)).collect();
+    let trusts = peers.iter().map(|(id, peer)| {
+        json!({
+            "id": id, "name": peer.name, "read_only": peer.read_only, "connected": now.peers.contains_key(id), "in_step": now.is_in_step(id),
+            "lacking": now.lacking.contains(id), "refused": now.refused.contains(id), "ignores_changes": now.ignoring.contains(id),
+        })
     });
     let json = json!({
-        "event": "status", "folder": home.folder, "id": home.id().to_string(), "files": files, "bytes": bytes, "conflicts": conflicts,
-        "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": now["settled"], "left": now["left"], "skipped": now["skipped"],
-        "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable, "unwatched": now["unwatched"],
+        "event": "status", "folder": home.folder, "id": home.id().to_string(), "files": all.files, "bytes": all.bytes, "conflicts": conflicts,
+        "log_bytes": log, "history_bytes": kept, "running": runs || unreachable.is_some(), "settled": has_answered.then_some(now.settled),
+        "left": (has_answered || !runs).then_some(now.left), "skipped": (has_answered || !now.skipped.is_empty()).then_some(&now.skipped),
+        "trusts": trusts.collect::<Vec<_>>(), "unreachable": unreachable, "unwatched": has_answered.then_some(&now.unwatched),
     });
     output.result(&json, || {
+        let (conflicts, log, left) = (counted(conflicts as u64, "conflict"), counted(log, "byte"), now.left);
         let mut text = format!(
-            "folder {}: {}, {}, {}; {} of log, {kept} of old versions\nid {}",
+            "folder {}: {all}, {conflicts}; {log} of log, {kept} of old versions\nid {}",
             home.folder,
-            counted(files, "file"),
-            counted(bytes, "byte"),
-            counted(conflicts as u64, "conflict"),
-            counted(log, "byte"),
-            home.id(),
+            home.id()
         );
-        let left =
-            (now["left"]["files"].as_u64().unwrap_or_default(), now["left"]["bytes"].as_u64().unwrap_or_default());
-        match (runs, left) {
+        let stopped = "\nsync-peer run is not running for this directory";
+        match (runs, left.files) {
             _ if let Some(why) = &unreachable => text += &format!("\n{why}"),
-            (false, (0, _)) => text += "\nsync-peer run is not running for this directory",
-            (false, (files, bytes)) => {
-                text += &format!(
-                    "\nsync-peer run is not running for this directory\n\
-                     different from the log: {}, {} (changed here, or not received yet)",
-                    counted(files, "file"),
-                    counted(bytes, "byte")
-                );
+            (false, 0) => text += stopped,
+            (false, _) => {
+                text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)")
             }
-            (true, (0, _)) if now["settled"] == true => {}
-            (true, (0, _)) => text += "\nchecking for changes",
-            (true, (files, bytes)) => {
-                text += &format!("\nstill missing here: {}, {}", counted(files, "file"), counted(bytes, "byte"));
-            }
+            (true, 0) if now.settled => {}
+            (true, 0) => text += "\nchecking for changes",
+            (true, _) => text += &format!("\nstill missing here: {left}"),
         }
-        if let Some(all @ [first, ..]) = now["unwatched"].as_array().map(Vec::as_slice) {
-            let others = if all.len() > 1 { format!(" and {} more", all.len() - 1) } else { String::new() };
-            text += &format!(
-                "\nnot watched, but scanned at intervals: {}{others}; raise sysctl fs.inotify.max_user_watches or max_user_instances",
-                first.as_str().unwrap_or_default()
-            );
+        if let [first, others @ ..] = &now.unwatched[..] {
+            let others = if others.is_empty() { String::new() } else { format!(" and {} more", others.len()) };
+            text += &format!("\nnot watched, but scanned at intervals: {first}{others}");
+            text += "; raise sysctl fs.inotify.max_user_watches or max_user_instances";
         }
-        for (id, access) in &peers {
-            let is = match &now["peers"][id] {
-                Value::Bool(true) if is_ignoring(id) => ": in sync; it ignores changes that are made here",
-                Value::Bool(true) if is_refused(id) => ": in sync, except for files that it changed",
-                Value::Bool(true) => ": in sync",
-                Value::Bool(false) if is_lacking(id) && is_ignoring(id) => {
-                    ": in sync, except for changes that were made here, which it ignores"
-                }
-                Value::Bool(false)
-                    if is_lacking(id) && now["skipped"].as_array().is_some_and(|here| !here.is_empty()) =>
-                {
-                    ": cannot be in sync, for the reasons below"
-                }
-                Value::Bool(false) if is_lacking(id) => ": cannot be in sync; sync-peer status there shows the reasons",
-                Value::Bool(false) => ": connected, not in sync yet",
-                _ if runs => ": not connected",
-                _ => "",
+        for (id, peer) in &peers {
+            let (is_lacking, is_ignoring) = (now.lacking.contains(id), now.ignoring.contains(id));
+            let is = match now.peers.get(id) {
+                Some(true) if is_ignoring => ": in sync; it ignores changes that are made here",
+                Some(true) if now.refused.contains(id) => ": in sync, except for files that it changed",
+                Some(true) => ": in sync",
+                Some(false) if !is_lacking => ": connected, not in sync yet",
+                Some(false) if is_ignoring => ": in sync, except for changes that were made here, which it ignores",
+                Some(false) if !now.skipped.is_empty() => ": cannot be in sync, for the reasons below",
+                Some(false) => ": cannot be in sync; sync-peer status there shows the reasons",
+                None if runs => ": not connected",
+                None => "",
             };
-            let may = if *access == Access::ReadOnly { " (read-only)" } else { "" };
-            let name = names.get(id).map_or_else(String::new, |name| format!("{name}, "));
+            let may = if peer.read_only { " (read-only)" } else { "" };
+            let name = peer.name.as_ref().map_or_else(String::new, |name| format!("{name}, "));
             text += &format!("\npeer {name}{id}{may}{is}");
         }
-        for one in now["skipped"].as_array().into_iter().flatten() {
-            text += &format!("\ncannot synchronise {}: {}", display_path(one), one["why"].as_str().unwrap_or_default());
-        }
+        text.extend(now.skipped.iter().map(|one| format!("\ncannot synchronise {}", path_and_reason(one))));
         text
     })
 }
 
-/// Returns the total size of the stored old versions.
-fn history_bytes(dir: &Path) -> io::Result<u64> {
-    if !dir.join(".sync/chunks").exists() {
-        return Ok(0); // the directory has never been synchronised
-    }
-    let (disk, mut inventory) = (Disk::open(dir)?, Inventory::default());
-    while inventory.work(&disk)? {}
-    Ok(inventory.bytes())
-}
-
-pub(super) fn conflicts(dir: &Path, output: &Output) -> Result<(), Failure> {
-    let history = read_log(dir, false)?;
+pub(super) fn conflicts(home: &Home, output: &Output) -> Result<(), Failure> {
+    let history = home.read_log(false)?;
     for (copy, of) in history.tree().conflicts() {
         let mut json = path_event("conflict", of, json!({}));
         put_path(&mut json, "copy", copy);
@@ -174,13 +102,13 @@ pub(super) fn conflicts(dir: &Path, output: &Output) -> Result<(), Failure> {
     Ok(())
 }
 
-pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+pub(super) fn log(path: &RelPath, home: &Home, output: &Output) -> Result<(), Failure> {
+    let (history, device_names) = (home.read_log(false)?, DeviceNames::of(home)?);
     let path = logged_path(&history, path);
     let is_wanted = |other: &RelPath| path.is_root() || other == path || other.is_below(path);
     let mut events = history.events().filter(|event| is_wanted(&event.change.path)).peekable();
     if events.peek().is_none() && !path.is_root() {
-        return Err(unknown_path_error(path));
+        return Err(Error::UnknownPath(path.clone()).into());
     }
     let what = |event: &Event| match &event.change.entry {
         None => ("deleted", None),
@@ -207,11 +135,18 @@ pub(super) fn log(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Fai
     output.results(events, json, text)
 }
 
-/// Returns the path under which the event log records `path`. For a conflict copy, this is the path of the original file.
-pub(super) fn logged_path<'a>(history: &'a History, path: &'a RelPath) -> &'a RelPath {
-    history.tree().at(path).and_then(|node| node.copy_of.as_ref()).unwrap_or(path)
-}
-
-pub(super) fn unknown_path_error(path: &RelPath) -> Failure {
-    Failure::new(Kind::No, format!("the log has no path '{path}': pass a path relative to the directory"))
+pub(super) fn verify(home: &Home, output: &Output) -> Result<(), Failure> {
+    let mut different = 0;
+    let (all, is_damaged) = verify::verify(home, |path, what| {
+        different += 1;
+        output.result(&path_event("difference", path, json!({ "what": what })), || format!("{path}: {what}"))
+    })?;
+    let json = json!({ "event": "verify", "files": all.files, "bytes": all.bytes, "different": different });
+    output.result(&json, || format!("{all}: {}", counted(different, "difference")))?;
+    let remedy = match (different, is_damaged) {
+        (0, _) => return Ok(()),
+        (_, true) => ". Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run",
+        (_, false) => ". Start sync-peer run to fetch missing files and to send changed ones",
+    };
+    Err(Failure::new(Kind::No, format!("{} does not match its log", home.root.display())).remedy(remedy))
 }

@@ -2,21 +2,17 @@
 
 use std::collections::VecDeque;
 use std::io::{self, IsTerminal};
-use std::path::Path;
 use std::time::{Duration, Instant};
 
 use console::{Alignment, pad_str, style};
 use indicatif::{HumanBytes, HumanDuration};
+use netbelt_sync::peer::{control, device_names::DeviceNames, home::Home, paths::path_and_reason, request::Request};
 use serde_json::Value;
 use tokio_util::sync::CancellationToken;
 
-use super::device_names::DeviceNames;
-use super::home::Home;
-use super::paths::display_path;
-use super::request::Request;
-use super::synchronise::send_request;
+use super::errors::not_running_error;
 use crate::command::escape::harmless;
-use crate::command::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, OrFail, Output};
 use crate::merge::DeviceId;
 use crate::tools::counted;
 use crate::tools::screen::Screen;
@@ -33,17 +29,13 @@ const MIN_EVENT_ROWS: usize = 3;
 const BAR_WIDTH: usize = 20;
 
 /// Shows the live view until the user presses q. Without a terminal, or with `--json`, prints one line per event.
-pub(super) async fn top(dir: &Path, output: &Output) -> Result<(), Failure> {
-    let home = Home::open(dir)?;
+pub(super) async fn top(home: &Home, output: &Output) -> Result<(), Failure> {
     if !io::stdout().is_terminal() || output.is_json() {
-        return follow(&home, output, None).await;
+        return follow(home, output, None).await;
     }
     let quit = CancellationToken::new();
     let view = View::open(quit.clone())?;
-    tokio::select! {
-        ended = follow(&home, output, Some(view)) => ended,
-        () = quit.cancelled() => Ok(()),
-    }
+    quit.run_until_cancelled(follow(home, output, Some(view))).await.unwrap_or(Ok(()))
 }
 
 /// Polls the running `sync-peer` and displays each response, until that process stops.
@@ -51,20 +43,16 @@ async fn follow(home: &Home, output: &Output, mut view: Option<View>) -> Result<
     let mut after = None;
     loop {
         let request = Request::Watch { after: after.unwrap_or(0) };
-        let answer = match send_request(home, &request).await {
+        let answer = match control::send::<Value>(home, &request).await {
             Err(_) if after.is_some() => {
                 tokio::time::sleep(POLL_INTERVAL).await; // retry once, because the process may have stopped during the request
-                send_request(home, &request).await?
+                control::send::<Value>(home, &request).await?
             }
             answer => answer?,
         };
         let Some(Ok(now)) = answer else {
-            let dir = home.root.display();
-            let why = match after {
-                Some(_) => format!("sync-peer run has stopped for {dir}"),
-                None => format!("sync-peer run is not running for {dir}: start it first"),
-            };
-            return Err(Failure::new(Kind::Unreachable, why));
+            let stopped = format!("sync-peer run has stopped for {}", home.root.display());
+            return Err(after.map_or_else(|| not_running_error(home), |_| Failure::new(Kind::Unreachable, stopped)));
         };
         let notices = list(&now["told"]);
         let notices = if after.is_none() { &notices[notices.len().saturating_sub(INITIAL_EVENTS)..] } else { notices };
@@ -93,16 +81,13 @@ struct View {
 
 impl View {
     fn open(quit: CancellationToken) -> Result<Self, Failure> {
-        let screen = Screen::open(quit).map_err(|error| terminal_error(&error))?;
+        let screen = Screen::open(quit).or_local(|| "cannot use the terminal")?;
         Ok(Self { screen, events: VecDeque::new(), samples: VecDeque::new() })
     }
 
     /// Waits until the view must be drawn again.
     async fn pause(&mut self) {
-        tokio::select! {
-            () = tokio::time::sleep(POLL_INTERVAL) => {}
-            () = self.screen.resized() => {}
-        }
+        let _ = tokio::time::timeout(POLL_INTERVAL, self.screen.resized()).await;
     }
 
     fn show(&mut self, home: &Home, now: &Value, notices: &[Value]) -> Result<(), Failure> {
@@ -127,7 +112,7 @@ impl View {
         }));
         lines.resize(rows.saturating_sub(1), String::new());
         lines.push(dim("q closes this view; sync-peer run continues"));
-        self.screen.draw(lines).map_err(|error| terminal_error(&error))
+        self.screen.draw(lines).or_local(|| "cannot use the terminal")
     }
 
     /// Formats the download speed and the estimated remaining time.
@@ -179,7 +164,7 @@ fn downloads(now: &Value) -> Vec<String> {
 /// Lists the files that the user must deal with: conflict copies, and files that cannot be synchronised.
 fn needs_attention(now: &Value) -> Vec<String> {
     let copies = list(&now["copies"]).iter().map(|copy| format!("  {}: conflict copy", text(copy)));
-    let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}: {}", display_path(one), text(&one["why"])));
+    let skipped = list(&now["skipped"]).iter().map(|one| format!("  {}", path_and_reason(one)));
     titled("Needs attention", skipped.chain(copies).map(|line| yellow(plain(&line))))
 }
 
@@ -222,10 +207,6 @@ fn list(value: &Value) -> &[Value] {
 
 fn text(value: &Value) -> &str {
     value.as_str().unwrap_or_default()
-}
-
-fn terminal_error(error: &io::Error) -> Failure {
-    Failure::local(format!("cannot use the terminal: {error}"))
 }
 
 #[cfg(test)]

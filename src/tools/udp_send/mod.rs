@@ -29,7 +29,7 @@ impl Tool for Args {
                 Some(source) => resolve(source).await?,
                 None => Vec::new(),
             };
-            Ok((resolve(&self.addr).await?, sources))
+            Ok::<_, Failure>((resolve(&self.addr).await?, sources))
         };
         let (addrs, sources) = tokio::select! {
             resolved = resolved => resolved?,

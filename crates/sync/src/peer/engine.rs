@@ -7,26 +7,23 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::mpsc::UnboundedSender;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::event_output::Event;
+use super::error::Error;
 use super::home::Home;
 use super::last_in_sync::LastInSync;
 use super::paths::put_path;
-use super::recent_notices::RecentNotices;
-use super::request::{PendingRequest, Request, Response};
+use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
-use super::status::SyncStatus;
-
+use super::status::{Amount, SyncStatus, counted};
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
-use crate::protocol::Time;
 use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
-use crate::tools::counted;
+use netbelt_protocols::protocol::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
 const MAX_QUEUE_BYTES: usize = 2 << 20;
@@ -91,35 +88,37 @@ pub(super) fn wall_time() -> WallTime {
     WallTime(i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX))
 }
 
-#[derive(Clone, Copy)]
-pub(super) struct Limits {
-    /// Maximum bytes queued for one peer.
-    pub(super) queue: usize,
-    /// Limits for the automatic removal of old versions.
-    pub(super) keep: Keep,
-    pub(super) copies: Copies,
-    /// Number of deletions from before the start that the user has confirmed.
-    pub(super) yes_delete: Option<usize>,
-    pub(super) has_guard: bool,
-    /// True if a peer will probably connect soon.
-    pub(super) expects_peer: bool,
-    /// True if a peer is in sync only after it has scanned its files.
-    pub(super) verifies_peers: bool,
+pub enum Event<'a> {
+    Notice(&'a Notice),
+    Joined(DeviceId),
+    Left(DeviceId),
+    /// A scan of all files in the directory has finished.
+    Scanned {
+        files: usize,
+        took: Duration,
+    },
+    /// The engine has stopped, after it has run for this time.
+    Stopped(Duration),
 }
 
-impl Limits {
-    /// Creates the limits. If `rate` is set, each send queue holds about 100 ms of data, so small messages never wait long in it.
-    pub(super) fn new(rate: Option<usize>, keep: Keep) -> Self {
-        Self {
-            queue: rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES)),
-            keep,
-            copies: Copies::Existing,
-            yes_delete: None,
-            has_guard: true,
-            expects_peer: false,
-            verifies_peers: false,
-        }
-    }
+#[derive(Clone, Copy)]
+pub struct Config {
+    /// Maximum bytes per second in each direction.
+    pub rate: Option<usize>,
+    /// Limits for the automatic removal of old versions.
+    pub keep: Keep,
+    pub copies: Copies,
+    /// Number of deletions from before the start that the user has confirmed.
+    pub yes_delete: Option<usize>,
+    pub has_guard: bool,
+    /// True if a peer will probably connect soon.
+    pub expects_peer: bool,
+    /// True if a peer is in sync only after it has scanned its files.
+    pub verifies_peers: bool,
+    /// Formats a notice for the response to `Request::Watch`.
+    pub describe: fn(&Notice) -> Value,
+    /// Formats an error that is only logged, with its remedy.
+    pub explain: fn(Error) -> String,
 }
 
 /// Runs the engine until it receives `Input::Stop`. Fails if the engine cannot write to the disk.
@@ -127,13 +126,16 @@ pub(super) fn run(
     home: &Home,
     (mut engine, to_watcher): (Engine<Disk>, RulesSender),
     epoch: Instant,
-    limits: Limits,
+    config: Config,
     inbox: &Receiver<Input>,
-    on_event: impl Fn(&Event<'_>),
+    mut on_event: impl FnMut(&Event<'_>),
     mut on_status: impl FnMut(SyncStatus),
 ) -> io::Result<()> {
     let (mut outboxes, mut pending_requests) = (BTreeMap::<DeviceId, Outbox>::new(), Vec::<PendingRequest>::new());
-    let mut recent = RecentNotices::default();
+    // With a rate limit, each send queue holds about 100 ms of data, so small messages never wait long in it.
+    let max_queue =
+        config.rate.map_or(MAX_QUEUE_BYTES, |rate| (rate / 10).clamp(MAX_QUEUE_BYTES / 32, MAX_QUEUE_BYTES));
+    let mut recent = RecentNotices::new(config.describe);
     let mut last_in_sync = LastInSync::open(home);
     let mut scan_began = Some(epoch);
     let (rules, mut watched_rules) = engine.ignore_rules();
@@ -141,13 +143,13 @@ pub(super) fn run(
     // Until the watcher's first report, only a scan finds changes.
     engine.set_unwatched(BTreeSet::from([RelPath::root()]));
     let mut has_watcher = false;
-    engine.keep_old_versions(limits.keep);
-    engine.keep_copies(limits.copies);
-    engine.allow_deletes(limits.yes_delete.unwrap_or(0));
-    if !limits.has_guard {
+    engine.keep_old_versions(config.keep);
+    engine.keep_copies(config.copies);
+    engine.allow_deletes(config.yes_delete.unwrap_or(0));
+    if !config.has_guard {
         engine.turn_guard_off();
     }
-    if limits.expects_peer {
+    if config.expects_peer {
         engine.expect_peer();
     }
     let (mut rescan_at, mut clean_at, mut status_at) =
@@ -164,12 +166,12 @@ pub(super) fn run(
             wait = Some(Duration::ZERO);
         }
         if Instant::now() >= clean_at {
-            engine.clean(limits.keep, false);
+            engine.clean(config.keep, false);
             clean_at += DAY;
             wait = Some(Duration::ZERO);
         }
         for (peer, outbox) in &outboxes {
-            while outbox.bytes.load(Ordering::Relaxed) < limits.queue
+            while outbox.bytes.load(Ordering::Relaxed) < max_queue
                 && let Some(message) = engine.next_message(*peer)?
             {
                 outbox.bytes.fetch_add(message.size(), Ordering::Relaxed);
@@ -178,6 +180,12 @@ pub(super) fn run(
             }
         }
         while let Some(notice) = engine.next_notice() {
+            let recorded = match notice {
+                Notice::Reborn { incarnation } => home.set_incarnation(incarnation),
+                Notice::Recovered => home.mark_recovered(),
+                _ => Ok(()),
+            };
+            recorded.unwrap_or_else(|error| tracing::error!("{}", (config.explain)(error)));
             pending_requests.iter_mut().for_each(|request| request.on_notice(&notice));
             on_event(&Event::Notice(&notice));
             recent.push(notice);
@@ -225,10 +233,10 @@ pub(super) fn run(
                         on_event(&Event::Joined(peer));
                     }
                     engine.join(peer);
-                    if limits.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
+                    if config.verifies_peers || pending_requests.iter().any(PendingRequest::waits_for_peers) {
                         engine.ask_to_scan(peer);
                     }
-                    reload_trusted(home, &mut engine, &mut outboxes, &on_event); // the list may have changed since the handshake
+                    reload_trusted(home, &mut engine, &mut outboxes, &mut on_event); // the list may have changed since the handshake
                 }
                 Input::Left { peer, connection } => {
                     if outboxes.get(&peer).is_some_and(|outbox| outbox.connection == connection) {
@@ -268,7 +276,7 @@ pub(super) fn run(
                 Input::Writable => {}
                 Input::Request { request, reply_to } => {
                     if matches!(request, Request::Trust) {
-                        reload_trusted(home, &mut engine, &mut outboxes, &on_event);
+                        reload_trusted(home, &mut engine, &mut outboxes, &mut on_event);
                     }
                     let now = current_status(&engine, outboxes.keys(), has_watcher);
                     pending_requests.push(PendingRequest::new(request, reply_to, &mut engine, &now, &recent));
@@ -284,7 +292,7 @@ fn reload_trusted(
     home: &Home,
     engine: &mut Engine<Disk>,
     outboxes: &mut BTreeMap<DeviceId, Outbox>,
-    on_event: impl Fn(&Event<'_>),
+    mut on_event: impl FnMut(&Event<'_>),
 ) {
     let trusted = home.trusted().unwrap_or_else(|error| {
         tracing::error!("{error}; no peer is trusted until this is fixed");
@@ -313,14 +321,15 @@ fn current_status<'a>(
         let why = "to confirm their deletion, use sync-peer wait DIR --yes-delete; to undo it, sync-peer restore DIR .";
         json!({ "path": counted(files as u64, "file"), "why": why })
     });
+    let (files, bytes) = engine.left();
     SyncStatus {
-        blocked: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
+        lacking: peers.clone().filter(|peer| engine.is_lacking(**peer)).map(ToString::to_string).collect(),
         ignoring: peers.clone().filter(|peer| engine.is_read_only_for(**peer)).map(ToString::to_string).collect(),
         refused: peers.clone().filter(|peer| engine.is_refused(**peer)).map(ToString::to_string).collect(),
         peers: peers.map(|peer| (peer.to_string(), has_watcher && engine.is_in_step(*peer))).collect(),
-        is_settled: engine.is_settled(),
+        settled: engine.is_settled(),
         skipped: troubles.chain(doubtful).collect(),
-        remaining: engine.left(),
+        left: Amount { files: files as u64, bytes },
         unwatched: engine.unwatched().iter().filter(|_| has_watcher).map(ToString::to_string).collect(),
     }
 }

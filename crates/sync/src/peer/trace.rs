@@ -1,29 +1,26 @@
 //! Converts the history of a file to input for `netsim draw`. The diagram has one row per device and one colour per version.
 
 use std::collections::BTreeMap;
-use std::path::Path;
 use std::time::Duration;
 
 use serde_json::json;
 
 use super::device_names::{DeviceNames, format_time, short_id};
+use super::error::Error;
 use super::home::Home;
-use super::log::read_log;
-use super::report::{logged_path, unknown_path_error};
-use crate::command::{Failure, Output};
+use super::past::logged_path;
 use crate::merge::{DeviceId, Entry, Event, EventId, RelPath, Rule, Why};
-use crate::sim::jsonl;
-use crate::sim::observe::{Label, Look, facts};
-use crate::sim::trace::{Flight, Moment, What};
+use netbelt_sim::observe::{Label, Look, facts};
+use netbelt_sim::trace::{Flight, Moment, What};
 
-/// Prints the history of `path` as a trace for `netsim draw`. If device B overwrote a version from device A, an arrow from A to B shows the
-/// transfer of that version.
-pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), Failure> {
-    let (history, device_names) = (read_log(dir, false)?, DeviceNames::of(&Home::open(dir)?)?);
+/// Returns the names of the devices, and the history of `path` as a trace. If device B overwrote a version from device A, an arrow from
+/// A to B shows the transfer of that version.
+pub fn trace(path: &RelPath, home: &Home) -> Result<(Vec<String>, Vec<Moment>), Error> {
+    let (history, device_names) = (home.read_log(false)?, DeviceNames::of(home)?);
     let path = logged_path(&history, path);
     let events: Vec<Event> = history.events().filter(|event| event.change.path == *path).collect();
     if events.is_empty() {
-        return Err(unknown_path_error(path));
+        return Err(Error::UnknownPath(path.clone()));
     }
     let mut lanes = BTreeMap::<DeviceId, usize>::new();
     for event in &events {
@@ -45,18 +42,11 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
     let line = |number: usize, text: String| What::Line { number, text };
     let flight = |event: &Event, to: usize| {
         let label = Label::new("version", facts([("content", json!(version(event)))]));
-        Flight {
-            id: u64::from_be_bytes(*event.id.0.first_chunk().expect("an id is longer")) >> 16 ^ to as u64,
-            from: lane(event),
-            to,
-            label,
-        }
+        let id = u64::from_be_bytes(*event.id.0.first_chunk().expect("an id is longer")) >> 16 ^ to as u64;
+        Flight { id, from: lane(event), to, label }
     };
     // Each change takes two columns: first the device receives the versions that it will replace, and then it makes the change.
-    let mut all = Vec::<(u64, What)>::new();
-    for node in lanes.values() {
-        all.push((1, What::Started { node: *node, records: 0 }));
-    }
+    let mut all: Vec<(u64, What)> = lanes.values().map(|node| (1, What::Started { node: *node, records: 0 })).collect();
     let step =
         |event: &Event| 2 * (1 + events.iter().position(|other| other.id == event.id).unwrap_or_default()) as u64;
     for event in &events {
@@ -91,6 +81,5 @@ pub(super) fn trace(dir: &Path, path: &RelPath, output: &Output) -> Result<(), F
     let moments: Vec<_> = all.into_iter().map(moment).collect();
     let mut names: Vec<_> = lanes.iter().map(|(device, lane)| (*lane, device_names.name(device))).collect();
     names.sort();
-    let names: Vec<_> = names.into_iter().map(|(_, name)| name).collect();
-    output.write_with(|out| jsonl::write_named(out, &names, &moments))
+    Ok((names.into_iter().map(|(_, name)| name).collect(), moments))
 }

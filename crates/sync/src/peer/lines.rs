@@ -18,7 +18,7 @@ pub(super) fn unchanged(old: &str, new: &str) -> Vec<Option<usize>> {
 }
 
 /// Returns the changes from `old` to `new` as unified diff hunks, without the file name header.
-pub(super) fn patch(old: &str, new: &str) -> String {
+pub fn patch(old: &str, new: &str) -> String {
     let input = InternedInput::new(old, new);
     let mut diff = Diff::compute(Algorithm::Myers, &input);
     diff.postprocess_lines(&input);

@@ -1,17 +1,13 @@
-//! `sync-peer verify`: checks that the files of a directory match its event log.
+//! Checks that the files of a directory match its event log.
 
 use std::collections::BTreeSet;
 use std::io;
-use std::path::Path;
 
-use serde_json::json;
-
-use super::log::read_log;
-use super::paths::path_event;
-use crate::command::{Failure, Kind, Output};
+use super::error::Error;
+use super::home::Home;
+use super::status::Amount;
 use crate::folder::{Disk, FileHasher, FileSystem, IgnoreRules, Kind as Is, Manifest, Stat};
 use crate::merge::{Entry, PRIVATE, RelPath, Tree};
-use crate::tools::counted;
 
 /// Tolerance for modification times, in nanoseconds. The coarsest file systems have a resolution of two seconds.
 const MTIME_TOLERANCE: u64 = 2_000_000_000;
@@ -19,36 +15,33 @@ const DAMAGED: &str = "it has another content, though its size and time are as t
 
 /// Compares the files in `tree` with the disk, without reading their contents. Returns the number and the total size of the files that are
 /// missing or have a different size or modification time.
-pub(super) fn count_mismatches(disk: &Disk, tree: &Tree, rules: &IgnoreRules) -> (u64, u64) {
-    let (mut files, mut bytes) = (0, 0_u64);
+pub fn count_mismatches(disk: &Disk, tree: &Tree, rules: &IgnoreRules) -> Amount {
+    let mut amount = Amount::default();
     for (path, node) in tree.iter().filter(|(path, _)| !rules.is_ignored(path, false)) {
         let Entry::File { size, mtime, .. } = node.entry else { continue };
         let is_it = |stat: &Stat| {
             stat.kind == Is::File && stat.size == size && stat.mtime.0.abs_diff(mtime.0) < MTIME_TOLERANCE
         };
         if !disk.find(path).is_ok_and(|stat| stat.as_ref().is_some_and(is_it)) {
-            (files, bytes) = (files + 1, bytes.saturating_add(size));
+            amount.add_file(size);
         }
     }
-    (files, bytes)
+    amount
 }
 
 /// Verifies every signature in the event log, and checks that every file has the content that the log records.
-pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
-    let history = read_log(dir, true)?;
-    let cannot = |error: io::Error| Failure::local(format!("cannot read {}: {error}", dir.display()));
-    let disk = Disk::open(dir).map_err(cannot)?;
-    let (rules, _) = IgnoreRules::read(&disk).map_err(cannot)?;
-    let (mut files, mut bytes, mut different) = (0_u64, 0_u64, 0_u64);
-    let mut differs = |path: &RelPath, what: &str| {
-        different += 1;
-        output.result(&path_event("difference", path, json!({ "what": what })), || format!("{path}: {what}"))
-    };
-    let mut is_damaged = false;
+/// Calls `differs` for each difference. Returns the amount of files in the log, and true if a file seems to be damaged.
+pub fn verify<E: From<Error>>(
+    home: &Home,
+    mut differs: impl FnMut(&RelPath, &str) -> Result<(), E>,
+) -> Result<(Amount, bool), E> {
+    let (history, disk) = (home.read_log(true)?, home.disk()?);
+    let (rules, _) = IgnoreRules::read(&disk).map_err(home.read_error())?;
+    let (mut amount, mut is_damaged) = (Amount::default(), false);
     for (path, node) in history.tree().iter().filter(|(path, node)| !rules.is_ignored(path, node.entry.is_directory()))
     {
         if let Entry::File { size, .. } = node.entry {
-            (files, bytes) = (files + 1, bytes.saturating_add(size));
+            amount.add_file(size);
         }
         match difference(&disk, path, &node.entry) {
             Ok(None) => {}
@@ -75,21 +68,7 @@ pub(super) fn verify(dir: &Path, output: &Output) -> Result<(), Failure> {
             }
         }
     }
-    let json = json!({ "event": "verify", "files": files, "bytes": bytes, "different": different });
-    output.result(&json, || {
-        let (files, bytes) = (counted(files, "file"), counted(bytes, "byte"));
-        format!("{files}, {bytes}: {}", counted(different, "difference"))
-    })?;
-    if different == 0 {
-        return Ok(());
-    }
-    let dir = dir.display();
-    let advice = if is_damaged {
-        "Read docs/sync-peer.md#repair-damaged-files before you start sync-peer run"
-    } else {
-        "Start sync-peer run to fetch missing files and to send changed ones"
-    };
-    Err(Failure::new(Kind::No, format!("{dir} does not match its log. {advice}")))
+    Ok((amount, is_damaged))
 }
 
 /// Describes how the file at `path` differs from `entry`. Returns `None` if they match.

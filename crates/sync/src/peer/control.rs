@@ -13,39 +13,34 @@ use std::sync::Arc;
 use std::sync::mpsc::Sender;
 use std::time::Duration;
 
+use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use socket2::{Domain, SockAddr, Socket, Type};
-use thiserror::Error;
 use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::{TcpStream, UnixListener, UnixStream};
 use tokio::sync::{Semaphore, oneshot};
-use tokio::time::{Instant, sleep};
+use tokio::time::{Instant, sleep, timeout};
 
 use super::engine::Input;
-use super::home;
+use super::error::{Error, Obstacle};
+use super::home::{self, Home};
 use super::request::{Request, Response};
-use crate::defaults::BACKLOG;
-use crate::net::tcp::{self, Acceptor, Listen};
+use super::status::SyncStatus;
+use netbelt_net::line_reader::{Line, LineReader};
+use netbelt_net::net::tcp::{self, Acceptor, Listen};
+use netbelt_protocols::defaults::BACKLOG;
 
 /// Maximum size of a request. A path has up to 32 KiB, and hexadecimal encoding doubles its size.
-const MAX_REQUEST_BYTES: u64 = 128 << 10;
+const MAX_REQUEST_BYTES: usize = 128 << 10;
 /// Maximum number of concurrent requests, if the open-file limit allows it. Further commands wait to be accepted.
 const MAX_CLIENTS: usize = 1000;
 /// Time for which a command retries if the directory is locked but has no socket, because the process may be starting or stopping.
-pub(super) const START_TIMEOUT: Duration = Duration::from_secs(2);
+pub const START_TIMEOUT: Duration = Duration::from_secs(2);
 const RETRY_INTERVAL: Duration = Duration::from_millis(20);
+/// Time limit for requests that are answered immediately, such as `Status`.
+const RESPONSE_TIMEOUT: Duration = Duration::from_secs(10);
+const VERIFY_TIMEOUT: Duration = Duration::from_secs(2);
 const ROOT: u32 = 0;
-
-#[derive(Debug, Error)]
-pub(super) enum SendError {
-    /// A process holds the lock of the directory, but this command cannot connect to it.
-    #[error("it has no control socket that this command can use")]
-    NoSocket,
-    #[error("it belongs to user {0}")]
-    OtherUser(u32),
-    #[error(transparent)]
-    Io(#[from] io::Error),
-}
 
 /// The content of `.sync/control.json`.
 #[derive(Serialize, Deserialize)]
@@ -65,17 +60,11 @@ impl AbstractSocket {
     }
 }
 
-/// An open handle to `.sync`. The socket is addressed through `/proc/self/fd`, because a socket path is limited to 107 bytes.
-struct SocketDir(File);
-
-impl SocketDir {
-    fn of(dir: &Path) -> io::Result<Self> {
-        File::open(dir.join(".sync")).map(Self)
-    }
-
-    fn path(&self) -> PathBuf {
-        format!("/proc/self/fd/{}/control", self.0.as_raw_fd()).into()
-    }
+/// Returns an open handle to `.sync`, and the socket's path through that handle, because a socket path is limited to 107 bytes.
+fn socket_path(dir: &Path) -> io::Result<(File, PathBuf)> {
+    let handle = File::open(dir.join(".sync"))?;
+    let path = format!("/proc/self/fd/{}/control", handle.as_raw_fd()).into();
+    Ok((handle, path))
 }
 
 struct Listener {
@@ -86,15 +75,14 @@ struct Listener {
 
 impl Listener {
     fn on_disk(dir: &Path) -> io::Result<Self> {
-        let (place, socket) = (SocketDir::of(dir)?, new_socket()?);
-        let _ = fs::remove_file(place.path()); // remove the stale socket of an earlier process
-        if let Err(error) = socket.bind(&SockAddr::unix(place.path())?) {
-            let _ = fs::remove_file(place.path()); // some FUSE drivers leave a regular file
+        let ((_handle, path), socket) = (socket_path(dir)?, new_socket()?);
+        let _ = fs::remove_file(&path); // remove the stale socket of an earlier process
+        if let Err(error) = socket.bind(&SockAddr::unix(&path)?) {
+            let _ = fs::remove_file(&path); // some FUSE drivers leave a regular file
             return Err(error);
         }
         // Some disks reject or ignore a change of permissions.
-        let file =
-            fs::set_permissions(place.path(), Permissions::from_mode(0o600)).and_then(|()| fs::metadata(place.path()));
+        let file = fs::set_permissions(&path, Permissions::from_mode(0o600)).and_then(|()| fs::metadata(&path));
         let _ = fs::remove_file(AbstractSocket::file(dir)); // the directory may have been on another disk
         Self::listen(socket, file.is_ok_and(|file| file.mode() & 0o077 == 0 && file.uid() == own_uid()))
     }
@@ -105,8 +93,7 @@ impl Listener {
             (AbstractSocket { name: format!("sync-peer-{number:016x}"), uid: own_uid() }, new_socket()?);
         socket.bind(&SockAddr::unix(record.path())?)?;
         let listener = Self::listen(socket, false)?;
-        home::write(&AbstractSocket::file(dir), &serde_json::to_vec(&record)?, 0o600)
-            .map_err(|failure| io::Error::other(failure.to_string()))?;
+        home::write(&AbstractSocket::file(dir), &serde_json::to_vec(&record)?).map_err(io::Error::other)?;
         Ok(listener)
     }
 
@@ -116,7 +103,7 @@ impl Listener {
     }
 }
 
-/// Returns only connections that may send requests. They have the type `TcpStream`, as in [`crate::net::unix`].
+/// Returns only connections that may send requests. They have the type `TcpStream`, as in [`netbelt_net::net::unix`].
 impl Listen for Listener {
     type Peer = ();
 
@@ -168,36 +155,34 @@ pub(super) fn serve(dir: &Path, to_engine: Sender<Input>) -> io::Result<()> {
 
 async fn serve_connection(stream: TcpStream, to_engine: &Sender<Input>) -> io::Result<()> {
     let (reads, mut writes) = stream.into_split();
-    let (mut reads, mut line) = (BufReader::new(reads.take(MAX_REQUEST_BYTES)), Vec::new());
-    reads.read_until(b'\n', &mut line).await?;
+    let mut lines = LineReader::new(BufReader::new(reads), MAX_REQUEST_BYTES);
+    let Some(Line::Whole(line) | Line::Unterminated(line)) = lines.next_line().await? else {
+        return Err(ErrorKind::InvalidData.into());
+    };
     let request = serde_json::from_slice(&line)?;
     let (reply_to, answer) = oneshot::channel();
     let _ = to_engine.send(Input::Request { request, reply_to }); // if the engine has stopped, `answer` fails below
     let answer: Response = tokio::select! {
         answer = answer => answer.unwrap_or_else(|_| Err("sync-peer run stopped before it answered".to_owned())),
-        _ = reads.read_u8() => return Ok(()), // the client has disconnected
+        _ = lines.get_mut().read_u8() => return Ok(()), // the client has disconnected
     };
-    let mut text = serde_json::to_vec(&answer)?;
-    text.push(b'\n');
-    writes.write_all(&text).await
+    writes.write_all((serde_json::to_string(&answer)? + "\n").as_bytes()).await
 }
 
 /// Connects to the socket of `dir`. Returns `None` if no process listens.
-async fn connect(dir: &Path) -> Result<Option<UnixStream>, SendError> {
+async fn connect(dir: &Path) -> io::Result<Option<Result<UnixStream, Obstacle>>> {
     let is_absent = |error: &io::Error| matches!(error.kind(), ErrorKind::NotFound | ErrorKind::ConnectionRefused);
-    let place = SocketDir::of(dir)?;
-    let error = match UnixStream::connect(place.path()).await {
-        Ok(stream) => return Ok(Some(stream)),
+    let (_handle, path) = socket_path(dir)?;
+    let error = match UnixStream::connect(&path).await {
+        Ok(stream) => return Ok(Some(Ok(stream))),
         Err(error) => error,
     };
-    let record: AbstractSocket = match fs::read(AbstractSocket::file(dir)) {
-        Ok(text) => match serde_json::from_slice(&text) {
-            Ok(record) => record,
-            Err(_) => return Ok(None), // the next process replaces the damaged file
-        },
-        Err(absent) if is_absent(&absent) => return if is_absent(&error) { Ok(None) } else { Err(error.into()) },
-        Err(unreadable) => return Err(unreadable.into()),
+    let text = match fs::read(AbstractSocket::file(dir)) {
+        Err(absent) if is_absent(&absent) => return if is_absent(&error) { Ok(None) } else { Err(error) },
+        text => text?,
     };
+    // The next process replaces a damaged record.
+    let Ok(record) = serde_json::from_slice::<AbstractSocket>(&text) else { return Ok(None) };
     // The record outlives its process, and another program may have taken the name since.
     if !home::is_locked(dir) {
         return Ok(None);
@@ -208,28 +193,56 @@ async fn connect(dir: &Path) -> Result<Option<UnixStream>, SendError> {
     };
     match stream.peer_cred()?.uid() {
         server if server != record.uid => Ok(None),
-        server if may_command(own_uid(), server) => Ok(Some(stream)),
-        server => Err(SendError::OtherUser(server)),
+        server if may_command(own_uid(), server) => Ok(Some(Ok(stream))),
+        server => Ok(Some(Err(Obstacle::OtherUser(server)))),
     }
 }
 
-/// Sends a request to the process that synchronises `dir`. Returns `None` if no process holds the lock of `dir`.
-pub(super) async fn send(dir: &Path, request: &Request) -> Result<Option<Response>, SendError> {
-    let deadline = Instant::now() + START_TIMEOUT;
+/// Sends a request to the process that synchronises the directory. Returns `None` if no process holds the lock of the directory.
+pub async fn send<T: DeserializeOwned>(home: &Home, request: &Request) -> Result<Option<Response<T>>, Error> {
+    let (dir, deadline) = (&home.root, Instant::now() + START_TIMEOUT);
+    let no_answer = |error| Error::NoAnswer(dir.clone(), Some(error));
     loop {
-        match connect(dir).await? {
-            Some(stream) => return Ok(Some(exchange(stream, request).await?)),
+        match connect(dir).await.map_err(no_answer)? {
+            Some(Ok(stream)) => return exchange(stream, request).await.map(Some).map_err(no_answer),
+            Some(Err(obstacle)) => return Err(Error::Unreachable(dir.clone(), obstacle)),
             None if !home::is_locked(dir) => return Ok(None),
-            None if Instant::now() >= deadline => return Err(SendError::NoSocket),
+            None if Instant::now() >= deadline => return Err(Error::Unreachable(dir.clone(), Obstacle::NoSocket)),
             None => sleep(RETRY_INTERVAL).await,
         }
     }
 }
 
-async fn exchange(mut stream: UnixStream, request: &Request) -> io::Result<Response> {
-    let mut text = serde_json::to_vec(request)?;
-    text.push(b'\n');
-    stream.write_all(&text).await?;
+/// Like `send`, but with a time limit. For requests that get an immediate response.
+pub async fn send_quick<T: DeserializeOwned>(home: &Home, request: &Request) -> Result<Option<Response<T>>, Error> {
+    timeout(RESPONSE_TIMEOUT, send(home, request)).await.map_err(|_| Error::NoAnswer(home.root.clone(), None))?
+}
+
+/// Returns the status of the running process, or `None` after any failure.
+pub async fn status(home: &Home) -> Option<SyncStatus> {
+    send_quick(home, &Request::Status).await.ok()??.ok()
+}
+
+/// Returns the status of the running process. A peer is in sync only if it has scanned its unwatched directories during this call.
+pub async fn verified_status(home: &Home) -> Result<Option<Response<SyncStatus>>, Error> {
+    // Earlier releases reject the request.
+    let Some(Ok(asked)) = send_quick::<Vec<String>>(home, &Request::Verify).await? else {
+        return send_quick(home, &Request::Status).await;
+    };
+    if !asked.is_empty() {
+        // After the time limit, the status shows the peers that have not answered as not in sync.
+        drop(timeout(VERIFY_TIMEOUT, send::<()>(home, &Request::Verified)).await);
+    }
+    let mut status = send_quick::<SyncStatus>(home, &Request::Status).await?;
+    // Clear "in sync" for the peers that have reached it only after the request to scan.
+    for (peer, is_in_step) in status.iter_mut().flatten().flat_map(|status| &mut status.peers) {
+        *is_in_step &= asked.contains(peer);
+    }
+    Ok(status)
+}
+
+async fn exchange<T: DeserializeOwned>(mut stream: UnixStream, request: &Request) -> io::Result<Response<T>> {
+    stream.write_all((serde_json::to_string(request)? + "\n").as_bytes()).await?;
     let mut answer = Vec::new();
     BufReader::new(&mut stream).read_until(b'\n', &mut answer).await?;
     if answer.is_empty() {

@@ -1,4 +1,4 @@
-//! Records when each peer was last in sync, so that `ls --remote` can list the files of a peer that is offline.
+//! Records when each peer was last in sync, so that the files of an offline peer can be listed.
 //!
 //! Each line of `.sync/in-sync` has the id of a peer, and the number of events that the log had at that time.
 

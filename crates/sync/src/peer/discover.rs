@@ -12,9 +12,11 @@ use tokio::net::UdpSocket;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::connect::Connections;
-use crate::datagram::socket::{own_addresses, own_interfaces};
+use super::error::Error;
 use crate::merge::DeviceId;
-use crate::net::beacon::Beacon;
+use netbelt_net::backoff::Backoff;
+use netbelt_net::datagram::socket::{own_addresses, own_interfaces};
+use netbelt_net::net::beacon::Beacon;
 
 /// IPv4 multicast group with organisation-local scope, which routers do not forward outside the organisation (RFC 2365).
 const GROUP: Ipv4Addr = Ipv4Addr::new(239, 195, 110, 98);
@@ -98,9 +100,9 @@ async fn wait_readable(socket: Option<&UdpSocket>) {
 
 /// Announces that this peer listens on `port`, and connects to the peers that it discovers. When two peers discover each other, the peer
 /// with the smaller id connects first. The other peer connects if that does not happen, because the first may hold a dead connection.
-pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
+pub async fn discover(connections: Arc<Connections>, port: u16, interface: Option<&str>) -> io::Result<()> {
     let group = Group::join(interface)?;
-    let (mut pause, mut next, mut buffer) = (*ANNOUNCE_INTERVALS.start(), Instant::now(), [0; 1500]);
+    let (mut pauses, mut next, mut buffer) = (Backoff::new(ANNOUNCE_INTERVALS), Instant::now(), [0; 1500]);
     let (mut last_dialled, mut has_warned) = (BTreeMap::new(), false);
     let (mut sightings, mut network_changes) = (Sightings::default(), connections.network_changes());
     let dial = |peer: DeviceId, addr: SocketAddr, delay: Duration| {
@@ -113,29 +115,29 @@ pub(super) async fn discover(connections: Arc<Connections>, port: u16, interface
     loop {
         tokio::select! {
             _ = network_changes.changed() => {
-                (pause, next) = (*ANNOUNCE_INTERVALS.start(), Instant::now());
+                (pauses, next) = (Backoff::new(ANNOUNCE_INTERVALS), Instant::now());
                 // A peer that has not noticed the change has no reason to announce itself soon.
                 for (peer, addr) in &sightings.latest {
                     dial(*peer, *addr, Duration::ZERO);
                 }
             }
             () = sleep_until(next) => {
-                group.announce(&beacon(&connections).announce(port, nonce())).await;
-                next = Instant::now() + pause;
-                pause = (2 * pause).min(*ANNOUNCE_INTERVALS.end());
+                // Without a random number, 0 is a safe nonce. It reveals only that two packets come from the same device.
+                group.announce(&beacon(&connections).announce(port, getrandom::u64().unwrap_or_default())).await;
+                next = Instant::now() + pauses.next_pause();
             }
             (len, from) = group.receive(&mut buffer) => {
                 let beacon = beacon(&connections);
                 let Some((peer, at)) = beacon.recognise(&buffer[..len]) else { continue };
                 let peer = DeviceId(peer);
-                if peer == connections.home().id() {
+                if peer == connections.home.id() {
                     let is_own = at == port && own_addresses().map_or(true, |own| own.contains(&from.ip()));
                     if !is_own && !std::mem::replace(&mut has_warned, true) {
-                        tracing::warn!("{}", duplicate_id_warning(&connections, with_port(from, at)));
+                        tracing::warn!("{}", (connections.explain)(Error::IsDuplicated(with_port(from, at), connections.home.root.clone())));
                     }
                     continue;
                 }
-                let (addr, is_connected, is_first) = (with_port(from, at), connections.is_connected(peer), connections.home().id() < peer);
+                let (addr, is_connected, is_first) = (with_port(from, at), connections.is_connected(peer), connections.home.id() < peer);
                 // Answer soon, so that the peer can connect to this device. A peer at a new address may have lost its connection.
                 if sightings.record(peer, addr) || !is_connected && !is_first {
                     next = next.min(Instant::now() + *ANNOUNCE_INTERVALS.start());
@@ -165,15 +167,6 @@ impl Sightings {
     }
 }
 
-/// Returns a warning that a directory at `other_addr` has this device's id. A peer cannot stay connected to two devices with one id.
-fn duplicate_id_warning(connections: &Connections, other_addr: SocketAddr) -> String {
-    let dir = connections.home().root.display();
-    format!(
-        "{other_addr} has the same id as {dir}, because one of them is a copy, and only one of them can be synchronised. Stop the copy, run \
-         sync-peer init --new-id there, and pair it again"
-    )
-}
-
 /// Returns `host` with another port. Keeps the IPv6 scope id, which selects the interface.
 pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
     host.set_port(port);
@@ -181,11 +174,11 @@ pub(super) fn with_port(mut host: SocketAddr, port: u16) -> SocketAddr {
 }
 
 fn beacon(connections: &Connections) -> Beacon {
-    let trusted = connections.home().trusted().unwrap_or_default();
+    let trusted = connections.home.trusted().unwrap_or_default();
     // Include this device's own id among the recipients. A copy of this directory has the same id, so the copy can detect the duplicate.
-    let ids = trusted.into_keys().chain([connections.home().id()]);
+    let ids = trusted.into_keys().chain([connections.home.id()]);
     let keys: Vec<_> = ids.filter_map(|id| VerifyingKey::from_bytes(&id.0).ok()).collect();
-    Beacon::new(&connections.home().key, &keys)
+    Beacon::new(&connections.home.key, &keys)
 }
 
 fn interfaces() -> Vec<Ipv4Addr> {
@@ -195,9 +188,4 @@ fn interfaces() -> Vec<Ipv4Addr> {
     all.sort_unstable();
     all.dedup();
     all
-}
-
-fn nonce() -> u64 {
-    // If there is no random number, 0 is a safe nonce. A repeated nonce reveals only that two packets come from the same device.
-    getrandom::u64().unwrap_or_default()
 }

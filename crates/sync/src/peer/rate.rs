@@ -1,4 +1,4 @@
-//! The bandwidth limit of `--rate`.
+//! The bandwidth limit.
 
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
@@ -6,7 +6,7 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 
 /// Limits the bytes per second in one direction, across all connections.
-pub(super) struct RateLimiter {
+pub struct RateLimiter {
     /// Bytes per second, or `None` for no limit.
     limit: Option<usize>,
     /// Earliest time at which the next transfer may start.
@@ -14,7 +14,7 @@ pub(super) struct RateLimiter {
 }
 
 impl RateLimiter {
-    pub(super) const fn new(limit: Option<usize>) -> Self {
+    pub const fn new(limit: Option<usize>) -> Self {
         Self { limit, next: Mutex::new(None) }
     }
 

@@ -1,6 +1,6 @@
 //! Defines and handles the requests that other `sync-peer` commands send to the running `sync-peer` process.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeSet, VecDeque};
 use std::io;
 use std::time::{Duration, UNIX_EPOCH};
 
@@ -8,19 +8,18 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use tokio::sync::oneshot;
 
-use super::event_output;
+use super::error::Error;
 use super::paths::path_event;
-use super::recent_notices::RecentNotices;
 use super::status::SyncStatus;
 use crate::folder::{Disk, IgnoreRules};
-use crate::merge::{ContentId, DeviceId, EventId, History, Moment, RelPath, WallTime};
+use crate::merge::{ContentId, Entry, EventId, History, Moment, RelPath, WallTime};
 use crate::sync::{Engine, Keep, Notice};
-use crate::wire::hex;
+use netbelt_protocols::wire::hex;
 
-/// A request that a command sends to the running `sync-peer` over the control socket. Both must be the same version of netbelt.
+/// A request that a command sends to the running `sync-peer` over the control socket. That process may be an older release.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 #[serde(tag = "ask", rename_all = "snake_case")]
-pub(super) enum Request {
+pub enum Request {
     Status,
     /// Lets this directory and the peers that seem to be in sync scan what they cannot watch. Returns these peers at once.
     Verify,
@@ -66,9 +65,32 @@ pub(super) enum Request {
 
 /// Maximum number of pending downloads, and of conflict copies, that a response to `Watch` lists.
 const MAX_LISTED: usize = 20;
+const MAX_NOTICES: usize = 1000;
 
 /// The result of a request as JSON, or an error message for the user.
-pub(super) type Response = Result<Value, String>;
+pub type Response<T = Value> = Result<T, String>;
+
+/// A ring buffer of the latest notices, for `Request::Watch`.
+pub(super) struct RecentNotices {
+    notices: VecDeque<Notice>,
+    /// Number of older notices that have been removed from the buffer.
+    dropped_count: u64,
+    describe: fn(&Notice) -> Value,
+}
+
+impl RecentNotices {
+    pub(super) const fn new(describe: fn(&Notice) -> Value) -> Self {
+        Self { notices: VecDeque::new(), dropped_count: 0, describe }
+    }
+
+    pub(super) fn push(&mut self, notice: Notice) {
+        if self.notices.len() == MAX_NOTICES {
+            self.notices.pop_front();
+            self.dropped_count += 1;
+        }
+        self.notices.push_back(notice);
+    }
+}
 
 /// A request that has no response yet.
 pub(super) struct PendingRequest {
@@ -78,7 +100,7 @@ pub(super) struct PendingRequest {
 
 enum RequestState {
     /// Waits until these peers are in sync.
-    Peers(BTreeSet<String>),
+    Peers(Vec<String>),
     /// Waits until this directory and its peers have finished their scans.
     Verifying,
     /// Waits for the directory scan to finish, and then restores `path`.
@@ -115,7 +137,7 @@ impl PendingRequest {
     ) -> Self {
         let state = match request {
             Request::Trust => RequestState::Done(Ok(Value::Null)), // the caller has already reloaded the list
-            Request::Status => RequestState::Done(Ok(status.json())),
+            Request::Status => RequestState::Done(Ok(json!(status))),
             Request::Verify => {
                 let asked: Vec<_> =
                     status.peers.iter().filter_map(|(peer, is_in_step)| is_in_step.then_some(peer)).collect();
@@ -138,7 +160,7 @@ impl PendingRequest {
                 engine.hurry();
                 let asked = status.peers.keys().filter(|peer| peers.is_empty() || peers.contains(peer));
                 asked.filter_map(|peer| peer.parse().ok()).for_each(|peer| engine.ask_to_scan(peer));
-                RequestState::Peers(peers.into_iter().collect())
+                RequestState::Peers(peers)
             }
             Request::Restore { path, at } => {
                 engine.scan_all();
@@ -203,14 +225,13 @@ impl PendingRequest {
                 if unlogged.is_empty() { versions(engine.history(), path, at.as_deref()) } else { Ok(unlogged) }
             }
             RequestState::ToForget { path } => {
-                let forgotten = match path_of(path) {
-                    Ok(path) => engine.forget(&path)?.map_err(|error| error.to_string()),
-                    Err(why) => Err(why),
-                };
-                self.state = match forgotten {
-                    Ok(paths) if paths.is_empty() => RequestState::Done(Err("the log has no such path".to_owned())),
-                    Ok(paths) => RequestState::Forgetting(paths),
+                self.state = match path_of(path).map(|path| engine.forget(&path)) {
                     Err(why) => RequestState::Done(Err(why)),
+                    Ok(forgotten) => match forgotten? {
+                        Ok(paths) if paths.is_empty() => RequestState::Done(Err("the log has no such path".to_owned())),
+                        Ok(paths) => RequestState::Forgetting(paths),
+                        Err(error) => RequestState::Done(Err(error.to_string())),
+                    },
                 };
                 return Ok(true);
             }
@@ -258,11 +279,11 @@ impl PendingRequest {
                 Ok(json!({ "restored": done, "not": failed }))
             }
             RequestState::Fetching(left) if left.is_empty() => Ok(Value::Null),
-            RequestState::Peers(peers) => match idle_status {
-                Some(now) if now.are_in_sync(peers) => Ok(now.json()),
-                _ => return false,
-            },
-            RequestState::Fetching(_)
+            RequestState::Peers(peers) if let Some(now) = idle_status.filter(|now| now.are_in_sync(peers)) => {
+                Ok(json!(now))
+            }
+            RequestState::Peers(_)
+            | RequestState::Fetching(_)
             | RequestState::Verifying
             | RequestState::Forgetting(_)
             | RequestState::ToForget { .. }
@@ -285,17 +306,14 @@ fn watch_response(engine: &Engine<Disk>, status: &SyncStatus, recent: &RecentNot
     let downloads =
         downloads.map(|(path, left, size)| json!({ "path": path.to_string(), "left": left, "bytes": size }));
     let copies: Vec<_> = engine.history().tree().conflicts().map(|(copy, _)| copy.to_string()).collect();
-    let notices = recent.after(after).map(|notice| {
-        let (must, text) = event_output::text(notice);
-        json!({ "must": must, "text": text, "event": event_output::json(notice) })
-    });
-    let mut now = status.json();
+    let notices = recent.notices.iter().zip(recent.dropped_count..).skip_while(|(_, before)| *before < after);
+    let mut now = json!(status);
     now["files"] = engine.files().into();
     now["conflicts"] = copies.len().into();
     now["coming"] = downloads.collect();
     now["copies"] = copies.into_iter().take(MAX_LISTED).collect();
-    now["told"] = notices.collect();
-    now["count"] = recent.count().into();
+    now["told"] = notices.map(|(notice, _)| (recent.describe)(notice)).collect();
+    now["count"] = (recent.dropped_count + recent.notices.len() as u64).into();
     now
 }
 
@@ -305,10 +323,10 @@ fn path_of(hexadecimal: &str) -> Result<RelPath, String> {
 }
 
 /// Returns the state of `path` and of everything below it as of `at`, which is a time or an event id.
-fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, crate::merge::Entry)>, String> {
+fn versions(history: &History, path: &str, at: Option<&str>) -> Result<Vec<(RelPath, Entry)>, String> {
     let path = path_of(path)?;
     let last = history.before_last_change(&path);
-    let last = last.ok_or_else(|| format!("the log has no path '{path}': pass a path relative to the directory"))?;
+    let last = last.ok_or_else(|| Error::UnknownPath(path.clone()).to_string())?;
     let moment = at.map_or(Ok(last), |at| parse_moment(history, at))?;
     let past = history.past(moment).ok_or("the log does not have this event")?;
     let here = past.at(&path).map(|node| (path.clone(), node.entry.clone()));
@@ -349,8 +367,4 @@ pub(super) fn parse_moment(history: &History, at: &str) -> Result<Moment, String
             "'{at}' is not a time (2026-01-02T03:04:05Z), an age (2h) or an event: sync-peer log lists the events"
         )),
     }
-}
-
-pub(super) fn id_strings<'a>(peers: impl IntoIterator<Item = &'a DeviceId>) -> Vec<String> {
-    peers.into_iter().map(ToString::to_string).collect()
 }

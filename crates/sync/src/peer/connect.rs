@@ -23,16 +23,16 @@ use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
 
 use super::engine::{Input, Outbox};
+use super::error::Error;
 use super::home::Home;
 use super::rate::RateLimiter;
 use super::roaming::{Network, NetworkChange};
-use crate::command::{Failure, Kind};
 use crate::merge::DeviceId;
-use crate::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
-use crate::net::session::Session;
-use crate::net::tcp;
 use crate::sync::{MAX_MESSAGE, Message};
-use crate::wire::Wire;
+use netbelt_net::backoff::Backoff;
+use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
+use netbelt_net::net::{session::Session, tcp};
+use netbelt_protocols::wire::Wire;
 
 /// The greeting that both sides send at the start of a connection.
 const PROTOCOL: &str = "netbelt sync-peer 1\n";
@@ -70,16 +70,25 @@ struct Connection {
     takeovers: u32,
 }
 
+/// The reason why the last connection to an address failed.
+#[derive(Clone, Debug, PartialEq, thiserror::Error)]
+pub enum Miss {
+    #[error("{0}")]
+    Unreachable(String),
+    #[error("{0}")]
+    Rejected(String),
+}
+
 /// The connections of one directory to its peers.
-pub(super) struct Connections {
-    home: Home,
+pub struct Connections {
+    pub(super) home: Home,
+    pub(super) explain: fn(Error) -> String,
     to_engine: Sender<Input>,
     memory: Arc<Semaphore>,
     /// Rate limits for sending and for receiving, in this order.
     rates: Arc<[RateLimiter; 2]>,
     next: AtomicU64,
-    /// The last connection error for each address.
-    last_errors: Mutex<BTreeMap<String, (Kind, String)>>,
+    last_errors: Mutex<BTreeMap<String, Miss>>,
     /// True if any peer has ever been connected.
     has_connected: AtomicBool,
     connected: Mutex<BTreeMap<DeviceId, Connection>>,
@@ -87,9 +96,15 @@ pub(super) struct Connections {
 }
 
 impl Connections {
-    pub(super) fn new(home: Home, to_engine: Sender<Input>, rates: Arc<[RateLimiter; 2]>) -> Self {
+    pub(super) fn new(
+        home: Home,
+        to_engine: Sender<Input>,
+        rates: Arc<[RateLimiter; 2]>,
+        explain: fn(Error) -> String,
+    ) -> Self {
         Self {
             home,
+            explain,
             to_engine,
             memory: Arc::new(Semaphore::new(MAX_INBOX_BYTES)),
             rates,
@@ -99,10 +114,6 @@ impl Connections {
             connected: Mutex::default(),
             network_changes: watch::Sender::default(),
         }
-    }
-
-    pub(super) const fn home(&self) -> &Home {
-        &self.home
     }
 
     pub(super) fn is_connected(&self, peer: DeviceId) -> bool {
@@ -131,43 +142,26 @@ impl Connections {
         self.connected.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    fn last_errors(&self) -> MutexGuard<'_, BTreeMap<String, (Kind, String)>> {
+    fn last_errors(&self) -> MutexGuard<'_, BTreeMap<String, Miss>> {
         self.last_errors.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
-    /// Returns the error to report if the time limit expires while no peer is connected. The message lists the failed connection attempts.
-    pub(super) fn no_peer_error(&self, used_discovery: bool) -> Failure {
-        if self.has_connected.load(Ordering::Relaxed) {
-            let why = "the connection was lost before everything was synchronised, and no peer connected again in time: check \
-                       that sync-peer run is still running there";
-            return Failure::new(Kind::Unreachable, why);
-        }
-        let missed = self.last_errors();
-        let refuses = missed.values().any(|(kind, _)| *kind == Kind::Peer);
-        let mut tried: Vec<_> = missed.iter().map(|(addr, (_, why))| format!("{addr}: {why}")).collect();
-        if used_discovery {
-            let id = self.home.id();
-            tried.push(format!("the local network has no peer that this directory trusts and that trusts {id}"));
-        }
-        let (kind, advice) = if refuses {
-            (Kind::Peer, "")
-        } else {
-            (Kind::Unreachable, ". Check that sync-peer run is running on the other side")
-        };
-        Failure::new(kind, format!("no peer was reached in time: {}{advice}", tried.join("; ")))
+    /// Returns the last error for each address, or `None` if a peer has ever been connected.
+    pub fn misses(&self) -> Option<BTreeMap<String, Miss>> {
+        (!self.has_connected.load(Ordering::Relaxed)).then(|| self.last_errors().clone())
     }
 
-    /// Connects to `addr`, and reconnects forever. `is_named` is true if the user gave the address on the command line. Otherwise
-    /// `sync-peer pair` stored the address earlier, and it may be outdated.
+    /// Connects to `addr`, and reconnects forever. `is_named` is true if the user gave the address. Otherwise the address was
+    /// stored at pairing, and may be outdated.
     pub(super) async fn keep_connected(&self, addr: &str, is_named: bool) {
-        let (mut pause, mut network_changes) = (*RECONNECT_BACKOFF.start(), self.network_changes());
-        self.last_errors().insert(addr.to_owned(), (Kind::Unreachable, "no answer yet".to_owned()));
+        let (mut backoff, mut network_changes) = (Backoff::new(RECONNECT_BACKOFF), self.network_changes());
+        self.last_errors().insert(addr.to_owned(), Miss::Unreachable("no answer yet".to_owned()));
         loop {
             let began = Instant::now();
             let dialled = tokio::select! {
                 dialled = timeout(HANDSHAKE_TIMEOUT, tcp::dial(addr)) => dialled,
                 _ = network_changes.changed() => {
-                    pause = *RECONNECT_BACKOFF.start();
+                    backoff.reset();
                     continue;
                 }
             };
@@ -175,37 +169,36 @@ impl Connections {
                 Ok(Ok(stream)) => {
                     self.run_connection(stream, End::Dials, None).await.map_err(|error| classify_error(&error))
                 }
-                Ok(Err(error)) => Err((Kind::Unreachable, format!("cannot connect: {error}"))),
-                Err(_) => Err((Kind::Unreachable, "cannot connect: no answer".to_owned())),
+                Ok(Err(error)) => Err(Miss::Unreachable(format!("cannot connect: {error}"))),
+                Err(_) => Err(Miss::Unreachable("cannot connect: no answer".to_owned())),
             };
             match ended {
                 Ok(peer) => {
                     self.last_errors()
-                        .insert(addr.to_owned(), (Kind::Unreachable, "the connection was closed".to_owned()));
+                        .insert(addr.to_owned(), Miss::Unreachable("the connection was closed".to_owned()));
                     // Do not reconnect while another connection to the same peer is open.
                     while self.is_connected(peer) {
                         sleep(*RECONNECT_BACKOFF.start()).await;
                     }
                     if began.elapsed() >= SHORT_CONNECTION {
-                        pause = *RECONNECT_BACKOFF.start();
+                        backoff.reset();
                     }
                 }
                 Err(why) => self.record_error(addr, &why, is_named),
             }
-            pause = match timeout(pause, network_changes.changed()).await {
-                Ok(_) => *RECONNECT_BACKOFF.start(),
-                Err(_) => (2 * pause).min(*RECONNECT_BACKOFF.end()),
-            };
+            if timeout(backoff.next_pause(), network_changes.changed()).await.is_ok() {
+                backoff.reset();
+            }
         }
     }
 
     /// Records why a connection to `addr` failed, and logs the reason if it has changed.
-    fn record_error(&self, addr: &str, why: &(Kind, String), is_named: bool) {
+    fn record_error(&self, addr: &str, why: &Miss, is_named: bool) {
         let before = self.last_errors().insert(addr.to_owned(), why.clone());
         match why {
             _ if before.as_ref() == Some(why) => {}
-            (_, why) if is_named => tracing::warn!("{addr}: {why}"),
-            (_, why) => tracing::info!("{addr}, where this peer was paired: {why}"),
+            _ if is_named => tracing::warn!("{addr}: {why}"),
+            _ => tracing::info!("{addr}, where this peer was paired: {why}"),
         }
     }
 
@@ -299,9 +292,11 @@ impl Connections {
         if let Some(before) = connected.get(&peer) {
             if before.takeovers == MAX_TAKEOVERS && before.since.elapsed() < DUPLICATE_KEY_LOCKOUT {
                 drop(connected);
-                let why = "two running directories have this id, because one is a copy of the other, so only one of them is connected: stop \
-                           sync-peer for the copy, and run sync-peer init --new-id DIR there";
-                self.record_error(&format!("peer {peer}"), &(Kind::Peer, why.to_owned()), true);
+                self.record_error(
+                    &format!("peer {peer}"),
+                    &Miss::Rejected((self.explain)(Error::PeerIsDuplicated)),
+                    true,
+                );
                 return None;
             }
             if before.since.elapsed() < SHORT_CONNECTION {
@@ -326,9 +321,9 @@ impl Connections {
         let trusted = self.home.trusted().map_err(|_| "the list of trusted peers cannot be read".to_owned())?;
         if !trusted.contains_key(&peer) {
             let own = self.home.id().to_string();
+            let short = &own[..8];
             return Err(format!(
-                "peer {own} does not trust peer {peer}: on peer {}, run sync-peer trust DIR {peer}",
-                &own[..8]
+                "peer {own} does not trust peer {peer}: on peer {short}, run sync-peer trust DIR {peer}"
             ));
         }
         // Only the listening side checks the folder name. The connecting side receives the rejection, so both users see the error.
@@ -438,9 +433,9 @@ async fn unless_broken<T>(
     }
 }
 
-fn classify_error(error: &HandshakeError) -> (Kind, String) {
-    let kind = if let HandshakeError::Broken(_) = error { Kind::Unreachable } else { Kind::Peer };
-    (kind, error.to_string())
+fn classify_error(error: &HandshakeError) -> Miss {
+    let kind = if let HandshakeError::Broken(_) = error { Miss::Unreachable } else { Miss::Rejected };
+    kind(error.to_string())
 }
 
 /// Wraps an error that means the peer has violated the protocol.

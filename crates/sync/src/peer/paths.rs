@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use crate::merge::RelPath;
 
 /// Builds a JSON object with the fields `event` and `path`, followed by the fields of `rest`.
-pub(super) fn path_event(event: &str, path: &RelPath, rest: Value) -> Value {
+pub fn path_event(event: &str, path: &RelPath, rest: Value) -> Value {
     let mut object = json!({ "event": event });
     put_path(&mut object, "path", path);
     if let (Value::Object(object), Value::Object(rest)) = (&mut object, rest) {
@@ -17,7 +17,7 @@ pub(super) fn path_event(event: &str, path: &RelPath, rest: Value) -> Value {
 }
 
 /// Stores `path` in `object` under `key`. If the path is not UTF-8, also stores it in Base64 under `{key}_b64`.
-pub(super) fn put_path(object: &mut Value, key: &str, path: &RelPath) {
+pub fn put_path(object: &mut Value, key: &str, path: &RelPath) {
     match str::from_utf8(path.as_bytes()) {
         Ok(text) if !path.is_root() => object[key] = text.into(),
         Ok(_) => object[key] = path.to_string().into(),
@@ -29,10 +29,15 @@ pub(super) fn put_path(object: &mut Value, key: &str, path: &RelPath) {
 }
 
 /// Returns the `path` field of a JSON object, formatted for display.
-pub(super) fn display_path(object: &Value) -> String {
+pub fn display_path(object: &Value) -> String {
     let text = object["path"].as_str().unwrap_or_default();
     match RelPath::new(text.to_owned()) {
         Ok(path) if object["path_b64"].is_null() => path.to_string(),
         _ => text.to_owned(), // the text is already formatted for display
     }
+}
+
+/// Formats a JSON object with the fields `path` and `why`.
+pub fn path_and_reason(object: &Value) -> String {
+    format!("{}: {}", display_path(object), object["why"].as_str().unwrap_or_default())
 }

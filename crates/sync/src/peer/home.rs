@@ -1,0 +1,344 @@
+//! The files in `.sync` that describe this device: its key, its trusted peers and its settings.
+
+use std::collections::BTreeMap;
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, Write};
+use std::os::unix::fs::MetadataExt;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use ed25519_dalek::SigningKey;
+use rustix::fs::{FlockOperation, flock};
+use rustix::io::Errno;
+use serde::{Deserialize, Serialize};
+
+use super::error::{Error, cannot, no_randomness};
+use crate::folder::{Disk, is_absent};
+use crate::merge::{DeviceId, History};
+use crate::sync::{self, Access, Life, LogError};
+use netbelt_net::atomic_file::AtomicFile;
+use netbelt_protocols::wire::hex;
+
+/// Version of the format of all files in `.sync`.
+const FORMAT: u32 = 1;
+const PEERS: &str = ".sync/peers.jsonl";
+const LOCK_RETRIES: u32 = 200;
+const LOCK_RETRY_INTERVAL: Duration = Duration::from_millis(5);
+/// Interval between checks that the directory has not been moved or replaced.
+const PATH_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// The local ignore rules of a new directory. An editor's temporary file can hold the text of an ignored file.
+const EDITOR_RULES: &str = "\
+# Rules for this peer only, in the syntax of .gitignore. These are the temporary files of editors.
+*~
+.*.sw[a-p]
+.*.swx
+.#*
+\\#*#
+.~lock.*#
+~$*
+.goutputstream-*
+*.kate-swp
+*___jb_tmp___
+*___jb_old___
+";
+
+/// A synchronised directory that `init` has prepared.
+#[derive(Clone)]
+pub struct Home {
+    pub root: PathBuf,
+    pub(super) key: SigningKey,
+    pub folder: String,
+}
+
+/// The content of `.sync/folder.json`.
+#[derive(Clone, Debug, Serialize, Deserialize)]
+struct Folder {
+    format: u32,
+    folder: String,
+    /// Random number that is stored in each event, to distinguish this directory from a copy of it with the same key.
+    incarnation: u64,
+    /// Inode and device number of the directory. A mismatch shows that the directory was copied.
+    inode: u64,
+    device: u64,
+}
+
+/// A trusted peer: a line of `.sync/peers.jsonl`.
+#[derive(Default, Serialize, Deserialize)]
+pub struct Peer {
+    id: String,
+    pub read_only: bool,
+    /// The name that the user has given to the peer.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub name: Option<String>,
+    /// The address at which the peer was paired.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub addr: Option<String>,
+}
+
+/// An exclusive lock on the directory, held until this value is dropped.
+pub(super) struct DirLock {
+    _lock: File,
+    boot: PathBuf,
+}
+
+impl Home {
+    /// Prepares a directory for synchronisation and creates its key. For a directory that is already prepared, `new_id` replaces the key,
+    /// and `folder` without `new_id` changes only the folder name.
+    pub fn init(root: &Path, folder: Option<String>, new_id: bool) -> Result<Self, Error> {
+        fs::create_dir_all(root).map_err(cannot("create", root))?;
+        let own = root.join(".sync");
+        let is_ready = own.join("folder.json").exists();
+        if let (true, false, Some(folder)) = (is_ready, new_id, &folder) {
+            let _lock = lock(root)?;
+            write_folder(root, &Folder { folder: folder.clone(), ..read_folder(root)? })?;
+            return Self::open(root);
+        }
+        if is_ready && !new_id {
+            return Err(Error::Prepared(root.to_owned()));
+        }
+        let _lock = if is_ready { Some(lock(root)?) } else { None };
+        if !is_ready && own.exists() && !is_unfinished(&own) {
+            return Err(Error::Foreign(root.to_owned()));
+        }
+        let name = || root.canonicalize().ok().and_then(|root| Some(root.file_name()?.to_string_lossy().into_owned()));
+        let folder = match (folder, is_ready) {
+            (Some(folder), _) => folder,
+            (None, true) => read_folder(root)?.folder,
+            (None, false) => name().unwrap_or_else(|| "folder".to_owned()),
+        };
+        fs::create_dir_all(&own).map_err(cannot("create", &own))?;
+        let mut secret = [0; 32];
+        getrandom::fill(&mut secret).map_err(no_randomness)?;
+        write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes())?;
+        let home = Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.clone() };
+        let at = fs::metadata(root).map_err(cannot("access", root))?;
+        let folder = Folder { format: FORMAT, folder, incarnation: entropy()?, inode: at.ino(), device: at.dev() };
+        write_folder(root, &folder)?;
+        hide_from_git(root)?;
+        if !is_ready {
+            write(&own.join("ignore"), EDITOR_RULES.as_bytes())?;
+        }
+        if let Some(outer) = outer(root) {
+            let (root, outer) = (root.display(), outer.display());
+            tracing::warn!("{root} is inside the synchronised directory {outer}, so both synchronise its files");
+        }
+        Ok(home)
+    }
+
+    /// Opens a directory that `init` has prepared.
+    pub fn open(root: &Path) -> Result<Self, Error> {
+        let folder = read_folder(root)?;
+        let path = root.join(".sync/key");
+        let text = fs::read_to_string(&path).map_err(cannot("read", &path))?;
+        let secret = hex::parse(text.as_bytes()).ok().and_then(|bytes| bytes.try_into().ok());
+        let secret = secret.ok_or_else(|| Error::DamagedKey { path, root: root.to_owned() })?;
+        Ok(Self { root: root.to_owned(), key: SigningKey::from_bytes(&secret), folder: folder.folder })
+    }
+
+    pub fn id(&self) -> DeviceId {
+        DeviceId(self.key.verifying_key().to_bytes())
+    }
+
+    pub fn disk(&self) -> Result<Disk, Error> {
+        Disk::open(&self.root).map_err(self.read_error())
+    }
+
+    pub fn read_error(&self) -> impl Fn(io::Error) -> Error {
+        cannot("read", &self.root)
+    }
+
+    /// Reads the event log, even while another process appends to it. Verifies every signature if `is_strict` is true.
+    pub fn read_log(&self, is_strict: bool) -> Result<History, Error> {
+        let disk = Disk::open(&self.root).map_err(LogError::Disk);
+        disk.and_then(|disk| sync::read_log(&disk, is_strict)).map_err(|error| self.log_error(error))
+    }
+
+    pub(super) fn log_error(&self, source: LogError) -> Error {
+        Error::Log { root: self.root.clone(), folder: self.folder.clone(), source }
+    }
+
+    /// Checks that a peer uses the same folder name. The error message is shown on both sides.
+    pub(super) fn check_folder_name(&self, theirs: &[u8]) -> Result<(), String> {
+        if theirs == self.folder.as_bytes() {
+            return Ok(());
+        }
+        let (ours, theirs) = (&self.folder, String::from_utf8_lossy(theirs).escape_debug().to_string());
+        let advice = "change one of them with sync-peer init DIR --folder NAME";
+        Err(format!("the folder names '{ours}' and '{theirs}' are different: {advice}"))
+    }
+
+    /// Locks the directory and returns the start parameters for the engine. If the directory was copied or restored, it gets a new random
+    /// id (`incarnation`), which distinguishes it from the original.
+    pub(super) fn lock_for_engine(&self) -> Result<(DirLock, Life), Error> {
+        let lock = lock(&self.root)?;
+        hide_from_git(&self.root)?;
+        let mut folder = read_folder(&self.root)?;
+        let at = fs::metadata(&self.root).map_err(cannot("access", &self.root))?;
+        let boot = self.root.join(".sync/boot");
+        if folder.device != at.dev() && boot.exists() {
+            // The last shutdown was not clean and the device number has changed, so the disk may have been unplugged and lost data. Store
+            // an invalid boot id, which makes this start look like one after a power failure.
+            write(&boot, b"elsewhere\n")?;
+        }
+        if (folder.inode, folder.device) != (at.ino(), at.dev()) {
+            (folder.inode, folder.device, folder.incarnation) = (at.ino(), at.dev(), entropy()?);
+            write_folder(&self.root, &folder)?;
+        }
+        let lost_power = fs::read(&boot).is_ok_and(|before| before != boot_id());
+        if !lost_power {
+            write(&boot, &boot_id())?;
+        }
+        let life = Life { incarnation: folder.incarnation, next: entropy()?, lost_power };
+        Ok((DirLock { _lock: lock, boot }, life))
+    }
+
+    /// Records that all files have been checked after a power failure. Until this call, the engine repeats that check at every start.
+    pub(super) fn mark_recovered(&self) -> Result<(), Error> {
+        write(&self.root.join(".sync/boot"), &boot_id())
+    }
+
+    /// Stores the random number that distinguishes this directory from its copies. The number takes effect at the next start.
+    pub(super) fn set_incarnation(&self, incarnation: u64) -> Result<(), Error> {
+        let folder = read_folder(&self.root)?;
+        if folder.incarnation != incarnation {
+            write_folder(&self.root, &Folder { incarnation, ..folder })?;
+        }
+        Ok(())
+    }
+
+    pub fn trusted(&self) -> Result<BTreeMap<DeviceId, Access>, Error> {
+        let access = |peer: Peer| if peer.read_only { Access::ReadOnly } else { Access::ReadWrite };
+        Ok(self.peers()?.into_iter().map(|(id, peer)| (id, access(peer))).collect())
+    }
+
+    /// Returns the addresses at which peers were paired.
+    pub fn addrs(&self) -> Result<Vec<String>, Error> {
+        Ok(self.peers()?.into_values().filter_map(|peer| peer.addr).collect())
+    }
+
+    pub fn peers(&self) -> Result<BTreeMap<DeviceId, Peer>, Error> {
+        let path = self.root.join(PEERS);
+        let text = match fs::read_to_string(&path) {
+            Err(error) if error.kind() == io::ErrorKind::NotFound => String::new(),
+            text => text.map_err(cannot("read", &path))?,
+        };
+        let peer = |line| serde_json::from_str::<Peer>(line).ok().and_then(|peer| Some((peer.id.parse().ok()?, peer)));
+        let bad = |line| Error::BadPeer { path: path.clone(), line };
+        text.lines().zip(1..).map(|(line, number)| peer(line).ok_or_else(|| bad(number))).collect()
+    }
+
+    /// Trusts `device` if it is not trusted yet, and lets `change` edit its record.
+    pub fn trust(&self, device: DeviceId, change: impl FnOnce(&mut Peer)) -> Result<(), Error> {
+        let mut peers = self.peers()?;
+        change(peers.entry(device).or_insert_with(|| Peer { id: device.to_string(), ..Peer::default() }));
+        self.set_peers(&peers)
+    }
+
+    pub fn set_peers(&self, peers: &BTreeMap<DeviceId, Peer>) -> Result<(), Error> {
+        let lines = peers.values().map(|peer| serde_json::to_string(peer).expect("a peer is JSON") + "\n");
+        write(&self.root.join(PEERS), lines.collect::<String>().as_bytes())
+    }
+
+    /// Waits until the directory is moved, removed or replaced. The engine must then stop, because its open directory is no longer at that path.
+    pub async fn displaced(&self) {
+        // Include the inode of the lock file, to detect that `.sync` was removed and created again.
+        let place = || {
+            let (at, own) = (fs::metadata(&self.root)?, fs::metadata(self.root.join(".sync/lock"))?);
+            io::Result::Ok((at.dev(), at.ino(), own.ino()))
+        };
+        let Ok(before) = place() else { return };
+        // If `place` fails with "not found", the directory was moved or removed. After any other error, keep waiting.
+        while place().map_or_else(|error| !is_absent(&error), |now| now == before) {
+            tokio::time::sleep(PATH_CHECK_INTERVAL).await;
+        }
+    }
+}
+
+impl DirLock {
+    /// Records a clean shutdown and releases the lock.
+    pub(super) fn release(self) {
+        if fs::read(&self.boot).is_ok_and(|boot| boot == boot_id()) {
+            // If the removal fails, the next reboot looks like a power failure. That only causes an unnecessary check of all files.
+            let _ = fs::remove_file(&self.boot);
+        }
+    }
+}
+
+/// Locks the directory against other processes until the returned file is closed.
+fn lock(root: &Path) -> Result<File, Error> {
+    let path = root.join(".sync/lock");
+    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
+    let lock = lock.map_err(cannot("open", &path))?;
+    let mut retries = 0..LOCK_RETRIES;
+    while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {
+        // Retry if the obstacle was only the shared lock that `is_locked` takes for a moment in another process.
+        if is_locked(root) || retries.next().is_none() {
+            return Err(Error::Locked(root.to_owned()));
+        }
+        std::thread::park_timeout(LOCK_RETRY_INTERVAL);
+    }
+    Ok(lock)
+}
+
+/// Returns true if a process holds the lock of the directory.
+pub(super) fn is_locked(root: &Path) -> bool {
+    File::open(root.join(".sync/lock"))
+        .is_ok_and(|lock| flock(&lock, FlockOperation::NonBlockingLockShared) == Err(Errno::WOULDBLOCK))
+}
+
+/// Returns true if `.sync` contains only the leftovers of an `init` that failed, for example on a full disk. `init` may then run again.
+fn is_unfinished(own: &Path) -> bool {
+    let first = ["key", "key.tmp", "folder.json.tmp", "key.new", "folder.new"]; // earlier releases use `.new`
+    fs::read_dir(own).is_ok_and(|mut names| {
+        names.all(|name| name.is_ok_and(|name| first.iter().any(|own| name.file_name() == *own)))
+    })
+}
+
+/// Returns the kernel's boot id, which changes at each reboot.
+fn boot_id() -> Vec<u8> {
+    fs::read("/proc/sys/kernel/random/boot_id").unwrap_or_default()
+}
+
+/// Returns the nearest synchronised directory that contains `root`.
+fn outer(root: &Path) -> Option<PathBuf> {
+    let root = root.canonicalize().ok()?;
+    root.ancestors().skip(1).find(|outer| outer.join(".sync/folder.json").exists()).map(Path::to_path_buf)
+}
+
+fn read_folder(root: &Path) -> Result<Folder, Error> {
+    let path = root.join(".sync/folder.json");
+    let text = fs::read(&path).map_err(|error| match error.kind() {
+        io::ErrorKind::NotFound if !root.exists() => Error::Missing(root.to_owned()),
+        io::ErrorKind::NotFound => Error::Unprepared { root: root.to_owned(), outer: outer(root) },
+        _ => cannot("read", &path)(error),
+    })?;
+    let folder: Folder = serde_json::from_slice(&text).map_err(io::Error::from).map_err(cannot("read", &path))?;
+    if folder.format > FORMAT {
+        return Err(Error::Format { path, format: folder.format, supported: FORMAT });
+    }
+    Ok(folder)
+}
+
+/// Creates `.sync/.gitignore`, so that `git add` and `git clean` ignore the key.
+fn hide_from_git(root: &Path) -> Result<(), Error> {
+    let path = root.join(".sync/.gitignore");
+    if path.exists() { Ok(()) } else { write(&path, b"*\n") }
+}
+
+fn write_folder(root: &Path, folder: &Folder) -> Result<(), Error> {
+    let json = serde_json::to_string(folder).expect("a folder is JSON") + "\n";
+    write(&root.join(".sync/folder.json"), json.as_bytes())
+}
+
+/// Replaces the file atomically and durably.
+pub(super) fn write(path: &Path, bytes: &[u8]) -> Result<(), Error> {
+    let written = AtomicFile::in_own_directory(path, 0o600).and_then(|mut file| {
+        file.write_all(bytes)?;
+        file.commit()
+    });
+    written.map(drop).map_err(cannot("write", path))
+}
+
+pub(super) fn entropy() -> Result<u64, Error> {
+    getrandom::u64().map_err(no_randomness)
+}

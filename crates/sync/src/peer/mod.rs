@@ -1,0 +1,30 @@
+//! A peer: the engine on a real directory, with its threads, its connections and its control socket.
+//!
+//! - `home` has the files in `.sync`. `worker` starts the threads of `engine` and `watch`.
+//! - `connect`, `discover`, `roaming` and `rate` connect trusted peers, and `pair` establishes the trust.
+//! - `control` carries a `request` from another process, and returns the `status`.
+//! - `past`, `trace` and `verify` read the log.
+
+pub mod connect;
+pub mod control;
+pub mod device_names;
+pub mod discover;
+pub mod engine;
+mod error;
+pub mod home;
+mod last_in_sync;
+pub mod lines;
+pub mod pair;
+pub mod past;
+pub mod paths;
+pub mod rate;
+pub mod request;
+mod roaming;
+mod rules_channel;
+pub mod status;
+pub mod trace;
+pub mod verify;
+mod watch;
+pub mod worker;
+
+pub use error::Error;

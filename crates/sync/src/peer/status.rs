@@ -1,0 +1,80 @@
+//! The synchronisation status of a directory, as it crosses the control socket.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use serde_json::Value;
+
+#[derive(Clone, Debug, Default, Serialize, Deserialize)]
+#[serde(default)] // earlier releases send fewer fields
+pub struct SyncStatus {
+    /// For each connected peer, whether it has the same files on its disk.
+    pub peers: BTreeMap<String, bool>,
+    /// Connected peers with which the synchronisation cannot finish, because some files cannot be synchronised and all other work is done.
+    pub lacking: BTreeSet<String>,
+    /// Connected peers whose changes this device rejects, because it has given them only read-only access.
+    pub refused: BTreeSet<String>,
+    /// True if the event log records all local changes, and all logged changes are applied. Files that cannot be synchronised do not count.
+    pub settled: bool,
+    /// Paths that cannot be synchronised, as JSON objects with the path and the reason.
+    pub skipped: Vec<Value>,
+    /// Connected peers that ignore this device's changes, because they have given this device only read-only access.
+    pub ignoring: BTreeSet<String>,
+    /// The files that remain to be downloaded.
+    pub left: Amount,
+    /// Directories that are scanned at intervals, because they cannot be watched.
+    pub unwatched: Vec<String>,
+}
+
+#[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
+pub struct Amount {
+    pub files: u64,
+    pub bytes: u64,
+}
+
+impl Amount {
+    pub const fn add_file(&mut self, size: u64) {
+        (self.files, self.bytes) = (self.files + 1, self.bytes.saturating_add(size));
+    }
+}
+
+impl std::fmt::Display for Amount {
+    fn fmt(&self, f: &mut std::fmt::Formatter<'_>) -> std::fmt::Result {
+        write!(f, "{}, {}", counted(self.files, "file"), counted(self.bytes, "byte"))
+    }
+}
+
+impl SyncStatus {
+    pub fn is_in_step(&self, peer: &str) -> bool {
+        self.peers.get(peer) == Some(&true)
+    }
+
+    /// Returns `peers`, or all connected peers if that list is empty.
+    pub fn named_or_connected<'a>(&'a self, peers: &'a [String]) -> Vec<&'a String> {
+        if peers.is_empty() { self.peers.keys().collect() } else { peers.iter().collect() }
+    }
+
+    /// Returns true if no local work remains, and the named or connected peers are in sync. Returns false without such peers.
+    pub(super) fn are_in_sync(&self, peers: &[String]) -> bool {
+        let peers = self.named_or_connected(peers);
+        self.settled && !peers.is_empty() && peers.iter().all(|peer| self.is_in_step(peer))
+    }
+
+    /// Returns true if no local work remains and the synchronisation is stuck with every connected peer. Returns false without peers.
+    pub(super) fn are_all_blocked(&self) -> bool {
+        self.settled && !self.peers.is_empty() && self.peers.keys().all(|peer| self.lacking.contains(peer))
+    }
+
+    /// Returns true if no local work remains, the synchronisation is stuck with one of the named or connected peers, and the others
+    /// are stuck or in sync.
+    pub fn is_blocked(&self, peers: &[String]) -> bool {
+        let peers = self.named_or_connected(peers);
+        self.settled
+            && peers.iter().any(|peer| self.lacking.contains(*peer))
+            && peers.iter().all(|peer| self.lacking.contains(*peer) || self.is_in_step(peer))
+    }
+}
+
+pub(super) fn counted(count: u64, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}

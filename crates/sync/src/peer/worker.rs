@@ -1,0 +1,155 @@
+//! Starts the engine of a directory, its file watcher and its connections.
+
+use std::io;
+use std::sync::Arc;
+use std::sync::mpsc::{Sender, channel};
+use std::thread::JoinHandle;
+use std::time::Duration;
+
+use serde_json::Value;
+use tokio::net::TcpListener;
+use tokio::sync::{Semaphore, oneshot, watch};
+use tokio::time::{Instant, timeout};
+use tracing::Span;
+
+use super::connect::Connections;
+use super::control;
+use super::engine::{self, Config, Event, Input};
+use super::error::{Error, cannot};
+use super::home::{DirLock, Home};
+use super::rate::RateLimiter;
+use super::request::Request;
+use super::rules_channel::{RulesReceiver, rules_channel};
+use super::status::SyncStatus;
+use crate::folder::Disk;
+use crate::sync::Engine;
+use netbelt_net::net::{noise::End, tcp};
+use netbelt_net::threads;
+
+/// How long the synchronisation must be stuck before a wait for it fails.
+pub const BLOCKED_TIMEOUT: Duration = Duration::from_secs(3);
+/// Maximum number of concurrent incoming handshakes, if the open-file limit allows it. Further connections wait to be accepted.
+const MAX_HANDSHAKES: usize = 2000;
+
+/// Handle to the thread that runs the engine for one directory.
+pub struct Worker {
+    home: Home,
+    config: Config,
+    to_engine: Sender<Input>,
+    /// Completes when the engine has read the event log from the disk.
+    pub opened: oneshot::Receiver<()>,
+    pub status: watch::Receiver<SyncStatus>,
+    end: oneshot::Receiver<Result<(), Error>>,
+    thread: JoinHandle<()>,
+    claim: DirLock,
+}
+
+type OnEvent = Box<dyn FnMut(&Event<'_>) + Send>;
+
+impl Worker {
+    /// Starts the engine, the file watcher and the control socket.
+    pub fn start(home: &Home, config: Config, on_event: OnEvent) -> Result<Self, Error> {
+        let (worker, new_rules) = Self::start_engine(home, config, on_event)?;
+        let (watched, to_engine, span) = (open(home)?, worker.to_engine.clone(), Span::current());
+        let watch = move || span.in_scope(|| super::watch::watch(&watched, &new_rules, &to_engine));
+        threads::spawn("watcher", watch).map_err(spawn_error)?;
+        if let Err(error) = control::serve(&home.root, worker.to_engine.clone()) {
+            tracing::warn!("other sync-peer commands cannot reach this process: {error}");
+        }
+        Ok(worker)
+    }
+
+    fn start_engine(home: &Home, config: Config, mut on_event: OnEvent) -> Result<(Self, RulesReceiver), Error> {
+        let (to_watcher, new_rules) = rules_channel().map_err(spawn_error)?;
+        let (claim, life) = home.lock_for_engine()?;
+        let (to_engine, inbox) = channel();
+        let (status_sender, status) = watch::channel(SyncStatus::default());
+        let ((open_now, opened), (ended, end)) = (oneshot::channel(), oneshot::channel());
+        let (own, trusted, disk) = (home.clone(), home.trusted()?, open(home)?);
+        let (epoch, span) = (Instant::now(), Span::current());
+        let work = move || {
+            let _span = span.enter();
+            let result = Engine::open(disk, own.key.clone(), life, engine::clock(epoch)).and_then(|mut engine| {
+                let _ = open_now.send(()); // the receiver may have been dropped
+                engine.allow(trusted);
+                let status = |now| drop(status_sender.send_replace(now));
+                Ok(engine::run(&own, (engine, to_watcher), epoch, config, &inbox, &mut on_event, status)?)
+            });
+            on_event(&Event::Stopped(epoch.elapsed()));
+            let _ = ended.send(result.map_err(|error| own.log_error(error))); // the `Worker` may have been dropped
+        };
+        let thread = threads::spawn("engine", work).map_err(spawn_error)?;
+        Ok((Self { home: home.clone(), config, to_engine, opened, status, end, thread, claim }, new_rules))
+    }
+
+    /// Spawns the tasks that accept connections, and that connect to the `named` addresses and to those of paired peers.
+    pub fn connect(&self, listener: TcpListener, named: &[String], rates: Arc<[RateLimiter; 2]>) -> Arc<Connections> {
+        let all = Arc::new(Connections::new(self.home.clone(), self.to_engine.clone(), rates, self.config.explain));
+        let paired = self.home.addrs().unwrap_or_default().into_iter().filter(|addr| !named.contains(addr));
+        for addr in named.iter().cloned().chain(paired) {
+            let (connections, is_named) = (Arc::clone(&all), named.contains(&addr));
+            tokio::spawn(async move { connections.keep_connected(&addr, is_named).await });
+        }
+        let (roaming, connections, mut acceptor) = (Arc::clone(&all), Arc::clone(&all), tcp::Acceptor::new(listener));
+        tokio::spawn(async move { roaming.follow_network().await });
+        tokio::spawn(async move {
+            let turns = Arc::new(Semaphore::new(tcp::most_connections(MAX_HANDSHAKES)));
+            loop {
+                let turn = Arc::clone(&turns).acquire_owned().await.ok(); // the semaphore is never closed
+                let ((stream, from), connections) = (acceptor.next().await, Arc::clone(&connections));
+                tokio::spawn(async move {
+                    if let Err(error) = connections.run_connection(stream, End::Listens, turn).await {
+                        tracing::info!("{from}: {error}");
+                    }
+                });
+            }
+        });
+        all
+    }
+
+    /// Waits until the engine thread exits unexpectedly, and returns the error.
+    pub async fn failed(&mut self) -> Error {
+        (&mut self.end).await.ok().and_then(Result::err).unwrap_or_else(|| Error::Crashed(self.home.root.clone()))
+    }
+
+    pub async fn stop(self) {
+        let _ = self.to_engine.send(Input::Stop); // fails only if the engine has already stopped
+        let _ = timeout(Duration::from_secs(5), self.end).await;
+        if self.thread.is_finished() {
+            self.claim.release();
+        }
+    }
+}
+
+fn open(home: &Home) -> Result<Disk, Error> {
+    Disk::open(&home.root).map_err(cannot("open", &home.root))
+}
+
+fn spawn_error(error: io::Error) -> Error {
+    Error::System("start a thread", error)
+}
+
+/// Sends a request to the process that synchronises the directory. If no such process runs, starts a temporary engine for it.
+pub async fn request_or_run(home: &Home, request: Request, config: Config, on_event: OnEvent) -> Result<Value, Error> {
+    match control::send(home, &request).await {
+        Ok(Some(answer)) => return answer.map_err(Error::Rejected),
+        Ok(None) | Err(Error::Unreachable(..)) => {} // if an unreachable process holds the lock, the start reports that
+        Err(error) => return Err(error),
+    }
+    let (mut worker, _) = Worker::start_engine(home, config, on_event)?;
+    let (reply_to, answer) = oneshot::channel();
+    let _ = worker.to_engine.send(Input::Request { request, reply_to });
+    let Ok(answer) = answer.await else { return Err(worker.failed().await) };
+    worker.stop().await;
+    answer.map_err(Error::Rejected)
+}
+
+/// Waits until the synchronisation with all connected peers has been stuck for `BLOCKED_TIMEOUT`.
+pub async fn wait_until_all_blocked(mut status_receiver: watch::Receiver<SyncStatus>) {
+    while status_receiver.wait_for(SyncStatus::are_all_blocked).await.is_ok() {
+        if timeout(BLOCKED_TIMEOUT, status_receiver.wait_for(|now| !now.are_all_blocked())).await.is_err() {
+            return;
+        }
+    }
+    std::future::pending::<()>().await; // the engine thread has exited, and `Worker::failed` reports the error
+}
