@@ -162,9 +162,7 @@ impl Faults {
             slow_disk: up_to(100_000),
         }
     }
-}
 
-impl Faults {
     /// Disables the kinds of faults for which `is_enabled` returns false.
     #[must_use]
     pub fn only(self, is_enabled: impl Fn(Kind) -> bool) -> Self {

@@ -2,8 +2,10 @@
 
 use std::io::{self, Write};
 
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
+use super::observe::object;
+use super::summary::merge_fields;
 use super::trace::{Flight, Moment, What};
 
 /// Writes a trace as JSON lines. If `steps` is true, time is counted in script steps instead of microseconds.
@@ -19,9 +21,7 @@ pub fn write_named(out: &mut impl Write, names: &[String], moments: &[Moment]) -
 fn write_with(out: &mut impl Write, nodes: Value, steps: bool, moments: &[Moment]) -> io::Result<()> {
     let axis = if steps { "step" } else { "time_us" };
     let mut header = json!({ "event": "trace", "tool": "netsim", "version": 1, "axis": axis });
-    if let (Some(header), Value::Object(nodes)) = (header.as_object_mut(), nodes) {
-        header.extend(nodes);
-    }
+    merge_fields(&mut header, nodes);
     writeln!(out, "{header}")?;
     for one in moments {
         writeln!(out, "{}", moment(one))?;
@@ -31,7 +31,9 @@ fn write_with(out: &mut impl Write, nodes: Value, steps: bool, moments: &[Moment
 
 /// Returns the JSON form of a message in flight.
 pub fn flight(flight: &Flight) -> Value {
-    Value::Object(put_flight(Map::new(), flight))
+    let mut json = object(json!({ "from": flight.from, "to": flight.to, "type": flight.label.kind }));
+    json.extend(flight.label.facts.clone());
+    json.into()
 }
 
 fn moment(moment: &Moment) -> Value {
@@ -58,23 +60,14 @@ fn moment(moment: &Moment) -> Value {
         What::Healed => ("heal", json!({})),
         What::Line { number, text } => ("line", json!({ "line": number, "text": text })),
     };
-    let mut object = json!({ "time_us": moment.at.as_micros() as u64, "step": moment.step, "event": event });
-    if let (Some(object), Value::Object(facts)) = (object.as_object_mut(), facts) {
-        object.extend(facts);
-    }
-    object
+    let mut json = json!({ "time_us": moment.at.as_micros() as u64, "step": moment.step, "event": event });
+    merge_fields(&mut json, facts);
+    json
 }
 
 /// Returns the JSON form of a message, with its id in the field `msg`.
 fn flight_with_id(message: &Flight) -> Value {
-    let named = Map::from_iter([("msg".to_owned(), json!(message.id))]);
-    Value::Object(put_flight(named, message))
-}
-
-fn put_flight(mut object: Map<String, Value>, flight: &Flight) -> Map<String, Value> {
-    for (name, value) in [("from", json!(flight.from)), ("to", json!(flight.to)), ("type", json!(flight.label.kind))] {
-        object.insert(name.to_owned(), value);
-    }
-    object.extend(flight.label.facts.clone());
-    object
+    let mut json = json!({ "msg": message.id });
+    merge_fields(&mut json, flight(message));
+    json
 }

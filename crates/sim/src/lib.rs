@@ -6,13 +6,15 @@
 //! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](netbelt_protocols::protocol::Protocol);
 //! - [`faults`]: the kinds of faults and their rates;
 //! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
-//! - [`sweep`](mod@sweep): runs many seeds in parallel;
-//! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON;
+//! - [`sweep`](mod@sweep): runs many seeds in parallel, and `summary` reports them;
+//! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON for `draw`;
 //! - [`script`]: runs nodes under the control of a script, one command at a time;
 //! - [`history`]: checks client histories for linearizability;
 //! - [`raft`], [`bully`], `replica`, `kademlia`: the scenarios and scripts of each protocol. The other modules are generic.
 
 pub mod bully;
+#[doc(hidden)]
+pub mod draw;
 pub mod faults;
 pub mod history;
 pub mod jsonl;
@@ -22,6 +24,8 @@ pub mod raft;
 pub mod replica;
 pub mod scenario;
 pub mod script;
+#[doc(hidden)]
+pub mod summary;
 pub mod sweep;
 pub mod trace;
 pub mod world;

@@ -83,6 +83,11 @@ pub fn facts(named: impl IntoIterator<Item = (&'static str, Value)>) -> Facts {
     named.into_iter().map(|(name, value)| (name.to_owned(), value)).collect()
 }
 
+/// Returns the fields of a JSON object.
+pub(crate) fn object(json: Value) -> Facts {
+    if let Value::Object(facts) = json { facts } else { Facts::new() }
+}
+
 /// Returns the parts of a node's state that have changed from `before` to `after`.
 pub(super) fn changed<'a>(before: &[Look], after: &'a [Look]) -> impl Iterator<Item = &'a Look> {
     after.iter().filter(move |look| !before.contains(look))

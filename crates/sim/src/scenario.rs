@@ -94,6 +94,19 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     }
 }
 
+/// Implements `AddAssign` for a struct of counters. Every field must be listed.
+#[doc(hidden)]
+#[macro_export]
+macro_rules! add_by_field {
+    ($name:ty: $($field:ident),+) => {
+        impl std::ops::AddAssign for $name {
+            fn add_assign(&mut self, Self { $($field),+ }: Self) {
+                $(self.$field += $field;)+
+            }
+        }
+    };
+}
+
 /// The options of a simulation.
 #[derive(Clone, Debug)]
 pub struct Plan {

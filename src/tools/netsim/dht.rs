@@ -1,24 +1,23 @@
 //! `netsim dht`: measures a large network, tests a small network with faults, or runs a script.
 
-use std::collections::BTreeMap;
-use std::fmt::Write as _;
 use std::time::Duration;
 
-use serde_json::json;
+use serde_json::{Value, json};
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 
 use super::results::Results;
-use super::{commands, script, sweep};
+use super::{script, sweep};
 use crate::command::args::{duration, duration_or_zero};
 use crate::command::signals::interruptible;
-use crate::command::{Common, Failure, Output};
+use crate::command::{Common, Failure, OrFail, Output};
 use crate::kademlia::Hop;
 use crate::sim::kademlia::chance::{RoundTrips, Sessions};
 use crate::sim::kademlia::figures::{Figures, Sample};
 use crate::sim::kademlia::large::{Network, Setup};
 use crate::sim::kademlia::nodes::Nodes;
 use crate::sim::kademlia::script::DhtScript;
+use crate::sim::summary::merge_fields;
 use crate::threads;
 
 const MAX_NODES_WITH_FAULTS: usize = 99;
@@ -60,7 +59,7 @@ const COMMANDS: &[(&str, &str)] = &[
 /// find every value that a running node close to it has. Then the network grows and each node restarts once. The values must
 /// survive this, and must expire after two hours.
 #[derive(Debug, clap::Args)]
-#[command(after_help = commands::help::<DhtScript>(EXAMPLES, COMMANDS))]
+#[command(after_help = script::help::<DhtScript>(EXAMPLES, COMMANDS))]
 pub(super) struct Options {
     #[command(flatten)]
     sweep: sweep::SeedOptions<Nodes>,
@@ -81,7 +80,7 @@ pub(super) struct Options {
 #[group(multiple = true, conflicts_with = "seeds")]
 struct LargeOptions {
     /// Number of values that are stored and searched [default: 1000]
-    #[arg(long, value_name = "N", value_parser = lookups)]
+    #[arg(long, value_name = "N", value_parser = sweep::within(1, MAX_LOOKUPS))]
     lookups: Option<usize>,
     /// Part of the nodes that stops after the values are stored, such as 0.5
     #[arg(long, value_name = "PART", value_parser = part)]
@@ -96,7 +95,7 @@ struct LargeOptions {
     #[arg(long, value_name = "DURATION", value_parser = duration)]
     rtt: Option<Duration>,
     /// Standard deviation of the logarithm of the round-trip times; 0 makes them equal [default: 0.6]
-    #[arg(long, value_name = "SIGMA", value_parser = spread)]
+    #[arg(long, value_name = "SIGMA", value_parser = sweep::within(0.0, 3.0))]
     rtt_spread: Option<f64>,
     /// Replace nodes by new ones, for this long before values are stored and from then on [default: no node leaves]
     #[arg(long, value_name = "DURATION", value_parser = duration)]
@@ -105,7 +104,7 @@ struct LargeOptions {
     #[arg(long, value_name = "DURATION", value_parser = duration, requires = "churn")]
     session: Option<Duration>,
     /// Shape of the Weibull distribution of these times; below 1, old nodes stay longer, as in BitTorrent with 0.5 [default: 1]
-    #[arg(long, value_name = "K", value_parser = shape, requires = "churn")]
+    #[arg(long, value_name = "K", value_parser = sweep::within(0.2, 10.0), requires = "churn")]
     session_shape: Option<f64>,
     /// Measure for this long what nodes send while no client uses them [default: not measured]
     #[arg(long, value_name = "DURATION", value_parser = duration_or_zero)]
@@ -113,28 +112,24 @@ struct LargeOptions {
 }
 
 pub(super) async fn run(options: Options, common: &Common, output: &Output) -> Result<(), Failure> {
-    let results = Results::new(output, common.quiet, options.trace.as_deref());
+    let results = Results { output, common, trace: options.trace.as_deref() };
     if let Some(path) = &options.script {
         return script::run::<DhtScript>(path, &results);
     }
     let Options { sweep, large, .. } = &options;
-    if sweep.has_seeds() || sweep.seed().is_some() && !large.is_any_given() {
-        if let Some(nodes) = sweep.nodes().filter(|nodes| *nodes > MAX_NODES_WITH_FAULTS) {
+    if sweep.seeds.is_some() || sweep.seed.is_some() && *large == LargeOptions::default() {
+        if let Some(nodes) = sweep.nodes.filter(|nodes| *nodes > MAX_NODES_WITH_FAULTS) {
             return Err(Failure::usage(format!(
                 "a network with faults has at most {MAX_NODES_WITH_FAULTS} nodes, not {nodes}. To measure a larger one, leave --seeds out and add --lookups"
             )));
         }
-        return sweep::run("dht", "", sweep, BTreeMap::new(), common, &results).await;
+        return sweep::run("dht", "", sweep, &[], &results).await;
     }
-    let setup = large.setup(sweep.nodes().unwrap_or(DEFAULT_NODES), sweep.seed().unwrap_or_default())?;
+    let setup = large.setup(sweep.nodes.unwrap_or(DEFAULT_NODES), sweep.seed.unwrap_or_default())?;
     interruptible(measure(setup, &results)).await
 }
 
 impl LargeOptions {
-    fn is_any_given(&self) -> bool {
-        *self != Self::default()
-    }
-
     fn setup(&self, nodes: usize, seed: u64) -> Result<Setup, Failure> {
         let parts = [self.dead, self.silent, self.liars].map(Option::unwrap_or_default);
         let [dead, silent, liars] = parts;
@@ -172,15 +167,14 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
         let (figures, hops) = network.measure();
         let _ = done.send((figures, hops, join_end - start, join_end.elapsed())); // the command may have been interrupted
     };
-    threads::spawn("network", work)
-        .map_err(|error| Failure::local(format!("cannot start a thread for the network: {error}")))?;
+    threads::spawn("network", work).or_local(|| "cannot start a thread for the network")?;
     let (figures, hops, join_time, measure_time) =
         measured.await.map_err(|_| Failure::local("the simulation has crashed with the message above"))?;
-    results.trace_lines(&hops.iter().map(hop_line).collect::<Vec<_>>())?;
+    results.write_trace(|out| hops.iter().try_for_each(|hop| writeln!(out, "{}", hop_line(hop))))?;
     let memory = peak_memory();
     let mut json =
         json!({ "event": "network", "nodes": nodes, "seed": seed, "dead": dead, "silent": silent, "liars": liars });
-    sweep::merge_fields(&mut json, &json!(figures));
+    merge_fields(&mut json, json!(figures));
     json["join_seconds"] = json!(join_time.as_secs_f64());
     json["seconds"] = json!(measure_time.as_secs_f64());
     json["memory_bytes"] = json!(memory);
@@ -195,7 +189,7 @@ async fn measure(setup: Setup, results: &Results<'_>) -> Result<(), Failure> {
 }
 
 /// Formats one query of a lookup as a JSON line, in the format of `dht-get --trace`.
-fn hop_line(hop: &Hop) -> String {
+fn hop_line(hop: &Hop) -> Value {
     json!({
         "event": "hop",
         "depth": hop.depth,
@@ -207,7 +201,6 @@ fn hop_line(hop: &Hop) -> String {
         "nodes": hop.nodes,
         "has": hop.has,
     })
-    .to_string()
 }
 
 fn describe(figures: &Figures) -> String {
@@ -217,39 +210,26 @@ fn describe(figures: &Figures) -> String {
         if words.is_empty() { "nothing measured".to_owned() } else { words.join(", ") }
     };
     let mean = |sample: &Sample| sample.mean().map_or_else(|| "-".to_owned(), |mean| format!("{mean:.2}"));
-    let Figures { gets, found, gone, .. } = figures;
-    let mut text = format!("tables   {} nodes in each\n", mean(&figures.table));
-    let mut row = |name: &str, description: String| {
-        writeln!(text, "{name:<8} {description}").expect("writing to a string cannot fail");
-    };
-    if let Some((messages, bytes)) = figures.idle_messages.zip(figures.idle_bytes) {
-        row("idle", format!("each node sends {messages:.2} messages and {bytes:.0} bytes per second"));
-    }
-    row(
-        "stores",
-        format!(
-            "{} copies of each value, {} of them on nodes that a search finds",
-            mean(&figures.copies),
-            mean(&figures.overlap)
+    let Figures { gets, found, gone, missed, .. } = figures;
+    let [copies, overlap, hops] = [&figures.copies, &figures.overlap, &figures.hops].map(mean);
+    let idle = figures.idle_messages.zip(figures.idle_bytes).map(|(messages, bytes)| {
+        ("idle", format!("each node sends {messages:.2} messages and {bytes:.0} bytes per second"))
+    });
+    let rows = [("tables", format!("{} nodes in each", mean(&figures.table)))].into_iter().chain(idle).chain([
+        ("stores", format!("{copies} copies of each value, {overlap} of them on nodes that a search finds")),
+        (
+            "gets",
+            format!("found {found} of the {gets} values that a running node has; {gone} values have no copy left"),
         ),
-    );
-    row("gets", format!("found {found} of the {gets} values that a running node has; {gone} values have no copy left"));
-    row("", format!("time to the first copy in ms: {}", percentiles(&figures.value_ms, &[50, 95, 99])));
-    row("", format!("the same in round trips: {}", percentiles(&figures.value_trips, &[50, 95])));
-    row(
-        "lookups",
-        format!(
-            "{} hops to the closest running node; {} lookups never reached it",
-            mean(&figures.hops),
-            figures.missed
-        ),
-    );
-    row("", format!("{} of the closest eight running nodes found", mean(&figures.closest)));
-    row("", format!("messages: {}", percentiles(&figures.messages, &[50, 95])));
-    row("", format!("bytes: {}", percentiles(&figures.bytes, &[50, 95])));
-    row("", format!("time until all eight answered in ms: {}", percentiles(&figures.lookup_ms, &[50, 95, 99])));
-    text.truncate(text.trim_end().len());
-    text
+        ("", format!("time to the first copy in ms: {}", percentiles(&figures.value_ms, &[50, 95, 99]))),
+        ("", format!("the same in round trips: {}", percentiles(&figures.value_trips, &[50, 95]))),
+        ("lookups", format!("{hops} hops to the closest running node; {missed} lookups never reached it")),
+        ("", format!("{} of the closest eight running nodes found", mean(&figures.closest))),
+        ("", format!("messages: {}", percentiles(&figures.messages, &[50, 95]))),
+        ("", format!("bytes: {}", percentiles(&figures.bytes, &[50, 95]))),
+        ("", format!("time until all eight answered in ms: {}", percentiles(&figures.lookup_ms, &[50, 95, 99]))),
+    ]);
+    rows.map(|(name, description)| format!("{name:<8} {description}")).collect::<Vec<_>>().join("\n")
 }
 
 /// Formats a number with one decimal place if it is below 10, and as an integer otherwise.
@@ -264,22 +244,7 @@ fn peak_memory() -> Option<u64> {
     Some(line.trim().strip_suffix("kB")?.trim().parse::<u64>().ok()? * 1024)
 }
 
-fn lookups(text: &str) -> Result<usize, String> {
-    let number = text.parse().ok().filter(|number| (1..=MAX_LOOKUPS).contains(number));
-    number.ok_or_else(|| format!("'{text}' is not a number from 1 to {MAX_LOOKUPS}"))
-}
-
 fn part(text: &str) -> Result<f64, String> {
     let part = text.parse().ok().filter(|part| (0.0..1.0).contains(part));
     part.ok_or_else(|| format!("'{text}' is not a part such as 0.5, from 0 to below 1"))
-}
-
-fn spread(text: &str) -> Result<f64, String> {
-    let spread = text.parse().ok().filter(|spread| (0.0..=3.0).contains(spread));
-    spread.ok_or_else(|| format!("'{text}' is not a number from 0 to 3"))
-}
-
-fn shape(text: &str) -> Result<f64, String> {
-    let shape = text.parse().ok().filter(|shape| (0.2..=10.0).contains(shape));
-    shape.ok_or_else(|| format!("'{text}' is not a number from 0.2 to 10"))
 }

@@ -1,8 +1,8 @@
 //! `netsim`: runs the protocols in a simulated network with virtual time.
 //!
-//! - `raft`, `bully`, `replica`, `dht` and `sync` define the options of each protocol.
+//! - `protocols` and `dht` define the options of each protocol.
 //! - `sweep` runs a scenario with one seed or a range of seeds.
-//! - `script` runs a script, and `commands` lists the script commands in `--help`.
+//! - `script` runs a script, and lists the script commands in `--help`.
 //! - `draw` draws a trace as a picture.
 //! - `results` writes results and traces.
 
@@ -10,16 +10,12 @@ use clap::Parser;
 
 use crate::command::{Common, Failure, Output, Tool};
 
-mod bully;
-mod commands;
 mod dht;
 mod draw;
-mod raft;
-mod replica;
+mod protocols;
 mod results;
 mod script;
 mod sweep;
-mod sync;
 
 /// Simulate the nodes of netbelt, test them with random faults, and draw what happened
 ///
@@ -49,11 +45,11 @@ pub struct Args {
 
 #[derive(Debug, clap::Subcommand)]
 enum Command {
-    Raft(raft::Options),
-    Bully(bully::Options),
-    Replica(replica::Options),
+    Raft(protocols::RaftOptions),
+    Bully(protocols::BullyOptions),
+    Replica(protocols::ReplicaOptions),
     Dht(dht::Options),
-    Sync(sync::Options),
+    Sync(protocols::SyncOptions),
     Draw(draw::Options),
 }
 
@@ -67,11 +63,11 @@ impl Tool for Args {
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
         match self.what {
-            Command::Raft(options) => raft::run(options, &self.common, output).await,
-            Command::Bully(options) => bully::run(options, &self.common, output).await,
-            Command::Replica(options) => replica::run(options, &self.common, output).await,
+            Command::Raft(options) => protocols::raft(options, &self.common, output).await,
+            Command::Bully(options) => protocols::bully(options, &self.common, output).await,
+            Command::Replica(options) => protocols::replica(options, &self.common, output).await,
             Command::Dht(options) => dht::run(options, &self.common, output).await,
-            Command::Sync(options) => sync::run(options, &self.common, output).await,
+            Command::Sync(options) => protocols::sync(options, &self.common, output).await,
             Command::Draw(options) => draw::run(&options, output),
         }
     }

@@ -1,157 +1,95 @@
 //! `netsim PROTOCOL --script`: runs a script and prints the responses as JSON lines.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader, Read};
+use netbelt_net::line_reader::{Line, LineReader};
+use serde_json::{Value, json};
 
-use serde_json::{Map, Value, json};
-
-use super::results::Results;
+use super::results::{Results, open};
 use crate::command::escape::escaped;
-use crate::command::stdio;
-use crate::command::{Failure, Kind};
-use crate::sim::jsonl::flight;
-use crate::sim::observe::Facts;
-use crate::sim::script::{Answer, Command, Late, LostWrite, Refusal, Script, Scripted, Unmet};
+use crate::command::{Failure, Kind, OrFail};
+use crate::sim::script::{LostWrite, SHARED_COMMANDS, Script, Scripted, Stop};
 use crate::sim::trace::Keep;
 
 /// Maximum length of a script line. A valid line has only a command and a short text.
-const MAX_LINE_BYTES: u64 = 64 << 10;
+const MAX_LINE_BYTES: usize = 64 << 10;
+/// Maximum line length, so that a terminal with 80 columns does not wrap the help text.
+const WIDTH: usize = 80;
+/// Column in which the descriptions start.
+const DESCRIPTION: usize = 30;
 
 /// Runs the script at `path`. Each response is printed before the next line is read, so the script can be interactive.
 pub(super) fn run<S: Scripted>(path: &str, results: &Results<'_>) -> Result<(), Failure> {
-    let mut script = Script::<S>::new(if results.has_trace() { Keep::Moments } else { Keep::Nothing });
+    let mut script = Script::<S>::new(if results.trace.is_some() { Keep::Moments } else { Keep::Nothing });
     let played = play(path, &mut script, results);
     results.trace(script.most_nodes(), true, &script.take_moments())?;
     played?;
-    report_lost(&script.lost_writes(), results)
-}
-
-/// Reports lost writes: writes that were acknowledged, but are missing on all running nodes at the end of the script.
-fn report_lost(writes: &[LostWrite], results: &Results<'_>) -> Result<(), Failure> {
-    if writes.is_empty() {
+    let lost = script.lost_writes();
+    if lost.is_empty() {
         return Ok(());
     }
-    let object = |write: &LostWrite| {
-        let mut object = Value::Object(write.facts.clone());
-        object["text"] = json!(write.text);
-        object
-    };
-    let lost: Vec<_> = writes.iter().map(object).collect();
-    let line = |write: &LostWrite| format!("lost: {}", escaped(&write.text));
-    results.finding(&json!({ "lost": lost }), || writes.iter().map(line).collect::<Vec<_>>().join("\n"))
+    if results.output.is_json() {
+        let object =
+            |write: LostWrite| Value::from_iter(write.facts.into_iter().chain([("text".into(), json!(write.text))]));
+        return results.line(&json!({ "lost": Value::from_iter(lost.into_iter().map(object)) }).to_string());
+    }
+    let stderr = results.output.beside(results.common.quiet);
+    lost.iter().try_for_each(|write| stderr.line(&format!("lost: {}", escaped(&write.text))))
 }
 
 fn play<S: Scripted>(path: &str, script: &mut Script<S>, results: &Results<'_>) -> Result<(), Failure> {
-    let mut lines: Box<dyn BufRead> = if path == "-" {
-        Box::new(stdio::stdin())
-    } else {
-        let file = File::open(path).map_err(|error| {
-            Failure::usage(format!("cannot read the script {path}: {error}. Check the path, or use - for stdin"))
-        })?;
-        Box::new(BufReader::new(file))
-    };
     let name = if path == "-" { "stdin" } else { path };
-    for number in 1.. {
-        let Some(text) = next_line(&mut lines, name, number)? else { break };
-        let mistake = |what: String| Failure::usage(format!("{name}, line {number}, {:?}: {what}", text.trim()));
-        let Some(command) = Command::parse(&text).map_err(mistake)? else { continue };
-        let answer = script.run(number, text.trim(), &command).map_err(|violation| {
-            let line = json!({ "violation": violation.to_string(), "line": number, "command": text.trim() });
-            match results.line(&line.to_string()) {
-                Ok(()) => Failure::new(Kind::No, format!("{name}, line {number}: {violation}")),
-                Err(failure) => failure,
-            }
-        })?;
-        if let Answer::Refused(Refusal::Mistake(what)) = answer {
-            return Err(mistake(what));
-        }
-        let unmet = match (&command, &answer) {
-            (Command::Expect(node, _), Answer::Unmet(unmet)) => Some(describe_mismatch(*node, unmet)),
-            _ => None,
+    let unreadable = || format!("cannot read the script {name}");
+    let lines = open(path).map_err(|error| {
+        Failure::of(Kind::Usage, error).context(unreadable()).remedy(". Check the path, or use - for stdin")
+    })?;
+    for (line, number) in LineReader::new(lines, MAX_LINE_BYTES).zip(1..) {
+        let place = format!("{name}, line {number}");
+        let (Line::Whole(line) | Line::Unterminated(line)) = line.or_local(unreadable)? else {
+            return Err(Failure::usage(format!("{place}: the line is longer than {MAX_LINE_BYTES} bytes")));
         };
-        let late = script.take_late();
-        let answered_at_once = matches!(answer, Answer::Asked) && !late.is_empty();
-        if !answered_at_once {
-            for value in answers(&command, answer, number, script) {
-                results.line(&value.to_string())?;
-            }
-        }
-        for Late { ok, facts } in late {
-            let mut object = json!({ "ok": ok, "line": number });
-            put(&mut object, facts);
-            results.line(&object.to_string())?;
-        }
-        if let Some(what) = unmet {
-            return Err(Failure::new(Kind::No, format!("{name}, line {number}, {:?}: {what}", text.trim())));
-        }
+        let text = str::from_utf8(&line).map_err(|_| Failure::usage(format!("{place}: the line is not UTF-8 text")))?;
+        let (text, mut answers) = (text.trim(), Vec::new());
+        let played = script.run_line(number, text, &mut answers);
+        answers.iter().try_for_each(|answer| results.line(&answer.to_string()))?;
+        played.map_err(|stop| match stop {
+            Stop::Mistake(_) => Failure::usage(format!("{place}, {text:?}: {stop}")),
+            Stop::Unmet(_) => Failure::new(Kind::No, format!("{place}, {text:?}: {stop}")),
+            Stop::Violation(violation) => Failure::of(Kind::No, violation).context(place),
+        })?;
     }
     Ok(())
 }
 
-/// Describes a failed `expect` command: the actual values and the expected values.
-fn describe_mismatch(node: usize, unmet: &[Unmet]) -> String {
-    let fields = |value: fn(&Unmet) -> &str| {
-        unmet.iter().map(|unmet| format!("{}={}", unmet.field, value(unmet))).collect::<Vec<_>>().join(" ")
-    };
-    format!("n{node} has {}, not {}", fields(|unmet| &unmet.found), fields(|unmet| &unmet.expected))
+/// Returns the last part of a protocol's `--help`: the examples, the protocol's specific script commands (`own`), and the shared ones.
+pub(super) fn help<S: Scripted>(examples: &[&str], own: &[(&str, &str)]) -> String {
+    let examples: String = examples.iter().map(|example| format!("  {example}\n")).collect();
+    let fields: Vec<_> = S::FIELDS.iter().map(|field| field.name).collect();
+    let (types, fields) = (S::MESSAGE_TYPES.join(", "), fields.join(", "));
+    let commands = table(own.iter().chain(SHARED_COMMANDS).copied().chain([("TYPE", &*types), ("FIELD", &*fields)]));
+    format!(
+        "Examples:\n{examples}\n\
+         Scripts have one command per line, and # starts a comment. A node is 2 or n2.\n\
+         docs/netsim.md explains the answers. The commands are:\n{commands}"
+    )
 }
 
-fn next_line(lines: &mut impl BufRead, path: &str, number: usize) -> Result<Option<String>, Failure> {
-    let mut bytes = Vec::new();
-    let read = lines.take(MAX_LINE_BYTES + 1).read_until(b'\n', &mut bytes);
-    read.map_err(|error| Failure::local(format!("cannot read the script {path}: {error}")))?;
-    if bytes.len() as u64 > MAX_LINE_BYTES {
-        return Err(Failure::usage(format!("{path}, line {number}: the line is longer than {MAX_LINE_BYTES} bytes")));
-    }
-    match String::from_utf8(bytes) {
-        Ok(text) if text.is_empty() => Ok(None),
-        Ok(text) => Ok(Some(text)),
-        Err(_) => Err(Failure::usage(format!("{path}, line {number}: the line is not UTF-8 text"))),
-    }
-}
-
-/// Converts a command's result into JSON objects. Most commands yield one object. The command `state` yields one per node, and the command
-/// `pending` yields one per message plus a final object.
-fn answers<S: Scripted>(command: &Command<S>, answer: Answer, line: usize, script: &Script<S>) -> Vec<Value> {
-    let mut object = json!({ "ok": true, "line": line });
-    let mut before = Vec::new();
-    match command {
-        Command::Own(own) => put(&mut object, S::repeats(own)),
-        Command::Expect(node, _) => object["id"] = json!(node),
-        _ => {}
-    }
-    match answer {
-        Answer::Done => {}
-        Answer::Told(facts) => put(&mut object, facts),
-        Answer::Asked => object["waiting"] = json!(true),
-        Answer::Moved(count) => object["messages"] = json!(count),
-        Answer::Refused(refusal) => {
-            object["ok"] = json!(false);
-            object["error"] = json!(refusal.to_string());
-            if let Refusal::NotLeader { leader } = refusal {
-                object["leader"] = json!(leader);
+/// Formats commands and descriptions in two columns. A command that is too long for the first column gets its own line.
+fn table<'a>(rows: impl Iterator<Item = (&'a str, &'a str)>) -> String {
+    let mut lines = Vec::new();
+    for (command, description) in rows {
+        let mut line = format!("  {command}");
+        if line.len() + 2 > DESCRIPTION {
+            lines.push(std::mem::take(&mut line));
+        }
+        line = format!("{line:<DESCRIPTION$}");
+        for word in description.split(' ') {
+            if line.len() + word.len() > WIDTH {
+                lines.push(line.trim_end().to_owned());
+                line = " ".repeat(DESCRIPTION);
             }
+            line += word;
+            line.push(' ');
         }
-        Answer::States(states) => return states.into_iter().map(Value::Object).collect(),
-        Answer::Pending(flights) => before = flights.iter().map(flight).collect(),
-        Answer::Listed(lines) => before = lines.into_iter().map(Value::Object).collect(),
-        Answer::Unmet(unmet) => {
-            let fields = |value: fn(&Unmet) -> &str| {
-                unmet.iter().map(|unmet| (unmet.field.to_owned(), json!(value(unmet)))).collect::<Map<_, _>>()
-            };
-            object["ok"] = json!(false);
-            object["error"] = json!("not as expected");
-            object["expected"] = fields(|unmet| &unmet.expected).into();
-            object["found"] = fields(|unmet| &unmet.found).into();
-        }
+        lines.push(line.trim_end().to_owned());
     }
-    object["in_flight"] = json!(script.in_flight());
-    before.push(object);
-    before
-}
-
-fn put(object: &mut Value, facts: Facts) {
-    if let Some(object) = object.as_object_mut() {
-        object.extend(facts);
-    }
+    lines.join("\n")
 }

@@ -19,7 +19,6 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::ops::AddAssign;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
@@ -49,14 +48,7 @@ pub struct Figures {
     pub double_leader_ms: u64,
 }
 
-impl AddAssign for Figures {
-    fn add_assign(&mut self, other: Self) {
-        self.elections += other.elections;
-        self.leaders += other.leaders;
-        self.commands += other.commands;
-        self.double_leader_ms += other.double_leader_ms;
-    }
-}
+crate::add_by_field!(Figures: elections, leaders, commands, double_leader_ms);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -7,8 +7,8 @@ use serde_json::json;
 
 use super::checker::Checker;
 use super::observe::MESSAGE_TYPES;
-use crate::observe::{Facts, facts};
-use crate::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words};
+use crate::observe::Facts;
+use crate::script::{Alarm, Answer, Field, Nodes, Refusal, Scripted, Words, switch};
 use netbelt_protocols::bully::{Bully, Command, Config, Event, Id, Promise, RoleName, Rule, Timer, invariants};
 use netbelt_protocols::protocol::Input;
 
@@ -74,24 +74,18 @@ impl Scripted for BullyScript {
     }
 
     fn alarm(name: &str) -> Option<Alarm<Timer>> {
-        let (timer, unset) = match name {
-            "silence" => (Timer::Silence, "has no silence timer, because it leads without a time limit"),
-            "heartbeat" => (Timer::Heartbeat, "has no heartbeat timer"),
-            _ => return None,
-        };
-        Some(Alarm { timer, unset })
+        let timers = [
+            ("silence", Timer::Silence, "has no silence timer, because it leads without a time limit"),
+            ("heartbeat", Timer::Heartbeat, "has no heartbeat timer"),
+        ];
+        Alarm::find(name, timers)
     }
 
     fn setting(name: &str, value: &str) -> Option<Setting> {
-        let is_on = match value {
-            "on" => Some(true),
-            "off" => Some(false),
-            _ => None,
-        };
         match name {
             "rule" => value.parse().ok().map(Setting::Rule),
-            "quorum" => is_on.map(Setting::Quorum),
-            "sticky" => is_on.map(Setting::Sticky),
+            "quorum" => switch(value, "on", "off").map(Setting::Quorum),
+            "sticky" => switch(value, "on", "off").map(Setting::Sticky),
             _ => None,
         }
     }
@@ -147,36 +141,20 @@ impl Scripted for BullyScript {
     /// Returns the output of the `state` command. `leads_until_ms` is the lease expiry on the node's clock, or null without a lease.
     /// `durable` is the term on the node's disk, and appears only while the script holds back disk writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
-        let asleep;
-        let up = nodes.up(node);
-        let machine = match up {
-            Some(up) => up.host.machine(),
-            None => {
-                asleep = Self::recover(nodes, node).0;
-                &asleep
-            }
-        };
-        let alive: Vec<_> = machine.peers().filter(|(_, alive)| *alive).map(|(peer, _)| Self::number(peer)).collect();
-        let until = machine.leads_until().map(|end| end.since_epoch().as_millis() as u64);
-        let mut state = facts([
-            ("id", json!(node)),
-            ("up", json!(up.is_some())),
-            ("state", json!(if up.is_some() { machine.role().as_str() } else { "down" })),
-            ("term", json!(machine.term().0)),
-            ("leader", json!(machine.leader().map(Self::number))),
-            ("promised", json!(machine.promise().map(|promise| Self::number(promise.to)))),
-            ("leads_until_ms", json!(until)),
-            ("alive", json!(alive)),
-        ]);
-        if up.is_some_and(|up| !up.host.is_settled()) {
-            state.insert("durable".to_owned(), json!(Self::recover(nodes, node).0.term().0));
-        }
+        let mut state = nodes.describe(node, |machine, ()| {
+            let alive: Vec<_> = machine.peers().filter(|(_, alive)| *alive).map(|(peer, _)| Self::number(peer)).collect();
+            json!({
+                "state": machine.role().as_str(), "term": machine.term().0, "leader": machine.leader().map(Self::number),
+                "promised": machine.promise().map(|promise| Self::number(promise.to)),
+                "leads_until_ms": machine.leads_until().map(|end| end.since_epoch().as_millis() as u64), "alive": alive,
+            })
+        });
+        state.extend(nodes.durable(node).map(|stored| ("durable".to_owned(), json!(stored.term().0))));
         state
     }
 
     fn field(nodes: &Nodes<Self>, node: usize, name: &str) -> Option<String> {
-        let durable = || Self::state(nodes, node).get("durable").map_or("all".to_owned(), ToString::to_string);
-        (name == "durable").then(durable)
+        (name == "durable").then(|| nodes.durable(node).map_or("all".to_owned(), |stored| stored.term().0.to_string()))
     }
 
     fn on_event(&mut self, node: usize, machine: &Bully, (): &mut (), event: Event) -> Result<(), String> {

@@ -14,7 +14,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::net::Ipv4Addr;
-use std::ops::AddAssign;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -23,6 +22,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
+use super::address::PORT;
 use super::aftermath::Aftermath;
 use super::witness::{Manner, Witness};
 use crate::faults::{draw_within, pick};
@@ -49,7 +49,6 @@ const OWNERS: u8 = 3;
 const COPIES: usize = 8;
 /// Number of bootstrap nodes, whose addresses all nodes know.
 const BOOTSTRAP_NODES: usize = 3;
-const PORT: u16 = 6881;
 
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
@@ -65,15 +64,7 @@ pub struct Figures {
     pub forged: u64,
 }
 
-impl AddAssign for Figures {
-    fn add_assign(&mut self, other: Self) {
-        self.puts += other.puts;
-        self.copies += other.copies;
-        self.gets += other.gets;
-        self.found += other.found;
-        self.forged += other.forged;
-    }
-}
+crate::add_by_field!(Figures: puts, copies, gets, found, forged);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

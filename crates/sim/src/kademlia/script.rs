@@ -9,11 +9,11 @@ use std::time::Duration;
 
 use bytes::Bytes;
 use ed25519_dalek::SigningKey;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use super::address::PORT;
 use super::witness::{Manner, Witness};
-use crate::observe::{Facts, facts};
+use crate::observe::{Facts, object};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
 use netbelt_protocols::kademlia::{
     Command, Config, Endpoint, Event, Family, Found, Item, Kademlia, RequestId, Search, Store, Stored, Timer,
@@ -96,12 +96,11 @@ impl Scripted for DhtScript {
     }
 
     fn alarm(name: &str) -> Option<Alarm<Timer>> {
-        let (timer, unset) = match name {
-            "deadline" => (Timer::Deadline, "has no deadline timer, because it waits for no answer"),
-            "upkeep" => (Timer::Upkeep, "has no upkeep timer"),
-            _ => return None,
-        };
-        Some(Alarm { timer, unset })
+        let timers = [
+            ("deadline", Timer::Deadline, "has no deadline timer, because it waits for no answer"),
+            ("upkeep", Timer::Upkeep, "has no upkeep timer"),
+        ];
+        Alarm::find(name, timers)
     }
 
     fn setting(name: &str, value: &str) -> Option<Manner> {
@@ -118,10 +117,9 @@ impl Scripted for DhtScript {
     }
 
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
-        let bytes = |words: &mut Words<'_>| words.word().map(|word| Bytes::copy_from_slice(word.as_bytes()));
         Ok(Some(match name {
-            "put" => Own::Put(words.node()?, bytes(words)?, bytes(words)?),
-            "get" => Own::Get(words.node()?, bytes(words)?),
+            "put" => Own::Put(words.node()?, words.bytes()?, words.bytes()?),
+            "get" => Own::Get(words.node()?, words.bytes()?),
             "run" => Own::Run(words.milliseconds()?),
             _ => return Ok(None),
         }))
@@ -135,26 +133,18 @@ impl Scripted for DhtScript {
     }
 
     fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
-        let (node, what) = match own {
-            Own::Put(node, name, text) => (*node, PendingRequest::Put { name: name.clone(), text: text.clone() }),
-            Own::Get(node, name) => (*node, PendingRequest::Get { name: name.clone() }),
+        let (node, name, what) = match own {
+            Own::Put(node, name, text) => (*node, name, PendingRequest::Put { name: name.clone(), text: text.clone() }),
+            Own::Get(node, name) => (*node, name, PendingRequest::Get { name: name.clone() }),
             Own::Run(time) => return nodes.run(*time),
         };
         if nodes.machine(node).is_none() {
             return Ok(Answer::is_down(node));
         }
-        let (name, results) = match &what {
-            PendingRequest::Put { name, .. } | PendingRequest::Store { name, .. } => {
-                (name.clone(), &mut nodes.own.put_results)
-            }
-            PendingRequest::Get { name } => (name.clone(), &mut nodes.own.get_results),
-        };
+        let results = if matches!(own, Own::Put(..)) { &mut nodes.own.put_results } else { &mut nodes.own.get_results };
         results.insert(node, "waits".to_owned());
-        let search = Search::Item {
-            target: mutable_target(&owner().verifying_key().to_bytes(), &name),
-            salt: name,
-            first: false,
-        };
+        let target = mutable_target(&owner().verifying_key().to_bytes(), name);
+        let search = Search::Item { target, salt: name.clone(), first: false };
         let id = nodes.own.add_pending(node, what);
         nodes.step(node, Input::Requested(Command::Search { id, search, timeout: REQUEST_TIMEOUT, trace: false }))?;
         Ok(Answer::Asked)
@@ -184,15 +174,10 @@ impl Scripted for DhtScript {
             Some(_) if knows.is_empty() => "alone",
             Some(_) => "joined",
         };
-        facts([
-            ("id", json!(node)),
-            ("up", json!(machine.is_some())),
-            ("state", json!(state)),
-            ("knows", json!(knows)),
-            ("keeps", if keeps.is_empty() { Value::Null } else { json!(keeps) }),
-            ("put", json!(nodes.own.put_results.get(&node))),
-            ("got", json!(nodes.own.get_results.get(&node))),
-        ])
+        object(json!({
+            "id": node, "up": machine.is_some(), "state": state, "knows": knows, "keeps": (!keeps.is_empty()).then_some(keeps),
+            "put": nodes.own.put_results.get(&node), "got": nodes.own.get_results.get(&node),
+        }))
     }
 
     fn asks(application: &mut Application, _: &Witness) -> Vec<Command> {
@@ -211,9 +196,9 @@ impl Scripted for DhtScript {
             Event::Stored { id, stored: Stored { copies, .. } } => {
                 if let Some((_, PendingRequest::Store { name, version })) = self.pending.remove(&id) {
                     self.put_results.insert(node, format!("{copies} copies"));
-                    let details =
-                        [("put", json!(text_of(&name))), ("version", json!(version)), ("copies", json!(copies))];
-                    self.report(node, copies > 0, details);
+                    let facts =
+                        object(json!({ "id": node, "put": text_of(&name), "version": version, "copies": copies }));
+                    self.late.push(Late { ok: copies > 0, facts });
                 }
                 Ok(())
             }
@@ -250,10 +235,6 @@ impl DhtScript {
         id
     }
 
-    fn report(&mut self, node: usize, ok: bool, details: impl IntoIterator<Item = (&'static str, Value)>) {
-        self.late.push(Late { ok, facts: facts([("id", json!(node))].into_iter().chain(details)) });
-    }
-
     fn on_found(
         &mut self,
         node: usize,
@@ -285,15 +266,11 @@ impl DhtScript {
                 }
                 let text = text.as_ref().map(text_of);
                 self.get_results.insert(node, text.clone().unwrap_or_else(|| "nothing".to_owned()));
-                let details = [
-                    ("get", json!(text_of(&name))),
-                    ("text", json!(text)),
-                    ("version", json!(version)),
-                    ("copies", json!(found.copies)),
-                    ("forged", json!(found.forged)),
-                    ("hops", json!(found.hops)),
-                ];
-                self.report(node, text.is_some(), details);
+                let facts = object(json!({
+                    "id": node, "get": text_of(&name), "text": text, "version": version, "copies": found.copies,
+                    "forged": found.forged, "hops": found.hops,
+                }));
+                self.late.push(Late { ok: text.is_some(), facts });
             }
             PendingRequest::Store { .. } => {} // a store request ends with `Event::Stored` instead
         }

@@ -27,7 +27,6 @@ pub(super) struct Clients {
     /// Maximum delay between two requests of a client.
     max_request_interval: Duration,
     pub(super) reads: u64,
-    pub(super) refused: u64,
     pub(super) unknown: u64,
 }
 
@@ -59,7 +58,7 @@ enum RequestKind {
 impl Clients {
     pub(super) fn new(count: usize, max_request_interval: Duration) -> Self {
         let clients = (0..count).map(|_| Client::default()).collect();
-        Self { clients, pending: BTreeMap::new(), max_request_interval, reads: 0, refused: 0, unknown: 0 }
+        Self { clients, pending: BTreeMap::new(), max_request_interval, reads: 0, unknown: 0 }
     }
 
     /// Returns the time at which the next idle client sends a request.
@@ -73,12 +72,9 @@ impl Clients {
 
     /// Drops the pending requests to a crashed node, and counts the outcome of their writes as unknown.
     pub(super) fn on_crash(&mut self, node: NodeId) {
-        let lost: Vec<_> = self.pending.iter().filter(|(_, request)| request.node == node).map(|(id, _)| *id).collect();
-        for id in lost {
-            if let Some(request) = self.pending.remove(&id) {
-                self.unknown += u64::from(matches!(request.kind, RequestKind::Write { .. }));
-                self.set_free(request.client);
-            }
+        for (_, request) in Vec::from_iter(self.pending.extract_if(.., |_, request| request.node == node)) {
+            self.unknown += u64::from(matches!(request.kind, RequestKind::Write { .. }));
+            self.set_free(request.client);
         }
     }
 
@@ -179,19 +175,15 @@ impl Clients {
                          {current:?} as the current one"
                     ));
                 }
-                self.refused += 1;
                 client.last_write = None;
             }
             (RequestKind::Write { .. }, Err(RequestError::NotLeader { leader, .. })) => {
-                self.refused += 1;
                 client.leader = leader;
             }
             (
                 RequestKind::Write { .. },
                 Err(RequestError::TooFewReplicas { .. } | RequestError::Overloaded | RequestError::HandingOver),
-            ) => {
-                self.refused += 1;
-            }
+            ) => {}
             (RequestKind::Write { .. }, Err(RequestError::NotEnoughCopies { .. } | RequestError::OutcomeUnknown)) => {
                 self.unknown += 1;
                 client.leader = None;
@@ -212,15 +204,16 @@ impl Clients {
 impl RequestKind {
     fn ask(&self) -> Ask {
         match self {
-            Self::Write { write: (key, value), term } => {
-                let key = key.clone();
-                let operation = match value.clone() {
-                    Some(value) => Operation::Set { key, value, condition: None },
-                    None => Operation::Delete { key, condition: None },
-                };
-                Ask::Write { request: SessionRequest::once(operation).encode(), term: *term }
-            }
+            Self::Write { write, term } => ask_to_write(write.clone(), *term),
             Self::Read { key, after } => Ask::Read { key: key.clone(), after: *after },
         }
     }
+}
+
+pub(super) fn ask_to_write((key, value): Write, term: Option<Term>) -> Ask {
+    let operation = match value {
+        Some(value) => Operation::Set { key, value, condition: None },
+        None => Operation::Delete { key, condition: None },
+    };
+    Ask::Write { request: SessionRequest::once(operation).encode(), term }
 }

@@ -22,7 +22,6 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::AddAssign;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -32,13 +31,13 @@ use serde::Serialize;
 
 use super::application::{Applications, replaced};
 use super::checker::{Checker, Guarantees};
-use super::clients::Clients;
+use super::clients::{Clients, ask_to_write};
 use super::ledger::{Ledger, Losses};
 use super::operator::{OPERATOR, Operator};
 use crate::faults::{Kind, draw_rate, draw_within, percent};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::kv::command::{Operation, SessionRequest};
+use netbelt_protocols::kv::command::Operation;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::quorum::majority;
@@ -74,18 +73,7 @@ pub struct Figures {
     pub whole_copies: u64,
 }
 
-impl AddAssign for Figures {
-    fn add_assign(&mut self, other: Self) {
-        self.acknowledged += other.acknowledged;
-        self.lost += other.lost;
-        self.seen_and_gone += other.seen_and_gone;
-        self.rejected += other.rejected;
-        self.unknown += other.unknown;
-        self.reads += other.reads;
-        self.leaders += other.leaders;
-        self.whole_copies += other.whole_copies;
-    }
-}
+crate::add_by_field!(Figures: acknowledged, lost, seen_and_gone, rejected, unknown, reads, leaders, whole_copies);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -444,18 +432,21 @@ impl Cluster {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
+        if let Ok(Answer::Verified { at, followers, .. }) = &answer
+            && followers.values().any(|same| !same)
+        {
+            return Err(format!(
+                "equal states: at offset {at:?}, a follower differs from {node} (true: equal): {followers:?}"
+            ));
+        }
         if self.operator.take_pending(id) {
-            return match answer {
-                Ok(Answer::Verified { at, followers, .. }) if followers.values().any(|same| !same) => Err(format!(
-                    "equal states: at offset {at:?}, a follower differs from {node} (true: equal): {followers:?}"
-                )),
-                Ok(_) | Err(_) => Ok(()),
-            };
+            return Ok(());
         }
-        match self.probes.remove(&id) {
-            Some(probe) => self.on_probed(node, probe, answer),
-            None => self.clients.on_answer(world, &mut self.checker, &mut self.ledger, id, answer),
-        }
+        let Some(probe) = self.probes.remove(&id) else {
+            return self.clients.on_answer(world, &mut self.checker, &mut self.ledger, id, answer);
+        };
+        self.on_probed(probe, answer);
+        Ok(())
     }
 
     /// Sends the next request that tests the recovery after the faults. The steps are a write to the leader, a read on every node, and a
@@ -468,8 +459,7 @@ impl Cluster {
         match &self.served {
             None => {
                 let (key, value) = (Bytes::from("probe"), Bytes::from(format!("p{}", self.next_request)));
-                let request = SessionRequest::once(Operation::Set { key, value, condition: None }).encode();
-                asks.push((leader, Probe::Write, Ask::Write { request, term: None }));
+                asks.push((leader, Probe::Write, ask_to_write((key, Some(value)), None)));
             }
             Some((after, served)) if served.len() < self.peers.len() => {
                 for node in self.peers.iter().copied().filter(|node| !served.contains(node)) {
@@ -491,7 +481,7 @@ impl Cluster {
 
     /// Handles the response to a request that tests whether the cluster has recovered from the faults. A rejected request is retried later,
     /// because an election may still be running.
-    fn on_probed(&mut self, node: NodeId, probe: Probe, answer: Result<Answer, RequestError>) -> Result<(), String> {
+    fn on_probed(&mut self, probe: Probe, answer: Result<Answer, RequestError>) {
         match (probe, answer) {
             (Probe::Write, Ok(Answer::Written { offset, .. })) => {
                 self.served.get_or_insert((offset, BTreeSet::new()));
@@ -505,17 +495,11 @@ impl Cluster {
             (Probe::Read { .. }, Ok(Answer::Value { value: None, .. }) | Err(RequestError::NotThere { .. })) => {
                 self.served = None;
             }
-            (Probe::Verify, Ok(Answer::Verified { followers, at, .. })) => {
-                if followers.values().any(|same| !same) {
-                    return Err(format!(
-                        "equal states: at offset {at:?}, a follower differs from {node} (true: equal): {followers:?}"
-                    ));
-                }
+            (Probe::Verify, Ok(Answer::Verified { followers, .. })) => {
                 self.verified |= followers.len() + 1 == self.peers.len();
             }
             (Probe::Write | Probe::Read { .. } | Probe::Verify, _) => {}
         }
-        Ok(())
     }
 
     /// Returns the last log position if all nodes follow one leader, have the same log and have applied all of it.

@@ -11,10 +11,11 @@ use serde_json::{Value, json};
 
 use super::chains::Write;
 use super::checker::{Checker, Guarantees};
+use super::clients::ask_to_write;
 use super::observe::{MESSAGE_TYPES, entry_facts, entry_text};
-use crate::observe::{Facts, Look, facts};
-use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words};
-use netbelt_protocols::kv::command::{Operation, SessionRequest};
+use crate::observe::{Facts, Look, facts, object};
+use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
+use netbelt_protocols::kv::command::Operation;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::{Input, Time};
 use netbelt_protocols::replica::{
@@ -165,29 +166,23 @@ impl Scripted for ReplicaScript {
     }
 
     fn alarm(name: &str) -> Option<Alarm<Timer>> {
-        let (timer, unset) = match name {
-            "election" => (Timer::Election, "has no election timer, because it leads"),
-            "heartbeat" => (Timer::Heartbeat, "has no heartbeat timer"),
-            "resend" => (Timer::Resend, "has no resend timer, because it waits for no reply"),
-            "note" => (Timer::Note, "has no note timer, because its followers know what is acknowledged"),
-            _ => return None,
-        };
-        Some(Alarm { timer, unset })
+        let timers = [
+            ("election", Timer::Election, "has no election timer, because it leads"),
+            ("heartbeat", Timer::Heartbeat, "has no heartbeat timer"),
+            ("resend", Timer::Resend, "has no resend timer, because it waits for no reply"),
+            ("note", Timer::Note, "has no note timer, because its followers know what is acknowledged"),
+        ];
+        Alarm::find(name, timers)
     }
 
     fn setting(name: &str, value: &str) -> Option<Setting> {
-        let is = |yes: &str, no: &str| match value {
-            _ if value == yes => Some(true),
-            _ if value == no => Some(false),
-            _ => None,
-        };
         match name {
             "rule" => Rule::ALL.into_iter().find(|rule| rule.as_str() == value).map(Setting::Rule),
             "replication" => Replication::ALL.into_iter().find(|mode| mode.as_str() == value).map(Setting::Replication),
             "min-replicas" => value.parse().ok().map(Setting::MinReplicas),
             "lag-timeout" => value.parse().ok().map(Setting::LagTimeout),
-            "sticky" => is("on", "off").map(Setting::Sticky),
-            "saves" => is("by-hand", "at-once").map(Setting::SavesByHand),
+            "sticky" => switch(value, "on", "off").map(Setting::Sticky),
+            "saves" => switch(value, "by-hand", "at-once").map(Setting::SavesByHand),
             _ => None,
         }
     }
@@ -204,24 +199,16 @@ impl Scripted for ReplicaScript {
     }
 
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
-        let bytes = |words: &mut Words<'_>| words.word().map(|word| Bytes::copy_from_slice(word.as_bytes()));
         let number = |words: &mut Words<'_>| {
             let word = words.word()?;
             word.parse::<u64>().map_err(|_| words.wrong(word, "a number"))
         };
         Ok(Some(match name {
             "put" => {
-                let (node, key, value) = (words.node()?, bytes(words)?, bytes(words)?);
-                Own::Write(node, (key, Some(value)), words.optional(number)?.map(Term))
+                Own::Write(words.node()?, (words.bytes()?, Some(words.bytes()?)), words.optional(number)?.map(Term))
             }
-            "delete" => {
-                let (node, key) = (words.node()?, bytes(words)?);
-                Own::Write(node, (key, None), words.optional(number)?.map(Term))
-            }
-            "get" => {
-                let (node, key) = (words.node()?, bytes(words)?);
-                Own::Read(node, key, words.optional(number)?.map(Offset))
-            }
+            "delete" => Own::Write(words.node()?, (words.bytes()?, None), words.optional(number)?.map(Term)),
+            "get" => Own::Read(words.node()?, words.bytes()?, words.optional(number)?.map(Offset)),
             "promote" => {
                 let node = words.node()?;
                 let force = words.optional(|words| match words.word()? {
@@ -255,13 +242,7 @@ impl Scripted for ReplicaScript {
     fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
         let (node, what, ask) = match own {
             Own::Write(node, write, term) => {
-                let (key, value) = write.clone();
-                let operation = match value {
-                    Some(value) => Operation::Set { key, value, condition: None },
-                    None => Operation::Delete { key, condition: None },
-                };
-                let request = SessionRequest::once(operation).encode();
-                (*node, PendingRequest::Write(write.clone()), Ask::Write { request, term: *term })
+                (*node, PendingRequest::Write(write.clone()), ask_to_write(write.clone(), *term))
             }
             Own::Read(node, key, after) => {
                 (*node, PendingRequest::Read(key.clone()), Ask::Read { key: key.clone(), after: *after })
@@ -314,15 +295,7 @@ impl Scripted for ReplicaScript {
     /// Returns the output of the `state` command. Its field `lacks` lists the acknowledged writes that the node does not have. Its field
     /// `rejected` lists the writes that the node saved to a file because of a rollback.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
-        let asleep;
-        let up = nodes.up(node);
-        let machine = match up {
-            Some(up) => up.host.machine(),
-            None => {
-                asleep = Self::recover(nodes, node).0;
-                &asleep
-            }
-        };
+        nodes.describe(node, |machine, _| {
         let items = machine.store().list(b"", None, usize::MAX).items;
         let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
         let store: Vec<_> = items.iter().map(|(key, at)| format!("{}={}", text(key), text(&at.value))).collect();
@@ -337,23 +310,15 @@ impl Scripted for ReplicaScript {
             ("differs", machine.differs()),
         ];
         let is: Vec<_> = is.into_iter().filter(|(_, is)| *is).map(|(word, _)| word.to_owned()).collect();
-        facts([
-            ("id", json!(node)),
-            ("up", json!(up.is_some())),
-            ("state", json!(if up.is_some() { machine.role().as_str() } else { "down" })),
-            ("term", json!(machine.term().0)),
-            ("leader", json!(machine.leader().map(Self::number))),
-            ("last", json!(last.offset.0)),
-            ("applied", json!(machine.applied().0)),
-            ("store", list(&store)),
-            ("log", list(&log)),
-            ("in_sync", json!(machine.in_sync().iter().copied().map(Self::number).collect::<Vec<_>>())),
-            ("lacks", list(&lacks.map(|lacking| write_text(&lacking.write)).collect::<Vec<_>>())),
-            ("rejected", list(&rejected)),
-            ("is", list(&is)),
-            ("put", json!(script.put_results.get(&node))),
-            ("got", json!(script.get_results.get(&node))),
-        ])
+let lacks: Vec<_> = lacks.map(|lacking| write_text(&lacking.write)).collect();
+let in_sync: Vec<_> = machine.in_sync().iter().copied().map(Self::number).collect();
+json!({
+                "state": machine.role().as_str(), "term": machine.term().0, "leader": machine.leader().map(Self::number),
+                "last": last.offset.0, "applied": machine.applied().0, "store": list(&store), "log": list(&log), "in_sync": in_sync,
+                "lacks": list(&lacks), "rejected": list(&rejected), "is": list(&is),
+                "put": script.put_results.get(&node), "got": script.get_results.get(&node),
+            })
+})
     }
 
     fn asks(application: &mut Application, _: &Replica) -> Vec<Command> {
@@ -474,16 +439,14 @@ impl ReplicaScript {
     ) -> Result<(), String> {
         let Some((_, what)) = self.pending.remove(&id) else { return Ok(()) };
         let (name, about) = match &what {
-            PendingRequest::Write((_, Some(_))) => ("put", json!(about(&what))),
-            PendingRequest::Write((_, None)) => ("delete", json!(about(&what))),
-            PendingRequest::Read(_) => ("get", json!(about(&what))),
+            PendingRequest::Write(write) => {
+                (if write.1.is_some() { "put" } else { "delete" }, json!(write_text(write)))
+            }
+            PendingRequest::Read(key) => ("get", json!(String::from_utf8_lossy(key))),
             PendingRequest::Other(name) => (*name, Value::Bool(true)),
         };
         let mut details = facts([("id", json!(node)), (name, about)]);
-        let status = match answer {
-            Ok(_) => "acknowledged".to_owned(),
-            Err(error) => error_name(error).to_owned(),
-        };
+        let status = answer.as_ref().map_or_else(error_name, |_| "acknowledged").to_owned();
         match (&what, answer) {
             (PendingRequest::Write(write), Ok(Told::Written { term, offset, acks, .. })) => {
                 let peer = Self::peer(node);
@@ -507,11 +470,7 @@ impl ReplicaScript {
             (PendingRequest::Other(_), Ok(Told::Verified { at, followers, .. })) => {
                 let differ: Vec<_> =
                     followers.iter().filter(|(_, same)| !**same).map(|(id, _)| Self::number(*id)).collect();
-                details.extend(facts([
-                    ("at", json!(at.0)),
-                    ("compared", json!(followers.len())),
-                    ("differ", json!(differ)),
-                ]));
+                details.extend(object(json!({ "at": at.0, "compared": followers.len(), "differ": differ })));
             }
             (PendingRequest::Other(_), Ok(Told::Done)) => {}
             (_, Ok(other)) => return Err(format!("node {node} gave the unexpected answer {other:?} to {what:?}")),
@@ -581,14 +540,9 @@ fn lost_write(nodes: &Nodes<ReplicaScript>, Acknowledged { node, entry, write }:
     if !rejected.is_empty() {
         text += &format!("; it is in the rejected writes of {}", names(&rejected));
     }
-    let facts = facts([
-        ("id", json!(node)),
-        ("write", json!(write_text(write))),
-        ("term", json!(term)),
-        ("offset", json!(offset)),
-        ("stopped", json!(stopped)),
-        ("rejected", json!(rejected)),
-    ]);
+    let facts = object(json!({
+        "id": node, "write": write_text(write), "term": term, "offset": offset, "stopped": stopped, "rejected": rejected,
+    }));
     LostWrite { facts, text }
 }
 
@@ -600,14 +554,6 @@ fn list(words: &[String]) -> Value {
 fn write_text((key, value): &Write) -> String {
     let key = String::from_utf8_lossy(key);
     value.as_ref().map_or_else(|| format!("-{key}"), |value| format!("{key}={}", String::from_utf8_lossy(value)))
-}
-
-fn about(what: &PendingRequest) -> String {
-    match what {
-        PendingRequest::Write(write) => write_text(write),
-        PendingRequest::Read(key) => String::from_utf8_lossy(key).into_owned(),
-        PendingRequest::Other(name) => (*name).to_owned(),
-    }
 }
 
 /// Returns the short name of an error for script output.

@@ -95,41 +95,51 @@ impl<S: Scripted> Command<S> {
     }
 }
 
-/// Usage texts of the commands that all protocols share, except `nodes` (see [`Scripted::NODES`]) and `fire` (see [`Scripted::FIRE`]).
-const USAGES: &[&str] = &[
-    "elapse MS [N]",
-    "deliver A B [TYPE] [COUNT] | deliver all",
-    "drop A B [TYPE] [COUNT] | drop all",
-    "dup A B",
-    "reorder A B",
-    "cut A B",
-    "join A B",
-    "isolate N [M..]",
-    "heal",
-    "hold-disk N",
-    "sync N",
-    "crash N",
-    "restart N [OPTION=..]",
-    "wipe N",
-    "state [N]",
-    "pending",
-    "expect N FIELD=VALUE..",
+/// The script commands that all protocols share, with their descriptions.
+pub const SHARED_COMMANDS: &[(&str, &str)] = &[
+    ("elapse MS [N]", "Let MS milliseconds pass for all nodes, or for N only. Timers expire, and messages wait"),
+    (
+        "deliver A B [TYPE] [COUNT]",
+        "Deliver the oldest message from A to B, or the COUNT oldest; with TYPE, only this type",
+    ),
+    ("deliver all", "Deliver messages, the oldest first, until none is in flight"),
+    ("drop A B [TYPE] [COUNT]", "Lose the messages that `deliver` would deliver"),
+    ("drop all", "Lose all messages in flight"),
+    ("dup A B", "Send the oldest message from A to B a second time"),
+    ("reorder A B", "Reverse the order of the messages from A to B"),
+    ("cut A B", "Lose messages from A to B: new ones at once, those in flight when they are delivered"),
+    ("join A B", "End the cut from A to B"),
+    ("isolate N [M..]", "Cut all links between these nodes and the others"),
+    ("heal", "End all cuts"),
+    ("hold-disk N", "Make nothing durable on the disk of N until `sync`"),
+    ("sync N", "Make durable what the disk of N holds back"),
+    ("crash N", "Stop N, which loses what is not durable"),
+    ("restart N [OPTION..]", "Start N again, with the same options except these"),
+    ("wipe N", "Delete the disk of N, and start N as a new node"),
+    ("state [N]", "Show N, or all nodes"),
+    ("pending", "Show the messages in flight"),
+    ("expect N FIELD=VALUE..", "End the script with exit code 1 unless N has these values. `none` means no value"),
 ];
 
 fn usages<S: Scripted>() -> impl Iterator<Item = &'static str> {
-    [S::NODES, S::FIRE].into_iter().chain(USAGES.iter().copied()).chain(S::OWN.iter().copied())
+    // The help text abbreviates the options of `restart`.
+    let shared = SHARED_COMMANDS
+        .iter()
+        .map(|(usage, _)| if name_of(usage) == "restart" { "restart N [OPTION=..]" } else { usage });
+    [S::NODES, S::FIRE].into_iter().chain(shared).chain(S::OWN.iter().copied())
 }
 
-fn name_of(usage: &'static str) -> &'static str {
+fn name_of(usage: &str) -> &str {
     usage.split(' ').next().unwrap_or_default()
 }
 
-fn usage<S: Scripted>(name: &str) -> &'static str {
-    usages::<S>().find(|usage| name_of(usage) == name).unwrap_or_default()
+fn usage<S: Scripted>(name: &str) -> String {
+    usages::<S>().filter(|usage| name_of(usage) == name).collect::<Vec<_>>().join(" | ")
 }
 
 fn no_command<S: Scripted>(name: &str) -> String {
-    let names: Vec<_> = usages::<S>().map(name_of).collect();
+    let mut names: Vec<_> = usages::<S>().map(name_of).collect();
+    names.dedup();
     format!("unknown command '{name}'. The commands are {}", names.join(", "))
 }
 
@@ -145,12 +155,8 @@ fn nodes<S: Scripted>(words: &mut Words<'_>) -> Result<Command<S>, String> {
             Some((node, option)) => (Some(words.number(node)?), option),
             None => (None, option),
         };
-        if node.is_some_and(|node| node > count) {
-            return Err(format!(
-                "there is no node {} among {count} nodes (usage: {})",
-                node.unwrap_or_default(),
-                words.usage
-            ));
+        if let Some(node) = node.filter(|node| *node > count) {
+            return Err(format!("there is no node {node} among {count} nodes (usage: {})", words.usage));
         }
         settings.push((node, setting::<S>(words, option)?));
     }

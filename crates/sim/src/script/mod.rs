@@ -7,19 +7,22 @@
 //! write is delayed too.
 //!
 //! The modules `words` and `command` parse a line, `play` executes the command, and `answer` defines its result. `nodes` has the simulated
-//! nodes and the trait [`Scripted`], which each protocol implements. `network` holds the messages in flight, and `recorder` records the
-//! trace.
+//! nodes and the trait [`Scripted`], which each protocol implements. `network` holds the messages in flight, and `lines` formats the
+//! answers.
 
 mod answer;
 mod command;
+mod lines;
 mod network;
 mod nodes;
 mod play;
-mod recorder;
 mod words;
 
 pub use answer::{Answer, Late, LostWrite, Refusal, Unmet, Violation};
 pub use command::{Command, settings};
 pub use nodes::{Alarm, Field, Node, Nodes, Scripted, Up};
 pub use play::Script;
+pub(crate) use words::switch;
 pub use words::{Link, MOST_NODES, Words};
+#[doc(hidden)]
+pub use {command::SHARED_COMMANDS, lines::Stop};

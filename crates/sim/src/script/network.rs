@@ -2,10 +2,22 @@
 
 use std::collections::BTreeSet;
 
-use super::recorder::Recorder;
 use super::words::Link;
 use crate::observe::Observable;
-use crate::trace::{Flight, Loss, What};
+use crate::trace::{Flight, Loss, Trace, What};
+use netbelt_protocols::protocol::Time;
+
+/// Holds a script's trace and the time for new trace entries. That time changes only when the script advances all nodes' clocks at once.
+pub(super) struct Recorder {
+    pub(super) trace: Trace,
+    pub(super) now: Time,
+}
+
+impl Recorder {
+    pub(super) fn record(&mut self, what: impl FnOnce() -> What) {
+        self.trace.moment(self.now, what);
+    }
+}
 
 pub(super) struct Sent<P: Observable> {
     id: u64,

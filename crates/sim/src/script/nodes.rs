@@ -3,11 +3,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use serde_json::{Value, json};
+
 use super::answer::{Answer, Late, LostWrite, Unmet};
-use super::network::Network;
-use super::recorder::Recorder;
+use super::network::{Network, Recorder};
 use super::words::{Link, Words};
-use crate::observe::{Facts, Look, Observable, changed};
+use crate::observe::{Facts, Look, Observable, changed, object};
 use crate::trace::{Keep, Loss, Trace, What};
 use netbelt_protocols::host::{Host, Output};
 use netbelt_protocols::protocol::{Input, Protocol, Time};
@@ -157,6 +158,13 @@ pub struct Alarm<T> {
     pub unset: &'static str,
 }
 
+impl<T> Alarm<T> {
+    /// Finds `name` in a table of names, timers and error messages.
+    pub(crate) fn find<const N: usize>(name: &str, table: [(&str, T, &'static str); N]) -> Option<Self> {
+        table.into_iter().find(|row| row.0 == name).map(|(_, timer, unset)| Self { timer, unset })
+    }
+}
+
 /// A field of a node that the `expect` command can check.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Field {
@@ -273,6 +281,24 @@ impl<S: Scripted> Nodes<S> {
     pub fn settled(&self) -> impl Iterator<Item = &S::Machine> {
         let hosts = self.nodes.values().filter_map(|node| node.up.as_ref()).map(|up| &up.host);
         hosts.filter(|host| host.is_settled()).map(Host::machine)
+    }
+
+    /// Returns the output of `state`, with the fields that `describe` returns. A node that is down is rebuilt from its disk for this.
+    pub(crate) fn describe(&self, node: usize, describe: impl FnOnce(&S::Machine, &S::Application) -> Value) -> Facts {
+        let mut state = object(json!({ "id": node, "up": self.up(node).is_some() }));
+        if let Some(up) = self.up(node) {
+            state.extend(object(describe(up.host.machine(), &up.application)));
+        } else {
+            let (machine, application) = S::recover(self, node);
+            state.extend(object(describe(&machine, &application)));
+            state["state"] = json!("down");
+        }
+        state
+    }
+
+    /// Returns the machine on the disk of a node that has pending disk writes.
+    pub(crate) fn durable(&self, node: usize) -> Option<S::Machine> {
+        self.up(node).filter(|up| !up.host.is_settled()).map(|_| S::recover(self, node).0)
     }
 
     /// Adds a node and starts it.
@@ -458,7 +484,7 @@ impl<S: Scripted> Nodes<S> {
     pub(super) fn expect(&self, node: usize, fields: &[(Field, String)]) -> Answer {
         let state = S::state(self, node);
         let unmet = fields.iter().filter_map(|(field, expected)| {
-            let shown = || value(state.get(field.name).unwrap_or(&serde_json::Value::Null));
+            let shown = || value(state.get(field.name).unwrap_or(&Value::Null));
             let found = S::field(self, node, field.name).unwrap_or_else(shown);
             let named =
                 |text: &str| text.split(',').map(|node| node.trim_start_matches('n')).collect::<Vec<_>>().join(",");
@@ -473,13 +499,11 @@ impl<S: Scripted> Nodes<S> {
 }
 
 /// Formats a value for `expect`: a list is comma-separated, and null is `none`.
-fn value(value: &serde_json::Value) -> String {
+fn value(value: &Value) -> String {
     match value {
-        serde_json::Value::Null => "none".to_owned(),
-        serde_json::Value::String(text) => text.clone(),
-        serde_json::Value::Array(values) => values.iter().map(self::value).collect::<Vec<_>>().join(","),
-        other @ (serde_json::Value::Bool(_) | serde_json::Value::Number(_) | serde_json::Value::Object(_)) => {
-            other.to_string()
-        }
+        Value::Null => "none".to_owned(),
+        Value::String(text) => text.clone(),
+        Value::Array(values) => values.iter().map(self::value).collect::<Vec<_>>().join(","),
+        other => other.to_string(),
     }
 }

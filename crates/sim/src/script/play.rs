@@ -71,6 +71,7 @@ impl<S: Scripted> Script<S> {
         let Nodes { network, recorder, .. } = &mut self.nodes;
         let is_meant =
             |kind: Option<&'static str>| move |message: &_| kind.is_none_or(|kind| S::is_called(message, kind));
+        let moved = |count| Ok(Answer::Moved(count));
         match *command {
             Command::Nodes { count, ref settings } => {
                 let of = |of: Option<usize>| settings.iter().filter(move |(node, _)| *node == of).map(|(_, what)| what);
@@ -81,54 +82,16 @@ impl<S: Scripted> Script<S> {
                     of(Some(node)).for_each(|setting| S::set(&mut settings, setting));
                     self.nodes.insert(node, settings)?;
                 }
-                Ok(Answer::Done)
             }
-            Command::Fire(node, alarm) => self.nodes.fire(node, alarm),
-            Command::Elapse(time, None) => {
-                let all = self.nodes.numbers();
-                self.nodes.elapse(time, &all)
-            }
-            Command::Elapse(time, Some(node)) => self.nodes.elapse(time, &[node]),
-            Command::Deliver(link, kind, count) => self.nodes.deliver(Some(link), kind, count).map(Answer::Moved),
-            Command::DeliverAll => {
-                let delivered = self.nodes.deliver(None, None, MAX_DELIVERIES)?;
-                if self.nodes.network.in_flight().is_empty() {
-                    return Ok(Answer::Moved(delivered));
-                }
-                Err(format!("livelock: after {MAX_DELIVERIES} deliveries in one line, messages are still in flight"))
-            }
-            Command::Drop(link, kind, count) => {
-                Ok(Answer::Moved(network.drop_messages(Some(link), is_meant(kind), count, recorder)))
-            }
-            Command::DropAll => Ok(Answer::Moved(network.drop_messages(None, is_meant(None), usize::MAX, recorder))),
-            Command::Dup(link) => Ok(Answer::Moved(network.duplicate(link, recorder))),
-            Command::Reorder(link) => Ok(Answer::Moved(network.reorder(link))),
-            Command::Cut(link) => {
-                network.cut([link], recorder);
-                Ok(Answer::Done)
-            }
-            Command::Join(link) => {
-                network.join([link], recorder);
-                Ok(Answer::Done)
-            }
-            Command::Isolate(ref nodes) => {
-                self.nodes.isolate(nodes);
-                Ok(Answer::Done)
-            }
-            Command::Heal => {
-                network.join(network.cuts().clone(), recorder);
-                Ok(Answer::Done)
-            }
-            Command::HoldDisk(node) => {
-                self.nodes.node_mut(node).held = true;
-                Ok(Answer::Done)
-            }
+            Command::Cut(link) => network.cut([link], recorder),
+            Command::Join(link) => network.join([link], recorder),
+            Command::Isolate(ref nodes) => self.nodes.isolate(nodes),
+            Command::Heal => network.join(network.cuts().clone(), recorder),
+            Command::HoldDisk(node) => self.nodes.node_mut(node).held = true,
             Command::Sync(node) => {
                 self.nodes.node_mut(node).held = false;
                 self.nodes.settle(node)?;
-                Ok(Answer::Done)
             }
-            Command::Crash(node) => Ok(self.nodes.crash(node)),
             Command::Restart(node, ref settings) => {
                 let state = self.nodes.node_mut(node);
                 if state.up.is_some() {
@@ -136,17 +99,42 @@ impl<S: Scripted> Script<S> {
                 }
                 settings.iter().for_each(|setting| S::set(&mut state.settings, setting));
                 self.nodes.start(node)?;
-                Ok(Answer::Done)
             }
-            Command::Wipe(node) => self.nodes.wipe(node),
-            Command::State(None) => {
-                Ok(Answer::States(self.nodes.numbers().into_iter().map(|node| S::state(&self.nodes, node)).collect()))
+            Command::Fire(node, alarm) => return self.nodes.fire(node, alarm),
+            Command::Elapse(time, node) => return self.nodes.elapse(time, &self.one_or_all(node)),
+            Command::Deliver(link, kind, count) => {
+                return self.nodes.deliver(Some(link), kind, count).map(Answer::Moved);
             }
-            Command::State(Some(node)) => Ok(Answer::States(vec![S::state(&self.nodes, node)])),
-            Command::Pending => Ok(Answer::Pending(self.nodes.network.in_flight().iter().map(Sent::flight).collect())),
-            Command::Expect(node, ref fields) => Ok(self.nodes.expect(node, fields)),
-            Command::Own(ref own) => S::obey(&mut self.nodes, own),
+            Command::DeliverAll => {
+                let delivered = self.nodes.deliver(None, None, MAX_DELIVERIES)?;
+                if self.in_flight() == 0 {
+                    return moved(delivered);
+                }
+                return Err(format!(
+                    "livelock: after {MAX_DELIVERIES} deliveries in one line, messages are still in flight"
+                ));
+            }
+            Command::Drop(link, kind, max) => {
+                return moved(network.drop_messages(Some(link), is_meant(kind), max, recorder));
+            }
+            Command::DropAll => return moved(network.drop_messages(None, is_meant(None), usize::MAX, recorder)),
+            Command::Dup(link) => return moved(network.duplicate(link, recorder)),
+            Command::Reorder(link) => return moved(network.reorder(link)),
+            Command::Crash(node) => return Ok(self.nodes.crash(node)),
+            Command::Wipe(node) => return self.nodes.wipe(node),
+            Command::State(node) => {
+                let states = self.one_or_all(node).into_iter().map(|node| S::state(&self.nodes, node));
+                return Ok(Answer::States(states.collect()));
+            }
+            Command::Pending => return Ok(Answer::Pending(network.in_flight().iter().map(Sent::flight).collect())),
+            Command::Expect(node, ref fields) => return Ok(self.nodes.expect(node, fields)),
+            Command::Own(ref own) => return S::obey(&mut self.nodes, own),
         }
+        Ok(Answer::Done)
+    }
+
+    fn one_or_all(&self, node: Option<usize>) -> Vec<usize> {
+        node.map_or_else(|| self.nodes.numbers(), |node| vec![node])
     }
 
     /// Checks that every node in the command exists, and that `nodes` is the first command and appears only once.

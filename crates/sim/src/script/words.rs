@@ -2,6 +2,8 @@
 
 use std::time::Duration;
 
+use bytes::Bytes;
+
 /// Maximum time by which one command may advance a clock.
 pub(super) const LONGEST_ELAPSE: Duration = Duration::from_secs(3600);
 
@@ -16,12 +18,12 @@ pub struct Link {
 
 /// A parser for the arguments of a command. Its error messages include the usage text of the command.
 pub struct Words<'a> {
-    pub(super) usage: &'static str,
+    pub(super) usage: String,
     rest: &'a str,
 }
 
 impl<'a> Words<'a> {
-    pub(super) const fn new(usage: &'static str, rest: &'a str) -> Self {
+    pub(super) const fn new(usage: String, rest: &'a str) -> Self {
         Self { usage, rest }
     }
 
@@ -45,6 +47,10 @@ impl<'a> Words<'a> {
         let word = self.peek().ok_or_else(|| self.expected("an argument"))?;
         self.rest = &self.rest.trim_start()[word.len()..];
         Ok(word)
+    }
+
+    pub(crate) fn bytes(&mut self) -> Result<Bytes, String> {
+        self.word().map(|word| Bytes::copy_from_slice(word.as_bytes()))
     }
 
     /// Parses an optional argument by calling `take`. Returns `None` at the end of the line.
@@ -115,4 +121,9 @@ impl<'a> Words<'a> {
             None => Ok(()),
         }
     }
+}
+
+/// Parses the value of an option that is either `yes` or `no`.
+pub(crate) fn switch(value: &str, yes: &str, no: &str) -> Option<bool> {
+    (value == yes || value == no).then_some(value == yes)
 }

@@ -429,13 +429,10 @@ impl Net {
     /// Returns the paths that some peer cannot synchronise, as pairs of error message and path.
     pub fn troubles(&self) -> BTreeSet<(String, String)> {
         let engines = (1..).zip(&self.peers).filter_map(|(number, peer)| Some((number, peer.engine.as_ref()?)));
-        let troubles = |(number, engine): (usize, &Engine<SimDisk>)| {
-            engine
-                .troubles()
-                .map(|(path, error)| (format!("{path} at peer {number}: {}", error), path.to_string()))
-                .collect::<Vec<_>>()
-        };
-        engines.flat_map(troubles).collect()
+        let troubles = engines.flat_map(|(number, engine)| engine.troubles().map(move |trouble| (number, trouble)));
+        troubles
+            .map(|(number, (path, error))| (format!("{path} at peer {number}: {error}"), path.to_string()))
+            .collect()
     }
 }
 

@@ -169,7 +169,7 @@ impl Net {
     }
 
     /// Adds a change by a user to the trace, and reports it to the engine.
-    fn report_change(&mut self, peer: usize, event: &'static str, at: &RelPath, text: &str) {
+    pub(super) fn report_change(&mut self, peer: usize, event: &'static str, at: &RelPath, text: &str) {
         self.trace_event(peer, event, || facts([("path", json!(at.to_string())), ("text", json!(text))]));
         self.touch(peer, at);
     }

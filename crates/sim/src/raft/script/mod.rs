@@ -5,25 +5,23 @@
 //! that depends on those writes. The code is divided as follows:
 //!
 //! - this module: implements the interface of [`script`](crate::script) for Raft;
-//! - `node`: the options and the application state of a node;
-//! - `command` parses the Raft-specific commands, and `play` executes them;
-//! - `view`: formats the state of nodes.
+//! - `node`: the commands, the options and the application state of a node;
+//! - `play`: executes the commands.
+
+use std::collections::BTreeSet;
 
 use serde_json::json;
 
 use crate::observe::{Facts, Look, facts};
 use crate::raft::observe::{EntryLabel, MESSAGE_TYPES, is_called};
-use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words};
+use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words, settings, switch};
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{self, Event, Index, Payload, Raft, Record, RoleName, Timer, invariants};
+use netbelt_protocols::raft::{self, Change, Event, Index, Payload, Raft, Record, RoleName, Timer, invariants};
 
-mod command;
 mod node;
 mod play;
-mod view;
 
-use command::Own;
-use node::{Application, ReadAnswer, RequestKind, Setting, Settings, decode, encode};
+use node::{Application, Own, Setting, Settings, decode, encode, number};
 
 pub use node::RaftScript;
 
@@ -36,17 +34,37 @@ impl Scripted for RaftScript {
 
     const NODES: &'static str = "nodes COUNT [prevote=off] [checkquorum=off] [maxappend=BYTES] [N:OPTION=..]";
     const FIRE: &'static str = "fire N election|heartbeat";
-    const OWN: &'static [&'static str] = command::USAGES;
+    const OWN: &'static [&'static str] =
+        &["propose N TEXT", "read N", "snapshot N", "transfer N M", "add N [OPTION=..]", "remove N", "progress N"];
     const OPTIONS: &'static str = "prevote=on|off, checkquorum=on|off and maxappend=BYTES";
     const MESSAGE_TYPES: &'static [&'static str] = MESSAGE_TYPES;
-    const FIELDS: &'static [Field] = view::FIELDS;
+    /// The fields that the `expect` command can check: all fields that the `state` command prints, plus `terms` (the terms of the log entries)
+    /// and `read` (the result of the latest read).
+    const FIELDS: &'static [Field] = &[
+        Field::plain("up"),
+        Field::plain("state"),
+        Field::plain("pre_vote"),
+        Field::plain("term"),
+        Field::of_nodes("leader"),
+        Field::of_nodes("voted_for"),
+        Field::plain("commit"),
+        Field::plain("applied"),
+        Field::plain("first"),
+        Field::plain("last"),
+        Field::plain("terms"),
+        Field::plain("durable"),
+        Field::of_nodes("members"),
+        Field::of_nodes("learners"),
+        Field::text("data"),
+        Field::text("read"),
+    ];
 
     fn peer(number: usize) -> NodeId {
         NodeId::numbered(number)
     }
 
     fn number(peer: NodeId) -> usize {
-        node::number(peer)
+        number(peer)
     }
 
     fn is_called(message: &raft::Message, name: &str) -> bool {
@@ -54,24 +72,41 @@ impl Scripted for RaftScript {
     }
 
     fn alarm(name: &str) -> Option<Alarm<Timer>> {
-        let (timer, unset) = match name {
-            "election" => (Timer::Election, "has no election timer, because it leads or has no vote"),
-            "heartbeat" => (Timer::Heartbeat, "has no heartbeat timer, because it does not lead"),
-            _ => return None,
-        };
-        Some(Alarm { timer, unset })
+        let timers = [
+            ("election", Timer::Election, "has no election timer, because it leads or has no vote"),
+            ("heartbeat", Timer::Heartbeat, "has no heartbeat timer, because it does not lead"),
+        ];
+        Alarm::find(name, timers)
     }
 
     fn setting(name: &str, value: &str) -> Option<Setting> {
-        Setting::parse(name, value)
+        match name {
+            "prevote" => switch(value, "on", "off").map(Setting::PreVote),
+            "checkquorum" => switch(value, "on", "off").map(Setting::CheckQuorum),
+            "maxappend" => value.parse().ok().filter(|bytes| *bytes > 0).map(Setting::MaxAppend),
+            _ => None,
+        }
     }
 
     fn set(settings: &mut Settings, setting: &Setting) {
-        settings.set(*setting);
+        match *setting {
+            Setting::PreVote(on) => settings.pre_vote = on,
+            Setting::CheckQuorum(on) => settings.check_quorum = on,
+            Setting::MaxAppend(bytes) => settings.max_append = Some(bytes),
+        }
     }
 
     fn command(name: &str, words: &mut Words<'_>) -> Result<Option<Own>, String> {
-        command::parse(name, words)
+        Ok(Some(match name {
+            "propose" => words.node_and_text("TEXT").map(|(node, text)| Own::Propose(node, text))?,
+            "read" => Own::Read(words.node()?),
+            "snapshot" => Own::Snapshot(words.node()?),
+            "transfer" => Own::Transfer(words.node()?, words.node()?),
+            "add" => Own::Add(words.node()?, settings::<Self>(words)?),
+            "remove" => Own::Remove(words.node()?),
+            "progress" => Own::Progress(words.node()?),
+            _ => return Ok(None),
+        }))
     }
 
     fn names(own: &Own) -> Vec<usize> {
@@ -99,12 +134,14 @@ impl Scripted for RaftScript {
     fn obey(nodes: &mut Nodes<Self>, own: &Own) -> Result<Answer, String> {
         match *own {
             Own::Propose(node, ref text) => play::propose(nodes, node, text),
-            Own::Read(node) => play::read(nodes, node),
+            Own::Read(node) => play::request(nodes, node, |ticket| raft::Command::Read { ticket }),
             Own::Snapshot(node) => play::snapshot(nodes, node),
-            Own::Transfer(node, to) => play::transfer(nodes, node, to),
+            Own::Transfer(node, to) => {
+                play::request(nodes, node, |ticket| raft::Command::Transfer { ticket, to: Some(Self::peer(to)) })
+            }
             Own::Add(node, ref settings) => play::add(nodes, node, settings),
-            Own::Remove(node) => play::remove(nodes, node),
-            Own::Progress(node) => Ok(view::progress(nodes, node)),
+            Own::Remove(node) => play::change(nodes, Change::Remove { node: Self::peer(node) }),
+            Own::Progress(node) => Ok(play::progress(nodes, node)),
         }
     }
 
@@ -112,12 +149,41 @@ impl Scripted for RaftScript {
         node::recover(nodes.node(node), node, nodes.began)
     }
 
+    /// `pre_vote` appears only during a pre-vote. `durable` is the last log index on the disk, and appears only while the script holds
+    /// back disk writes.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
-        view::state(nodes, node)
+        let mut state = nodes.describe(node, |raft, application| {
+            let (log, hard, all) = (raft.log(), raft.hard_state(), raft.configuration().members());
+            let (first, last) = (log.first_index(), log.last().index);
+            let entries: Vec<_> = log.between(first.prev(), last).iter().map(EntryLabel::new).collect();
+            let members: BTreeSet<_> = all.keys().copied().map(number).collect();
+            let learners: BTreeSet<_> = all.iter().filter(|(_, one)| !one.voter).map(|(id, _)| number(*id)).collect();
+            let mut state = json!({
+                "state": raft.role().as_str(), "term": hard.current_term.0, "leader": raft.leader().map(number),
+                "voted_for": hard.voted_for.map(number), "commit": application.commit.0, "applied": application.applied.0,
+                "first": first.0, "last": last.0, "log": entries, "members": members, "learners": learners, "data": application.data,
+            });
+            if raft.role() == RoleName::PreCandidate {
+                state["pre_vote"] = json!(true);
+            }
+            state
+        });
+        state.extend(nodes.durable(node).map(|stored| ("durable".to_owned(), json!(stored.log().last().index.0))));
+        state
     }
 
     fn field(nodes: &Nodes<Self>, node: usize, name: &str) -> Option<String> {
-        view::field(nodes, node, name)
+        let state = || Self::state(nodes, node);
+        match name {
+            "pre_vote" => Some(state().contains_key("pre_vote").to_string()),
+            "durable" => Some(state().get("durable").map_or("all".to_owned(), ToString::to_string)),
+            "terms" => {
+                let entries = state()["log"].as_array().cloned().unwrap_or_default();
+                Some(entries.iter().map(|entry| entry["term"].to_string()).collect::<Vec<_>>().join(","))
+            }
+            "read" => Some(nodes.own.latest_reads.get(&node).map_or("waits", String::as_str).to_owned()),
+            _ => None,
+        }
     }
 
     fn asks(application: &mut Application, raft: &Raft) -> Vec<raft::Command> {
@@ -139,29 +205,20 @@ impl Scripted for RaftScript {
                     state.applied = entry.position.index;
                 }
             }
-            Event::Proposed { ticket, .. } | Event::SteppedDown { ticket } => {
-                state.pending.remove(&ticket);
-            }
-            Event::ReadReady { tickets } => {
+            Event::ReadReady { ref tickets } | Event::Dropped { ref tickets } => {
                 for ticket in tickets {
-                    if let Some(RequestKind::Read) = state.pending.remove(&ticket) {
-                        self.answer(ReadAnswer { node, found: Some((state.applied.0, state.data.clone())) });
+                    if state.pending_reads.remove(ticket) {
+                        self.answer(node, matches!(event, Event::ReadReady { .. }).then_some(state));
                     }
                 }
             }
-            Event::Dropped { tickets } => {
-                for ticket in tickets {
-                    if let Some(RequestKind::Read) = state.pending.remove(&ticket) {
-                        self.answer(ReadAnswer { node, found: None });
-                    }
-                }
-            }
+            Event::Proposed { .. } | Event::SteppedDown { .. } => {}
             Event::RoleChanged { role: RoleName::Leader, term, .. } => {
                 self.checker.on_leader(NodeId::numbered(node), term, Some(raft))?;
             }
             Event::RoleChanged { .. } | Event::ConfigurationChanged(_) | Event::ChunksUnwanted { .. } => {}
             Event::Refused { ticket, why } => {
-                state.pending.remove(&ticket);
+                state.pending_reads.remove(&ticket);
                 self.refused.insert(ticket, why);
             }
             Event::ChunkWanted { to, number } => state.requested_chunks.push((to, number)),
@@ -221,7 +278,7 @@ impl Scripted for RaftScript {
     }
 
     fn take_late(&mut self) -> Vec<Late> {
-        std::mem::take(&mut self.answers).into_iter().map(view::late).collect()
+        std::mem::take(&mut self.answers)
     }
 
     fn check(nodes: &Nodes<Self>) -> Result<(), String> {

@@ -1,39 +1,55 @@
-//! State for Raft scripts: each node's options and application state, and the state that all nodes share.
+//! State for Raft scripts: the commands, each node's options and application state, and the state that all nodes share.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use bytes::Bytes;
+use serde_json::json;
 
+use crate::observe::object;
 use crate::raft::checker::Checker;
-use crate::script::Node;
+use crate::script::{Late, Node};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{self, Config, Index, Raft, Recovered, Recovery, Ticket};
+
+pub enum Own {
+    /// Proposes a command on a node.
+    Propose(usize, String),
+    /// Requests a linearizable read from a node.
+    Read(usize),
+    /// Makes a node take a snapshot and compact its log.
+    Snapshot(usize),
+    /// Transfers leadership from the first node to the second.
+    Transfer(usize, usize),
+    /// Requests the leader to add a node. The given options override the default settings for the new node.
+    Add(usize, Vec<Setting>),
+    /// Requests the leader to remove a node.
+    Remove(usize),
+    /// Shows how far a leader has replicated its log to each follower.
+    Progress(usize),
+}
 
 #[derive(Default)]
 pub struct RaftScript {
     pub(super) checker: Checker,
     pub(super) latest_ticket: u64,
     /// Read results that the script has not reported yet.
-    pub(super) answers: Vec<ReadAnswer>,
-    /// The result of the latest read on each node.
-    pub(super) latest_reads: BTreeMap<usize, ReadAnswer>,
+    pub(super) answers: Vec<Late>,
+    /// The result of the latest read on each node, as `expect` shows it.
+    pub(super) latest_reads: BTreeMap<usize, String>,
     pub(super) refused: BTreeMap<Ticket, raft::Refusal>,
     /// Each node's log as last written to the trace: the first index, and the term of each entry.
     pub(super) shown_logs: BTreeMap<usize, (u64, Vec<u64>)>,
 }
 
-#[derive(Clone)]
-pub(super) struct ReadAnswer {
-    /// The node that served the read.
-    pub(super) node: usize,
-    /// The result of the read: the index of the last applied entry, and all applied commands. `None` if the node abandoned the read.
-    pub(super) found: Option<(u64, Vec<String>)>,
-}
-
 impl RaftScript {
-    pub(super) fn answer(&mut self, answer: ReadAnswer) {
-        self.latest_reads.insert(answer.node, answer.clone());
-        self.answers.push(answer);
+    /// Reports a read. `found` is `None` if the node has abandoned it.
+    pub(super) fn answer(&mut self, node: usize, found: Option<&Application>) {
+        self.latest_reads.insert(node, found.map_or("none".to_owned(), |state| state.data.join(",")));
+        let json = match found {
+            Some(state) => json!({ "id": node, "read": state.data, "index": state.applied.0 }),
+            None => json!({ "id": node, "read": null, "error": "no leader" }),
+        };
+        self.answers.push(Late { ok: found.is_some(), facts: object(json) });
     }
 }
 
@@ -48,42 +64,16 @@ pub enum Setting {
     MaxAppend(usize),
 }
 
-impl Setting {
-    pub(super) fn parse(name: &str, value: &str) -> Option<Self> {
-        let is_on = match value {
-            "on" => Some(true),
-            "off" => Some(false),
-            _ => None,
-        };
-        match name {
-            "prevote" => is_on.map(Self::PreVote),
-            "checkquorum" => is_on.map(Self::CheckQuorum),
-            "maxappend" => value.parse().ok().filter(|bytes| *bytes > 0).map(Self::MaxAppend),
-            _ => None,
-        }
-    }
-}
-
 #[derive(Clone, Copy)]
 pub struct Settings {
-    pre_vote: bool,
-    check_quorum: bool,
-    max_append: Option<usize>,
+    pub(super) pre_vote: bool,
+    pub(super) check_quorum: bool,
+    pub(super) max_append: Option<usize>,
 }
 
 impl Default for Settings {
     fn default() -> Self {
         Self { pre_vote: true, check_quorum: true, max_append: None }
-    }
-}
-
-impl Settings {
-    pub(super) fn set(&mut self, change: Setting) {
-        match change {
-            Setting::PreVote(on) => self.pre_vote = on,
-            Setting::CheckQuorum(on) => self.check_quorum = on,
-            Setting::MaxAppend(bytes) => self.max_append = Some(bytes),
-        }
     }
 }
 
@@ -97,12 +87,7 @@ pub struct Application {
     pub(super) incoming: Vec<Bytes>,
     /// The snapshot chunks that followers need, as pairs of follower and chunk number.
     pub(super) requested_chunks: Vec<(NodeId, u64)>,
-    pub(super) pending: BTreeMap<Ticket, RequestKind>,
-}
-
-pub(super) enum RequestKind {
-    Other,
-    Read,
+    pub(super) pending_reads: BTreeSet<Ticket>,
 }
 
 /// Rebuilds a node's Raft state and application state from its disk.

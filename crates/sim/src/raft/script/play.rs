@@ -3,11 +3,12 @@
 use bytes::Bytes;
 use serde_json::json;
 
-use super::node::{RaftScript, RequestKind, Setting, encode, number};
-use crate::observe::{Facts, facts};
+use super::node::{RaftScript, Setting, encode, number};
+use crate::observe::{facts, object};
 use crate::script::{Answer, Nodes, Refusal, Scripted};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Input;
+use netbelt_protocols::raft::progress::Flow;
 use netbelt_protocols::raft::{self, Change, Position, RoleName, Ticket};
 
 /// Proposes `text` on a leader. Returns the log position of the new entry without waiting for the leader's disk.
@@ -16,20 +17,9 @@ pub(super) fn propose(nodes: &mut Nodes<RaftScript>, node: usize, text: &str) ->
     if raft.role() != RoleName::Leader {
         return Ok(Answer::Refused(Refusal::NotLeader { leader: raft.leader().map(number) }));
     }
-    let ticket = ticket(nodes, node, RequestKind::Other);
     let command = Bytes::copy_from_slice(text.as_bytes());
-    nodes.step(node, Input::Requested(raft::Command::Propose { ticket, command }))?;
-    Ok(Answer::Told(position_facts(nodes.machine(node).expect("it is up").log().last())))
-}
-
-pub(super) fn read(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
-    if nodes.machine(node).is_none() {
-        return Ok(Answer::is_down(node));
-    }
-    nodes.own.latest_reads.remove(&node);
-    let ticket = ticket(nodes, node, RequestKind::Read);
-    nodes.step(node, Input::Requested(raft::Command::Read { ticket }))?;
-    Ok(Answer::Asked)
+    request(nodes, node, |ticket| raft::Command::Propose { ticket, command })?;
+    Ok(told(nodes.machine(node).expect("it is up").log().last()))
 }
 
 pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
@@ -45,15 +35,6 @@ pub(super) fn snapshot(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Ans
     Ok(Answer::Done)
 }
 
-pub(super) fn transfer(nodes: &mut Nodes<RaftScript>, node: usize, to: usize) -> Result<Answer, String> {
-    if nodes.machine(node).is_none() {
-        return Ok(Answer::is_down(node));
-    }
-    let ticket = ticket(nodes, node, RequestKind::Other);
-    nodes.step(node, Input::Requested(raft::Command::Transfer { ticket, to: Some(NodeId::numbered(to)) }))?;
-    Ok(nodes.own.refused.remove(&ticket).map_or(Answer::Done, |why| Answer::not_now(why.to_string())))
-}
-
 /// Asks the leader to add `node` to the cluster. If the leader accepts, starts the new node with an empty member list.
 pub(super) fn add(nodes: &mut Nodes<RaftScript>, node: usize, settings: &[Setting]) -> Result<Answer, String> {
     let answer = change(nodes, Change::Add { node: NodeId::numbered(node), addr: String::new() })?;
@@ -65,34 +46,60 @@ pub(super) fn add(nodes: &mut Nodes<RaftScript>, node: usize, settings: &[Settin
     Ok(answer)
 }
 
-pub(super) fn remove(nodes: &mut Nodes<RaftScript>, node: usize) -> Result<Answer, String> {
-    change(nodes, Change::Remove { node: NodeId::numbered(node) })
-}
-
 /// Sends a membership change to the leader with the highest term.
-fn change(nodes: &mut Nodes<RaftScript>, change: Change) -> Result<Answer, String> {
+pub(super) fn change(nodes: &mut Nodes<RaftScript>, change: Change) -> Result<Answer, String> {
     let leaders = nodes.numbers().into_iter().filter_map(|node| {
         let raft = nodes.machine(node).filter(|raft| raft.role() == RoleName::Leader)?;
         Some((raft.hard_state().current_term, node))
     });
     let Some((_, leader)) = leaders.max() else { return Ok(Answer::not_now("no node leads".to_owned())) };
-    let ticket = ticket(nodes, leader, RequestKind::Other);
-    nodes.step(leader, Input::Requested(raft::Command::Change { ticket, change }))?;
-    if let Some(why) = nodes.own.refused.remove(&ticket) {
-        return Ok(Answer::not_now(why.to_string()));
-    }
-    Ok(Answer::Told(position_facts(nodes.machine(leader).expect("it is up").log().configuration_position())))
+    Ok(match request(nodes, leader, |ticket| raft::Command::Change { ticket, change })? {
+        Answer::Done => told(nodes.machine(leader).expect("it is up").log().configuration_position()),
+        refusal => refusal,
+    })
 }
 
-fn ticket(nodes: &mut Nodes<RaftScript>, node: usize, kind: RequestKind) -> Ticket {
-    nodes.own.latest_ticket += 1;
-    let ticket = Ticket(nodes.own.latest_ticket);
-    if let Some(up) = nodes.up_mut(node) {
-        up.application.pending.insert(ticket, kind);
+/// Sends a command with a new ticket to `node`. Returns `Answer::Asked` for a read, and otherwise `Answer::Done` or the refusal.
+pub(super) fn request(
+    nodes: &mut Nodes<RaftScript>,
+    node: usize,
+    command: impl FnOnce(Ticket) -> raft::Command,
+) -> Result<Answer, String> {
+    let ticket = Ticket(nodes.own.latest_ticket + 1);
+    let Some(up) = nodes.up_mut(node) else { return Ok(Answer::is_down(node)) };
+    let command = command(ticket);
+    let is_read = matches!(command, raft::Command::Read { .. });
+    if is_read {
+        up.application.pending_reads.insert(ticket);
+        nodes.own.latest_reads.remove(&node);
     }
-    ticket
+    nodes.own.latest_ticket = ticket.0;
+    nodes.step(node, Input::Requested(command))?;
+    let refusal = nodes.own.refused.remove(&ticket).map(|why| Answer::not_now(why.to_string()));
+    Ok(if is_read { Answer::Asked } else { refusal.unwrap_or(Answer::Done) })
 }
 
-fn position_facts(position: Position) -> Facts {
-    facts([("index", json!(position.index.0)), ("term", json!(position.term.0))])
+fn told(position: Position) -> Answer {
+    Answer::Told(facts([("index", json!(position.index.0)), ("term", json!(position.term.0))]))
+}
+
+/// Lists the replication progress of each follower of a leader. `flow` is `probe` until the leader knows where the logs match, and then
+/// `replicate` or `snapshot`.
+pub(super) fn progress(nodes: &Nodes<RaftScript>, node: usize) -> Answer {
+    let Some(raft) = nodes.machine(node) else { return Answer::is_down(node) };
+    let Some(progress) = raft.progress().filter(|_| raft.role() == RoleName::Leader) else {
+        return Answer::Refused(Refusal::NotLeader { leader: raft.leader().map(number) });
+    };
+    let known = progress.iter().filter(|(peer, _)| number(**peer) != node).map(|(peer, progress)| {
+        let (flow, in_flight) = match &progress.flow {
+            Flow::Probe { awaiting } => ("probe", usize::from(*awaiting)),
+            Flow::Replicate { in_flight, .. } => ("replicate", in_flight.len()),
+            Flow::Snapshot(_) => ("snapshot", 0),
+        };
+object(json!({
+            "id": node, "peer": number(*peer), "match_index": progress.match_index.0, "next_index": progress.next_index.0,
+            "flow": flow, "in_flight": in_flight,
+        }))
+    });
+    Answer::Listed(known.collect())
 }

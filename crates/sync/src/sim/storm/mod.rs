@@ -8,7 +8,6 @@ mod rules;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::AddAssign;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
@@ -78,15 +77,7 @@ pub struct Figures {
     pub copies: u64,
 }
 
-impl AddAssign for Figures {
-    fn add_assign(&mut self, other: Self) {
-        self.saved += other.saved;
-        self.between += other.between;
-        self.told += other.told;
-        self.installed += other.installed;
-        self.copies += other.copies;
-    }
-}
+netbelt_sim::add_by_field!(Figures: saved, between, told, installed, copies);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -442,9 +433,8 @@ impl Storm {
             replaced.push(text_of(&was));
             self.figures.between += 1;
             let at = self.net.peers[peer].disk.spelled(&at);
-            self.net.trace_event(peer, "visit", || facts([("path", json!(at.to_string())), ("text", json!(text))]));
+            self.net.report_change(peer, "visit", &at, &text);
             self.record_save(peer, &at, text);
-            self.net.touch(peer, &at);
         }
         self.allow_loss(replaced); // must follow the loop, because one peer's save may overwrite content that a later iteration records
     }

@@ -17,7 +17,7 @@ const DEPTH_COLOURS: [&str; 4] = ["append", "read", "vote", "transfer"];
 
 /// A query and its response. Times are in microseconds, and `sent_at` counts from the start of the lookup.
 #[derive(Clone, Debug)]
-pub(super) struct Hop {
+pub struct Hop {
     depth: usize,
     id: String,
     addr: String,
@@ -50,7 +50,7 @@ impl Hop {
 }
 
 /// Returns the lookup as an SVG document.
-pub(super) fn draw(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
+pub fn lookup(hops: &[Hop], title: Option<&str>, theme: Theme) -> String {
     let answered = |hop: &&Hop| hop.rtt.is_some();
     let end = hops.iter().map(|hop| hop.sent_at + hop.rtt.unwrap_or_default()).fold(1000.0, f64::max);
     let (near, far) = hops.iter().fold((160, 0), |(near, far), hop| (near.min(hop.distance), far.max(hop.distance)));

@@ -123,8 +123,11 @@ fn width_beside_step(text: &str) -> f64 {
 
 /// Returns a script line without its comment, truncated to `MAX_LABEL_CHARS`.
 pub(super) fn label(text: &str) -> String {
-    let text = text.split(" #").next().unwrap_or_default().trim();
-    let short: String = text.chars().take(MAX_LABEL_CHARS).collect();
+    truncate(text.split(" #").next().unwrap_or_default().trim(), MAX_LABEL_CHARS)
+}
+
+pub(super) fn truncate(text: &str, max_chars: usize) -> String {
+    let short: String = text.chars().take(max_chars).collect();
     if short.len() < text.len() { format!("{short}…") } else { short }
 }
 
@@ -141,15 +144,6 @@ fn wrap(text: &str, max_chars: usize) -> Vec<String> {
 }
 
 pub(super) fn escape(text: &str) -> String {
-    let printable = text.chars().filter(|c| !c.is_control());
-    printable.fold(String::new(), |mut escaped, c| {
-        match c {
-            '&' => escaped.push_str("&amp;"),
-            '<' => escaped.push_str("&lt;"),
-            '>' => escaped.push_str("&gt;"),
-            '"' => escaped.push_str("&quot;"),
-            _ => escaped.push(c),
-        }
-        escaped
-    })
+    let printable = text.replace(char::is_control, "");
+    printable.replace('&', "&amp;").replace('<', "&lt;").replace('>', "&gt;").replace('"', "&quot;")
 }

@@ -3,6 +3,7 @@
 use serde_json::{Value, json};
 
 use super::line::Line;
+use super::timeline::intern;
 
 /// Maximum number of elections that are listed below the picture.
 const MAX_LISTED_ELECTIONS: usize = 8;
@@ -32,7 +33,7 @@ impl Recording {
         let Some(name) = line.word("node") else {
             return to_line(json!({ "event": "time" })).into_iter().collect(); // only extends the time axis
         };
-        let id = self.lane(name);
+        let id = 1 + intern(&mut self.names, name);
         let mark = |text: &str| json!({ "event": "note", "id": id, "text": text });
         let lines = match line.event.as_str() {
             "down" => vec![json!({ "event": "crash", "id": id })],
@@ -51,12 +52,5 @@ impl Recording {
             _ => line.word("text").map(mark).into_iter().collect(),
         };
         lines.into_iter().filter_map(to_line).collect()
-    }
-
-    fn lane(&mut self, name: &str) -> usize {
-        1 + self.names.iter().position(|known| known == name).unwrap_or_else(|| {
-            self.names.push(name.to_owned());
-            self.names.len() - 1
-        })
     }
 }

@@ -1,36 +1,12 @@
 //! `netsim draw`: draws a trace as a space-time diagram.
-//!
-//! - `line` parses one line of a trace, `reader` builds a `timeline` from the lines, and `columns` positions the steps of a script.
-//! - `recording` converts the output of `belt-view --json` into the lines of a trace.
-//! - `idle` removes heartbeats that change nothing, and `window` selects the part that is drawn.
-//! - `picture` computes the layout, `svg` and `legend` draw it, and `colour` defines the light and dark themes.
-//! - `page` builds an HTML page that steps through the diagram.
-//! - `lookup` draws a DHT lookup by distance and time.
 
-use std::fs::File;
-use std::io::{BufRead, BufReader};
 use std::time::Duration;
 
-use crate::command::stdio;
-use crate::command::{Failure, Output};
+use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 
-mod colour;
-mod columns;
-mod idle;
-mod legend;
-mod line;
-mod lookup;
-mod page;
-mod picture;
-mod reader;
-mod recording;
-mod svg;
-mod timeline;
-mod window;
-
-use colour::Theme;
-use reader::{Trace, TraceError};
-use timeline::Axis;
+use super::results::open;
+use crate::command::{Failure, Kind, Output};
+use crate::sim::draw::{self, Axis, Theme, Trace, TraceError};
 
 /// Draw a trace as a picture (SVG), or as a page that goes through it step by step
 ///
@@ -58,7 +34,7 @@ pub(super) struct Options {
     #[arg(long, value_name = "WHEN", value_parser = when)]
     to: Option<When>,
     /// Colours of the picture
-    #[arg(long, value_name = "THEME", value_enum, default_value_t)]
+    #[arg(long, value_name = "THEME", value_parser = theme(), default_value = "auto")]
     theme: Theme,
     /// Title of the picture
     #[arg(long, value_name = "TEXT")]
@@ -81,43 +57,36 @@ enum When {
 /// Reads the trace and prints the picture.
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let path = &options.trace;
-    let lines: Box<dyn BufRead> = if path == "-" {
-        Box::new(stdio::stdin())
-    } else {
-        let file =
-            File::open(path).map_err(|error| Failure::usage(format!("cannot read the trace {path}: {error}")))?;
-        Box::new(BufReader::new(file))
-    };
-    let trace = reader::read(lines).map_err(|error| match error {
-        TraceError::Unreadable(error) => Failure::local(format!("cannot read the trace {path}: {error}")),
-        TraceError::Wrong { .. } | TraceError::Empty => {
-            Failure::usage(format!("{path} is not a trace: {error}. netsim raft --trace FILE writes one"))
-        }
-    })?;
+    let unreadable = |kind, error| Failure::of(kind, error).context(format!("cannot read the trace {path}"));
+    let trace =
+        draw::read(open(path).map_err(|error| unreadable(Kind::Usage, error))?).map_err(|error| match error {
+            TraceError::Unreadable(error) => unreadable(Kind::Local, error),
+            TraceError::Wrong { .. } | TraceError::Empty => Failure::of(Kind::Usage, error)
+                .context(format!("{path} is not a trace"))
+                .remedy(". netsim raft --trace FILE writes one"),
+        })?;
+    let (has_range, title) = (options.from.is_some() || options.to.is_some(), options.title.as_deref());
     let mut timeline = match trace {
         Trace::Run(timeline) => timeline,
         Trace::Lookup(_) if options.html => {
             return Err(Failure::usage("this is the trace of a lookup, which has no steps. Leave out --html"));
         }
-        Trace::Lookup(_) if options.from.is_some() || options.to.is_some() => {
-            return Err(Failure::usage(
-                "this is the trace of a lookup, which is drawn as a whole. Leave out --from and --to",
-            ));
+        Trace::Lookup(_) if has_range => {
+            let why = "this is the trace of a lookup, which is drawn as a whole. Leave out --from and --to";
+            return Err(Failure::usage(why));
         }
-        Trace::Lookup(hops) => {
-            return output.bytes(lookup::draw(&hops, options.title.as_deref(), options.theme).as_bytes());
-        }
+        Trace::Lookup(hops) => return output.bytes(draw::lookup(&hops, title, options.theme).as_bytes()),
     };
     if !options.heartbeats {
-        idle::remove_heartbeats(&mut timeline);
+        draw::remove_heartbeats(&mut timeline);
     }
     let place = |when: Option<When>, end: bool| match (when, timeline.axis) {
         (None, _) => Ok(None),
         (Some(When::Time(time)), Axis::Time) => Ok(Some(time.as_micros() as f64)),
-        (Some(When::Line(line)), Axis::Steps) => match timeline.step_of_line(line, end) {
-            Some(step) => Ok(Some(step)),
-            None => Err(Failure::usage(format!("the script has no line {line}"))),
-        },
+        (Some(When::Line(line)), Axis::Steps) => timeline
+            .step_of_line(line, end)
+            .map(Some)
+            .ok_or_else(|| Failure::usage(format!("the script has no line {line}"))),
         (Some(When::Time(_)), Axis::Steps) => {
             Err(Failure::usage("this is the trace of a script. --from and --to must be lines of it, such as 18"))
         }
@@ -126,16 +95,23 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
         }
     };
     let (from, to) = (place(options.from, false)?, place(options.to, true)?);
-    let has_range = options.from.is_some() || options.to.is_some();
     let why = if has_range { "--from must be before --to" } else { "the trace has no steps" };
-    let window =
-        window::window(&timeline, from, to).ok_or_else(|| Failure::usage(format!("nothing to draw: {why}")))?;
-    let title = options.title.as_deref();
-    if options.html {
-        let page = page::page(&window, title, options.theme).map_err(|error| Failure::local(error.to_string()))?;
-        return output.bytes(page.as_bytes());
-    }
-    output.write_with(|stdout| svg::write(stdout, &window, title, options.theme))
+    let window = draw::window(&timeline, from, to).ok_or_else(|| Failure::usage(format!("nothing to draw: {why}")))?;
+    let draw = if options.html { draw::page } else { draw::svg };
+    output.bytes(draw(&window, title, options.theme).as_bytes())
+}
+
+fn theme() -> impl TypedValueParser<Value = Theme> {
+    let themes = [
+        ("auto", "Light or dark, as the browser of the reader prefers"),
+        ("light", "Black on white"),
+        ("dark", "White on black"),
+    ];
+    PossibleValuesParser::new(themes.map(|(name, help)| PossibleValue::new(name).help(help))).map(|name| match &*name {
+        "light" => Theme::Light,
+        "dark" => Theme::Dark,
+        _ => Theme::Auto,
+    })
 }
 
 fn when(text: &str) -> Result<When, String> {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use super::timeline::{Arrow, Axis, Kind, MarkKind, Timeline, Words};
 
 /// Removes the heartbeats that change no state, together with their replies. If each column is a script step, also drops empty columns.
-pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
+pub fn remove_heartbeats(timeline: &mut Timeline) {
     let changes = changes(timeline);
     let is_idle = |arrow: &Arrow| {
         arrow.lost.is_some() || !arrow.ended.is_some_and(|at| changes.contains(&(arrow.to, at.to_bits())))
@@ -31,13 +31,8 @@ pub(super) fn remove_heartbeats(timeline: &mut Timeline) {
 }
 
 fn is_heartbeat(arrow: &Arrow, words: &Words) -> bool {
-    match arrow.kind {
-        Kind::Heartbeat => true,
-        Kind::Other(place) => ["heartbeat", "alive"].contains(&words.types[place].as_str()),
-        Kind::Transfer | Kind::Vote | Kind::PreVote | Kind::Snapshot | Kind::Append | Kind::Forward | Kind::Read => {
-            false
-        }
-    }
+    arrow.kind == Kind::Heartbeat
+        || matches!(arrow.kind, Kind::Other(place) if ["heartbeat", "alive"].contains(&words.types[place].as_str()))
 }
 
 /// Returns a `(node, time)` pair for every state change. The time is an `f64`, stored as its bits.
@@ -69,21 +64,13 @@ fn remove_empty_columns(timeline: &mut Timeline) {
     used.sort_by(f64::total_cmp);
     used.dedup();
     let column = |at: f64| 1.0 + used.partition_point(|used| *used < at) as f64;
-    let move_to_column = |at: &mut f64| *at = column(*at);
-    timeline.arrows.iter_mut().for_each(|arrow| {
-        move_to_column(&mut arrow.sent);
-        arrow.ended.iter_mut().for_each(move_to_column);
-    });
-    timeline.marks.iter_mut().for_each(|mark| move_to_column(&mut mark.at));
-    timeline.lines.iter_mut().for_each(|(at, _, _)| move_to_column(at));
-    timeline.logs.iter_mut().for_each(|log| move_to_column(&mut log.at));
-    for band in timeline.bands.iter_mut().chain(&mut timeline.pauses) {
-        move_to_column(&mut band.from);
-        move_to_column(&mut band.to);
-    }
-    for off in &mut timeline.isolations {
-        move_to_column(&mut off.from);
-        move_to_column(&mut off.to);
-    }
-    move_to_column(&mut timeline.to);
+    let bands = timeline.bands.iter_mut().chain(&mut timeline.pauses);
+    (timeline.arrows.iter_mut().flat_map(|arrow| arrow.ended.iter_mut().chain([&mut arrow.sent])))
+        .chain(timeline.marks.iter_mut().map(|mark| &mut mark.at))
+        .chain(timeline.lines.iter_mut().map(|(at, _, _)| at))
+        .chain(timeline.logs.iter_mut().map(|log| &mut log.at))
+        .chain(bands.flat_map(|band| [&mut band.from, &mut band.to]))
+        .chain(timeline.isolations.iter_mut().flat_map(|off| [&mut off.from, &mut off.to]))
+        .chain([&mut timeline.to])
+        .for_each(|at| *at = column(*at));
 }

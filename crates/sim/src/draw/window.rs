@@ -20,7 +20,7 @@ const MARGIN: f64 = 0.06;
 
 /// Cuts the timeline to the time range `from..to`. Returns `None` if the range is empty. If neither bound is given, keeps the whole
 /// timeline of a short run, or selects the most eventful part of a long run.
-pub(super) fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) -> Option<Timeline> {
+pub fn window(timeline: &Timeline, from: Option<f64>, to: Option<f64>) -> Option<Timeline> {
     let chosen = if from.is_none() && to.is_none() { choose(timeline) } else { None };
     let (from, to) = chosen.unwrap_or((from.unwrap_or(timeline.from), to.unwrap_or(timeline.to).min(timeline.to)));
     if from >= to {
@@ -131,18 +131,11 @@ const fn band_weight(role: Role) -> u32 {
 
 const fn weight(what: &MarkKind) -> u32 {
     match what {
-        MarkKind::Commit { .. } => 0,
-        MarkKind::Votes { pre, .. } => {
-            if *pre {
-                0
-            } else {
-                2
-            }
-        }
+        MarkKind::Commit { .. } | MarkKind::Client { .. } | MarkKind::Votes { pre: true, .. } => 0,
+        MarkKind::Votes { pre: false, .. } => 2,
         MarkKind::Cut { .. } | MarkKind::Join { .. } | MarkKind::Other { .. } => 1,
         MarkKind::Crash { .. } | MarkKind::Wipe { .. } | MarkKind::Heal => 4,
         MarkKind::Start { .. } => 3,
-        MarkKind::Client { .. } => 0,
     }
 }
 
@@ -154,26 +147,19 @@ fn is_routine(arrow: &Arrow) -> bool {
 /// Removes the least important arrows and marks until the picture is within its limits. Returns descriptions of what was removed.
 fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, max_arrows: usize) -> Vec<String> {
     let mut left_out = Vec::new();
-    let mut leave = |arrows: &mut Vec<Arrow>, what: &str, which: &dyn Fn(&Arrow) -> bool| {
-        if arrows.len() > max_arrows {
-            let before = arrows.len();
-            arrows.retain(|arrow| !which(arrow));
-            if before > arrows.len() {
-                left_out.push(format!("{} {what}", before - arrows.len()));
-            }
-        }
-    };
-    leave(arrows, "heartbeats", &|arrow| arrow.kind == Kind::Heartbeat);
-    leave(arrows, "replies to appends", &|arrow| arrow.kind == Kind::Append && arrow.reply);
-    leave(arrows, "reads and forwarded requests", &|arrow| matches!(arrow.kind, Kind::Read | Kind::Forward));
-    leave(arrows, "lost messages", &|arrow| arrow.lost.is_some());
-    leave(arrows, "appends", &|arrow| arrow.kind == Kind::Append);
-    leave(arrows, "pre-votes", &|arrow| arrow.kind == Kind::PreVote);
+    let mut leave =
+        |what: &str, which: &dyn Fn(&Arrow) -> bool| left_out.extend(remove(arrows, max_arrows, what, which));
+    leave("heartbeats", &|arrow| arrow.kind == Kind::Heartbeat);
+    leave("replies to appends", &|arrow| arrow.kind == Kind::Append && arrow.reply);
+    leave("reads and forwarded requests", &|arrow| matches!(arrow.kind, Kind::Read | Kind::Forward));
+    leave("lost messages", &|arrow| arrow.lost.is_some());
+    leave("appends", &|arrow| arrow.kind == Kind::Append);
+    leave("pre-votes", &|arrow| arrow.kind == Kind::PreVote);
     for (place, name) in words.types.iter().enumerate() {
-        leave(arrows, name, &|arrow| arrow.kind == Kind::Other(place) && arrow.reply);
-        leave(arrows, name, &|arrow| arrow.kind == Kind::Other(place));
+        leave(name, &|arrow| arrow.kind == Kind::Other(place) && arrow.reply);
+        leave(name, &|arrow| arrow.kind == Kind::Other(place));
     }
-    leave(arrows, "other messages", &|_| true);
+    leave("other messages", &|_| true);
     for (what, which) in [
         ("commits", (|what| matches!(what, MarkKind::Commit { .. })) as fn(&MarkKind) -> bool),
         ("cuts and joins of links", |what| matches!(what, MarkKind::Cut { .. } | MarkKind::Join { .. })),
@@ -181,13 +167,14 @@ fn thin(arrows: &mut Vec<Arrow>, marks: &mut Vec<Mark>, words: &Words, max_arrow
         ("other marks", |what| matches!(what, MarkKind::Other { .. } | MarkKind::Client { .. })),
         ("crashes and starts", |what| matches!(what, MarkKind::Crash { .. } | MarkKind::Start { .. })),
     ] {
-        if marks.len() > MAX_MARKS {
-            let before = marks.len();
-            marks.retain(|mark| !which(&mark.what));
-            if before > marks.len() {
-                left_out.push(format!("{} {what}", before - marks.len()));
-            }
-        }
+        left_out.extend(remove(marks, MAX_MARKS, what, |mark| which(&mark.what)));
     }
     left_out
+}
+
+/// If there are more than `max` items, removes those that match `which`, and describes them.
+fn remove<T>(items: &mut Vec<T>, max: usize, what: &str, which: impl Fn(&T) -> bool) -> Option<String> {
+    let before = items.len();
+    items.retain(|item| before <= max || !which(item));
+    (before > items.len()).then(|| format!("{} {what}", before - items.len()))
 }

@@ -12,11 +12,8 @@ impl Picture<'_> {
         for (role, fill, name) in colour::roles(&window.words) {
             if window.bands.iter().any(|band| band.role == role) {
                 let outline = if role == Role::Down { "s-edge\" stroke-dasharray=\"4 4" } else { "s-paper" };
-                self.entry(
-                    &format!("<rect y=\"-8\" width=\"22\" height=\"16\" class=\"f-{fill} {outline}\"/>"),
-                    &escape(name),
-                    0,
-                );
+                let sign = format!("<rect y=\"-8\" width=\"22\" height=\"16\" class=\"f-{fill} {outline}\"/>");
+                self.entry(&sign, &escape(name), 0);
             }
         }
         for (kind, stroke, name) in colour::kinds(&window.words) {
@@ -40,11 +37,8 @@ impl Picture<'_> {
         }
         self.answers();
         if window.arrows.iter().any(|arrow| arrow.ended.is_none()) {
-            self.entry(
-                "<path d=\"M-4 0h28\" class=\"s-soft\" stroke-width=\"2\" stroke-dasharray=\"2 4\"/>",
-                "still on its way",
-                0,
-            );
+            let sign = "<path d=\"M-4 0h28\" class=\"s-soft\" stroke-width=\"2\" stroke-dasharray=\"2 4\"/>";
+            self.entry(sign, "still on its way", 0);
         }
         let lost = window.arrows.iter().filter(|arrow| arrow.lost.is_some()).count();
         if lost > 0 {
@@ -75,11 +69,8 @@ impl Picture<'_> {
             self.entry(&format!("{path} fill=\"none\" class=\"s-good\"/>"), "joined again", 0);
         }
         if !window.pauses.is_empty() {
-            self.entry(
-                "<rect y=\"-7\" width=\"24\" height=\"14\" fill=\"url(#paused)\"/>",
-                "paused",
-                window.pauses.len(),
-            );
+            let sign = "<rect y=\"-7\" width=\"24\" height=\"14\" fill=\"url(#paused)\"/>";
+            self.entry(sign, "paused", window.pauses.len());
         }
         for note in &window.notes {
             self.pen.1 += ROW;
@@ -129,22 +120,16 @@ impl Picture<'_> {
             (false, "M7 -9V8m-4 -6l4 6l4 -6", "a client writes"),
             (true, "M7 8V-9m-4 6l4 -6l4 6", "the client is answered"),
         ] {
-            if window
-                .marks
-                .iter()
-                .any(|mark| matches!(mark.what, MarkKind::Client { answered, .. } if answered == which))
-            {
+            let is_meant = |mark: &Mark| matches!(mark.what, MarkKind::Client { answered, .. } if answered == which);
+            if window.marks.iter().any(is_meant) {
                 let arrow = format!("<path d=\"{path}\" fill=\"none\" class=\"s-ink\" stroke-width=\"1.8\"/>");
                 self.entry(&arrow, name, 0);
             }
         }
         if window.marks.iter().any(|mark| matches!(mark.what, MarkKind::Commit { .. })) {
             let diamond = "<path d=\"M2 0l5 -5l5 5l-5 5z\" class=\"f-commit\"/>";
-            self.entry(
-                &format!("{diamond}<text x=\"15\" y=\"5\" font-size=\"13\" class=\"f-commit\">2</text>"),
-                "committed up to this index",
-                0,
-            );
+            let sign = format!("{diamond}<text x=\"15\" y=\"5\" font-size=\"13\" class=\"f-commit\">2</text>");
+            self.entry(&sign, "committed up to this index", 0);
         }
         let entries = || window.logs.iter().flat_map(|log| &log.entries);
         if let Some(first) = entries().next() {
@@ -152,16 +137,10 @@ impl Picture<'_> {
             let square = "y=\"-9\" width=\"18\" height=\"18\" rx=\"3\" stroke-width=\"1.4\"";
             let named =
                 format!("<text x=\"10\" y=\"5\" font-size=\"13\" text-anchor=\"middle\">t{}</text>", first.term);
-            self.entry(
-                &format!("<rect x=\"1\" {square} class=\"f-{colour} s-soft\"/>{named}"),
-                "entry of that term, committed",
-                0,
-            );
-            self.entry(
-                &format!("<rect x=\"1\" {square} class=\"f-{colour} s-soft\" stroke-dasharray=\"3 3\"/>"),
-                "not known to be committed",
-                0,
-            );
+            let sign = format!("<rect x=\"1\" {square} class=\"f-{colour} s-soft\"/>{named}");
+            self.entry(&sign, "entry of that term, committed", 0);
+            let sign = format!("<rect x=\"1\" {square} class=\"f-{colour} s-soft\" stroke-dasharray=\"3 3\"/>");
+            self.entry(&sign, "not known to be committed", 0);
             if let Some(log) = window.logs.iter().find(|log| log.first > 1) {
                 let last = log.first - 1;
                 let sign = "<rect x=\"-2\" y=\"-10\" width=\"28\" height=\"20\" rx=\"3\" stroke-width=\"1.4\" class=\"f-paper s-snapshot\"/>";

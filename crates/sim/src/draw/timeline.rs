@@ -5,7 +5,7 @@ pub(super) const MAX_LOG_ENTRIES: usize = 10;
 
 /// The unit of the horizontal axis.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Default)]
-pub(super) enum Axis {
+pub enum Axis {
     /// Virtual time, in microseconds.
     #[default]
     Time,
@@ -15,8 +15,8 @@ pub(super) enum Axis {
 
 /// A whole trace, or the part of it that is drawn.
 #[derive(Debug, Default)]
-pub(super) struct Timeline {
-    pub(super) axis: Axis,
+pub struct Timeline {
+    pub axis: Axis,
     pub(super) nodes: usize,
     /// Names of the nodes. If empty, the nodes are called n1, n2 and so on.
     pub(super) names: Vec<String>,
@@ -208,8 +208,16 @@ impl Timeline {
     }
 
     /// Returns the position on the time axis at which script line `line` begins. If `end` is true, returns the position at which it ends.
-    pub(super) fn step_of_line(&self, line: usize, end: bool) -> Option<f64> {
+    pub fn step_of_line(&self, line: usize, end: bool) -> Option<f64> {
         let place = self.lines.iter().position(|(_, number, _)| *number >= line)?;
         Some(if end { self.lines.get(place + 1).map_or(self.to, |next| next.0 - 1.0) } else { self.lines[place].0 })
     }
+}
+
+/// Returns the index of `word` in `words`, and appends the word if it is new.
+pub(super) fn intern(words: &mut Vec<String>, word: &str) -> usize {
+    words.iter().position(|known| known == word).unwrap_or_else(|| {
+        words.push(word.to_owned());
+        words.len() - 1
+    })
 }

@@ -1,20 +1,16 @@
 //! Builds an HTML page in which the user steps through a simulation trace. Each step shows the sequence diagram up to that point, the
 //! events of the step, and the state of each node. `page.html` is the template.
 
-use std::io;
-
 use serde_json::{Value, json};
 
 use super::colour::Theme;
 use super::picture::{Picture, escape};
-use super::svg;
+use super::svg::svg;
 use super::timeline::{Lost, MarkKind, Role, Timeline};
 
 const TEMPLATE: &str = include_str!("page.html");
 
-pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::Result<String> {
-    let mut drawing = Vec::new();
-    svg::write(&mut drawing, window, None, theme)?;
+pub fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> String {
     let picture = Picture::new(window, None);
     let steps: Vec<_> = event_positions(window).into_iter().map(|at| step(window, &picture, at)).collect();
     let data = json!({
@@ -32,7 +28,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
         ("{scheme}", scheme),
         ("{title}", &escape(title.unwrap_or("netsim: step by step"))),
         ("{data}", &data),
-        ("{picture}", &String::from_utf8_lossy(&drawing)),
+        ("{picture}", &svg(window, None, theme)),
     ];
     // Fill the template in a single pass, so that placeholder names inside the inserted text are not replaced.
     let mut page = String::new();
@@ -44,7 +40,7 @@ pub(super) fn page(window: &Timeline, title: Option<&str>, theme: Theme) -> io::
         page += part;
         rest = &rest[at + name.len()..];
     }
-    Ok(page + rest)
+    page + rest
 }
 
 /// Returns the sorted positions on the time axis at which an event occurs.

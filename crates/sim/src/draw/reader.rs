@@ -1,4 +1,4 @@
-//! Parses the trace of any protocol. [`Look`](crate::sim::observe::Look) defines how a trace describes the state of a node.
+//! Parses the trace of any protocol. [`Look`](crate::observe::Look) defines how a trace describes the state of a node.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{self, BufRead};
@@ -8,14 +8,14 @@ use super::line::{EntryLine, Line, MAX_LANES};
 use super::lookup::Hop;
 use super::recording::Recording;
 use super::timeline::{
-    Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, MAX_LOG_ENTRIES, Mark, MarkKind, Partition, Role, Timeline,
+    Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, MAX_LOG_ENTRIES, Mark, MarkKind, Partition, Role, Timeline, intern,
 };
 
 /// Maximum length of a line. The limit protects against input that is not a trace.
 const MAX_LINE_BYTES: u64 = 16 << 20;
 
 #[derive(Debug, thiserror::Error)]
-pub(super) enum TraceError {
+pub enum TraceError {
     #[error("{0}")]
     Unreadable(#[from] io::Error),
     #[error("line {line}: {what}")]
@@ -25,14 +25,14 @@ pub(super) enum TraceError {
 }
 
 #[expect(clippy::large_enum_variant, reason = "there is one")]
-pub(super) enum Trace {
+pub enum Trace {
     /// The trace of a simulation or of a script.
     Run(Timeline),
     /// One lookup of the DHT.
     Lookup(Vec<Hop>),
 }
 
-pub(super) fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
+pub fn read(mut lines: impl BufRead) -> Result<Trace, TraceError> {
     let mut reader: Option<Reader> = None;
     let mut recording = None;
     let mut hops = Vec::new();
@@ -237,7 +237,7 @@ impl Reader {
         }
     }
 
-    /// Records a change of a node's visible state. See [`Look`](crate::sim::observe::Look) for the parts of that state.
+    /// Records a change of a node's visible state. See [`Look`](crate::observe::Look) for the parts of that state.
     fn look(&mut self, line: &Line, at: f64) {
         let Some(node) = line.index("id") else { return };
         let log = || Some((line.number("first")?, line.number("keep")?, line.entries()?));
@@ -291,11 +291,8 @@ impl Reader {
         let (begins, log) = self.logs.entry(node).or_default();
         *begins = first;
         log.retain(|entry| (first..=keep).contains(&entry.index));
-        log.extend(entries.into_iter().map(|EntryLine { index, term, data }| LogEntry {
-            index,
-            term,
-            text: data.unwrap_or_default(),
-        }));
+        let entry = |EntryLine { index, term, data }| LogEntry { index, term, text: data.unwrap_or_default() };
+        log.extend(entries.into_iter().map(entry));
         // Long logs are not drawn, so keep only enough entries to detect that a log is too long.
         log.truncate(MAX_LOG_ENTRIES + 1);
         self.timeline.logs.push(LogAt { node, at, first, entries: log.clone() });
@@ -444,27 +441,11 @@ impl Reader {
             let inside = |group: &Partition, node| (group.first..=group.last).contains(&node);
             off.iter().any(|g| (g.from == at || g.to == at) && inside(g, from) != inside(g, to))
         };
-        self.timeline.marks.retain(|mark| match mark.what {
-            MarkKind::Cut { from, to } | MarkKind::Join { from, to } => !covered(mark.at, from, to),
-            MarkKind::Commit { .. }
-            | MarkKind::Votes { .. }
-            | MarkKind::Crash { .. }
-            | MarkKind::Wipe { .. }
-            | MarkKind::Start { .. }
-            | MarkKind::Client { .. }
-            | MarkKind::Other { .. }
-            | MarkKind::Heal => true,
+        self.timeline.marks.retain(|mark| {
+            !matches!(mark.what, MarkKind::Cut { from, to } | MarkKind::Join { from, to } if covered(mark.at, from, to))
         });
         (end > 0.0).then_some(self.timeline)
     }
-}
-
-/// Returns the index of `word` in `words`, and appends the word if it is new.
-fn intern(words: &mut Vec<String>, word: &str) -> usize {
-    words.iter().position(|known| known == word).unwrap_or_else(|| {
-        words.push(word.to_owned());
-        words.len() - 1
-    })
 }
 
 /// Returns the kind of the Raft message type `name`, or `None` if Raft has no such message.

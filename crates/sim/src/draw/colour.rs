@@ -2,14 +2,11 @@
 
 use super::timeline::{Kind, Role, Words};
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Default, clap::ValueEnum)]
-pub(super) enum Theme {
-    /// Light or dark, as the browser of the reader prefers
-    #[default]
+#[derive(Clone, Copy, Debug)]
+pub enum Theme {
+    /// Light or dark, as the browser prefers.
     Auto,
-    /// Black on white
     Light,
-    /// White on black
     Dark,
 }
 

@@ -1,18 +1,20 @@
 //! Draws a timeline as SVG. Elements are drawn from back to front.
 
 use std::collections::BTreeMap;
-use std::io::{self, Write};
 
 use super::colour::{self, Theme};
-use super::picture::{BAND, LEFT, Picture, escape, is_ballot, label};
+use super::picture::{BAND, LEFT, Picture, escape, is_ballot, label, truncate};
 use super::timeline::{Arrow, Axis, Band, Kind, LogAt, LogEntry, Lost, Mark, MarkKind, Role, Timeline};
 
 /// The width of the box of a snapshot.
 const SNAPSHOT: f64 = 40.0;
 
-pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>, theme: Theme) -> io::Result<()> {
+pub fn svg(window: &Timeline, title: Option<&str>, theme: Theme) -> String {
     let mut picture = Picture::new(window, title);
-    picture.axis();
+    match window.axis {
+        Axis::Time => picture.time_axis(),
+        Axis::Steps => picture.step_axis(),
+    }
     picture.lanes();
     for arrow in &window.arrows {
         picture.arrow(arrow);
@@ -31,7 +33,7 @@ pub(super) fn write(out: &mut impl Write, window: &Timeline, title: Option<&str>
     picture.legend();
     let drawn = std::mem::take(&mut picture.text);
     picture.head(theme); // the header comes last, because it needs the final size
-    out.write_all(format!("{}{drawn}</svg>\n", picture.text).as_bytes())
+    format!("{}{drawn}</svg>\n", picture.text)
 }
 
 impl Picture<'_> {
@@ -67,13 +69,6 @@ impl Picture<'_> {
         for (row, title) in std::mem::take(&mut self.title).into_iter().enumerate() {
             let y = 36.0 + 32.0 * row as f64;
             self.put(format_args!("<text x=\"{LEFT}\" y=\"{y}\" font-size=\"24\" font-weight=\"bold\">{title}</text>"));
-        }
-    }
-
-    fn axis(&mut self) {
-        match self.window.axis {
-            Axis::Time => self.time_axis(),
-            Axis::Steps => self.step_axis(),
         }
     }
 
@@ -490,14 +485,7 @@ impl Picture<'_> {
 
 /// Returns the text for the box of a log entry: at most 8 characters, or a dash for a no-op.
 fn box_text(text: &str) -> String {
-    let short: String = text.chars().take(8).collect();
-    if text.is_empty() {
-        "–".to_owned()
-    } else if short.len() < text.len() {
-        format!("{short}…")
-    } else {
-        short
-    }
+    if text.is_empty() { "–".to_owned() } else { truncate(text, 8) }
 }
 
 fn log_width(log: &LogAt) -> f64 {
