@@ -59,7 +59,7 @@ impl EventPrinter {
                 || json!({ "event": "peer", "id": id.to_string(), "connected": matches!(event, Event::Joined(_)) }),
             ),
             Event::Scanned { files, took } => {
-                self.print_json(|| json!({ "event": "scan", "files": files, "seconds": took.as_secs_f64() }))
+                self.print_json(|| json!({ "event": "scan", "files": files, "seconds": took.as_secs_f64() }));
             }
             Event::Stopped(took) => self.print_json(|| {
                 json!({

@@ -59,7 +59,7 @@ pub(super) async fn status(home: &Home, output: &Output) -> Result<(), Failure> 
             _ if let Some(why) = &unreachable => text += &format!("\n{why}"),
             (false, 0) => text += stopped,
             (false, _) => {
-                text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)")
+                text += &format!("{stopped}\ndifferent from the log: {left} (changed here, or not received yet)");
             }
             (true, 0) if now.settled => {}
             (true, 0) => text += "\nchecking for changes",
