@@ -16,12 +16,14 @@ mod command;
 pub mod defaults;
 pub mod echo;
 pub mod programs;
+pub mod service;
 pub mod tools;
 
 pub use netbelt_net::{datagram, http, net, threads};
 pub use netbelt_pool as pool;
 pub use netbelt_protocols::{
-    bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, wire,
+    bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, replicated,
+    wire,
 };
 pub use netbelt_sync::{folder, merge, sync};
 

@@ -36,6 +36,19 @@ enum Item {
 }
 
 impl Events {
+    /// Starts the printer of a cluster node, which keeps running if its output is closed.
+    pub(crate) fn of_node(output: &super::Output) -> Result<Self, super::Failure> {
+        let events = Self::start_on(output.stream(), CancellationToken::new());
+        super::OrFail::or_local(events, || "cannot start the thread that prints events")
+    }
+
+    /// Waits up to one second until all events are printed.
+    pub(crate) async fn finish(&self) {
+        if !self.written_within(Duration::from_secs(1)).await {
+            tracing::debug!("the last events were not printed in time");
+        }
+    }
+
     /// Starts the writer thread. The thread cancels `closed` if a write to stdout fails.
     pub fn start(closed: CancellationToken) -> io::Result<Self> {
         Self::start_on(Stream::Stdout, closed)

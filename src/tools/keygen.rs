@@ -10,7 +10,7 @@ use clap::{Args as _, Command};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::key_options::read_keys;
-use crate::command::{Failure, Output};
+use crate::command::{Failure, Kind, OrFail, Output};
 use crate::net::tls::Key;
 
 pub(super) const KEYGEN: &str = "keygen";
@@ -46,7 +46,7 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let text = match (&options.client, &options.curl) {
         (Some(path), _) => read_keys(path)?.iter().map(Key::client_file).collect(),
         (None, Some(path)) => curl_settings(path)?,
-        (None, None) => Key::generate().map_err(|error| Failure::local(error.to_string()))?.node_file(),
+        (None, None) => Key::generate().or_fail(Kind::Local)?.node_file(),
     };
     if let Some(path) = options.out.as_deref().filter(|path| *path != "-") {
         return create(path, &text, options.client.is_none() && options.curl.is_none());
@@ -65,7 +65,7 @@ fn curl_settings(path: &Path) -> Result<String, Failure> {
     if !path.is_file() {
         return Err(Failure::usage(format!("{} is not a regular file, but curl must read it later", path.display())));
     }
-    let path = std::path::absolute(path).map_err(|error| Failure::local(format!("{}: {error}", path.display())))?;
+    let path = std::path::absolute(path).or_local(|| path.display().to_string())?;
     let quoted = path.display().to_string().replace('\\', "\\\\").replace('"', "\\\"").replace('\n', "\\n");
     let token = keys[0].token();
     Ok(format!(
@@ -76,7 +76,9 @@ fn curl_settings(path: &Path) -> Result<String, Failure> {
 /// Creates the file, and fails if it exists. If `is_new_key` is true, this function keeps an existing key file for nodes and succeeds, so
 /// that a script can call `keygen` at each start.
 fn create(path: &Path, text: &str, is_new_key: bool) -> Result<(), Failure> {
-    let failed = |error| Failure::local(format!("cannot write the key file {}: {error}", path.display()));
+    let failed = |error: io::Error| {
+        Failure::of(Kind::Local, error).context(format!("cannot write the key file {}", path.display()))
+    };
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             let keys = read_keys(path).ok().filter(|keys| is_new_key && keys[0].can_sign());

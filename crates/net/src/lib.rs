@@ -17,5 +17,9 @@ pub mod http;
 pub mod line_reader;
 pub mod net;
 #[doc(hidden)]
+pub mod node;
+#[warn(missing_docs)]
+pub mod service;
+#[doc(hidden)]
 pub mod stdio;
 pub mod threads;

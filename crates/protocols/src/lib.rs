@@ -1,4 +1,4 @@
-//! Every protocol of netbelt as a plain state machine without I/O, and the simulator that tests them.
+//! Every protocol of netbelt as a plain state machine without I/O.
 //!
 //! The modules, in reading order:
 //!
@@ -6,11 +6,11 @@
 //! 2. [`node_id`], [`quorum`], [`deadlines`], [`wire`]: node names, majorities, many deadlines on one timer, and codec helpers;
 //! 3. [`host`]: the part of every driver that does no I/O: timers, and the barrier that delays effects until records are durable;
 //! 4. [`raft`], [`bully`]: Raft, and leader election by node number;
-//! 5. [`kv`]: a key-value store; [`raft_kv`]: Raft and that store as one machine; [`replica`]: leader-follower replication;
+//! 5. [`kv`]: a key-value store; [`state_machine`], [`replicated`]: Raft with that store or a user's state;
+//!    [`replica`]: leader-follower replication;
 //! 6. [`kademlia`]: a node of a DHT; [`dht`]: named and large values in that DHT;
 //! 7. [`founding`]: the check that keeps a wiped node from taking part in a cluster as if it were new;
-//! 8. [`sim`]: the deterministic driver, with virtual time, a faulty network, and crashes that lose unsynced writes;
-//! 9. [`defaults`]: the default timeouts and limits, with their reasons.
+//! 8. [`defaults`]: the default timeouts and limits, with their reasons.
 
 pub mod bully;
 pub mod deadlines;
@@ -25,8 +25,12 @@ pub mod node_id;
 pub mod protocol;
 pub mod quorum;
 pub mod raft;
-pub mod raft_kv;
 mod renamed;
 pub mod replica;
+pub mod replicated;
+pub mod state_machine;
 mod term;
 pub mod wire;
+
+#[doc(hidden)]
+pub use replicated as raft_kv;

@@ -8,8 +8,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
-use crate::command::{Common, Failure, args, origin};
-use crate::http::roster::Settings;
+use crate::command::{Common, Failure, Kind, OrFail, args, origin};
 use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "bully-elect";
@@ -157,30 +156,6 @@ impl Args {
         }
     }
 
-    /// Returns the settings that must be the same on every node.
-    pub(super) fn settings(&self) -> Settings {
-        let mut nodes: Vec<_> = self.others().map(|(id, _)| id).chain([self.id]).collect();
-        nodes.sort_unstable();
-        let nodes: Vec<_> = nodes.iter().map(Id::to_string).collect();
-        let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
-        let time = |duration: Duration| humantime::format_duration(duration).to_string();
-        Settings(vec![
-            ("nodes", nodes.join(",")),
-            ("rule", self.rule.as_str().to_owned()),
-            ("quorum", switch(self.quorum)),
-            ("sticky", switch(self.sticky)),
-            ("heartbeat", time(self.heartbeat)),
-            ("timeout", time(self.timeout)),
-            ("grace", time(self.grace)),
-        ])
-    }
-
-    /// Returns the address of every node by name. `own` is the address of this node.
-    pub(super) fn members(&self, own: &str) -> BTreeMap<String, String> {
-        let others = self.others().map(|(id, addr)| (id.to_string(), addr.to_owned()));
-        others.chain([(self.id.to_string(), own.to_owned())]).collect()
-    }
-
     /// Validates the options before the node opens any file or socket.
     pub(super) fn check(&self) -> Result<(), Failure> {
         let mut peers = BTreeMap::new();
@@ -203,7 +178,7 @@ impl Args {
                 "--data-dir has no effect without --quorum: add --quorum, or remove --data-dir",
             ));
         }
-        Bully::recover(self.config(), []).map_err(|error| Failure::usage(error.to_string()))?;
+        Bully::recover(self.config(), []).or_fail(Kind::Usage)?;
         Ok(())
     }
 }

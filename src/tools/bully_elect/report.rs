@@ -1,20 +1,15 @@
 //! Prints the events of the election and of the command, as text or as JSON.
 
-use std::io;
-use std::time::Duration;
-
 use serde_json::{Value, json};
-use tokio_util::sync::CancellationToken;
 
 use crate::bully::{Event, Id, Rule};
-use crate::command::Output;
 use crate::command::events::Events;
-use crate::defaults::DRAIN;
+use crate::command::{Failure, Output};
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
 pub(super) struct Reporter {
-    events: Events,
+    pub(super) events: Events,
     json: bool,
     id: Id,
     rule: Rule,
@@ -39,10 +34,8 @@ pub(super) enum EndedBy {
 
 impl Reporter {
     /// Starts the thread that prints the events of node `id`.
-    pub(super) fn start(output: &Output, id: Id, rule: Rule) -> io::Result<Self> {
-        // The printer cancels its token when stdout is closed. The node must keep running in that case, so pass an unrelated token.
-        let events = Events::start_on(output.stream(), CancellationToken::new())?;
-        Ok(Self { events, json: output.is_json(), id, rule })
+    pub(super) fn start(output: &Output, id: Id, rule: Rule) -> Result<Self, Failure> {
+        Ok(Self { events: Events::of_node(output)?, json: output.is_json(), id, rule })
     }
 
     pub(super) fn event(&self, event: &Event) {
@@ -103,14 +96,6 @@ impl Reporter {
                 EndedBy::Guard => format!("command ended by its guard, term {term}: {how}"),
             }
         });
-    }
-
-    /// Waits up to one second until all events are printed.
-    pub(super) async fn finish(&self) {
-        let is_written = self.events.written_within(Duration::min(DRAIN, Duration::from_secs(1))).await;
-        if !is_written {
-            tracing::debug!("the last events were not printed in time");
-        }
     }
 
     fn print(&self, json: &Value, text: impl FnOnce() -> String) {

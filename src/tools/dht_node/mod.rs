@@ -16,8 +16,8 @@ use crate::net::udp::{Udp, UdpMetrics};
 use crate::net::writer::NoJournal;
 use crate::tools::dht::bootstrap::{families, stay_joined};
 use crate::tools::dht::node::{Dispatcher, NodeHandle};
-use crate::tools::node::guess_advertised_addr;
 use crate::tools::{bind_failure, entropy, resolve};
+use netbelt_net::node::reach::guess_advertised_addr;
 
 mod args;
 mod keep;

@@ -2,18 +2,20 @@
 
 use std::net::SocketAddr;
 
-use tokio::net::TcpListener;
+use netbelt_net::node::Site;
+use netbelt_net::node::reach::out_of_reach;
+use tokio_util::sync::CancellationToken;
 
 use super::args::Args;
-use crate::command::{Failure, Tool, origin};
+use crate::command::{Failure, Kind, OrFail, Tool, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::CONNECT_TIMEOUT;
 use crate::net::advertise::ServerAddress;
-use crate::tools::node::{Listen, out_of_reach};
-use crate::tools::{resolve, udp_failure};
+use crate::tools::node::Listen;
+use crate::tools::resolve;
 
 impl Args {
-    pub(super) async fn bind(&self) -> Result<(TcpListener, SocketAddr), Failure> {
+    pub(super) async fn site(&self, stop: &CancellationToken) -> Result<Site, Failure> {
         let listen = Listen {
             tool: Self::NAME,
             listen: self.listen.as_deref(),
@@ -22,16 +24,15 @@ impl Args {
             allows_other_machines: self.security.allows_other_machines(),
             ready_file: self.ready_file.as_deref(),
         };
-        let may_be_exposed = |addr| {
-            if !self.cut {
-                return Ok(());
-            }
-            Err(Failure::usage(format!(
-                "other machines can reach {addr}, and with --cut they could disconnect this node from its cluster. Listen on \
-                 127.0.0.1, or leave out --cut"
-            )))
+        let refuse_exposed = |addr| {
+            self.cut.then(|| format!(
+            "other machines can reach {addr}, and with --cut they could disconnect this node from its cluster. Listen on \
+             127.0.0.1, or leave out --cut"
+        ))
         };
-        listen.start(may_be_exposed).await
+        let site = listen.site((self.id, self.data_dir()), "PEER_IDS", stop, refuse_exposed).await?;
+        let Self { moved, peers_have_no_data, busy_poll, .. } = *self;
+        Ok(Site { moved, peers_have_no_data, busy_poll, may_cut: self.cut, ..site })
     }
 
     /// Returns the address that peers use to reach this node. `--advertise` has priority, and the default is the listen address `addr`. If
@@ -68,7 +69,7 @@ impl Args {
         let option = origin::name("--join", "JOIN");
         let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(join)).await;
         let found = found.ok().and_then(Result::ok).unwrap_or_default(); // not an error: the host name may become resolvable later
-        let here = own_addresses().map_err(|error| udp_failure(&error))?;
+        let here = own_addresses().or_fail(Kind::Local)?;
         let is_own = |at: &SocketAddr| {
             let everywhere = addr.ip().is_unspecified() && (at.ip().is_loopback() || here.contains(&at.ip()));
             *at == addr || (at.port() == addr.port() && everywhere)
@@ -80,7 +81,7 @@ impl Args {
             )));
         }
         match out_of_reach(place, &found) {
-            Some(why) => Err(Failure::usage(format!("{option} {join}: {why}"))),
+            Some(why) => Err(Failure::of(Kind::Usage, why).context(format!("{option} {join}"))),
             None => Ok(()),
         }
     }

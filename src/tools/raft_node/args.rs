@@ -8,19 +8,11 @@ use std::time::Duration;
 use clap::Parser;
 
 use super::peer::{self, Peer};
-use crate::command::{Common, Failure, args, origin};
+use crate::command::{Common, Failure, Kind, OrFail, args, origin};
 use crate::defaults::MIN_SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::raft::Config;
 use crate::tools::key_options::Security;
-use crate::tools::node::names;
-
-/// How long a leader collects new writes into one batch while earlier writes are in flight. A batch needs only one disk write and one
-/// response per follower. This delay is longer than a commit takes in a fast local cluster. With distant followers, it is negligible.
-const BATCH_DELAY: Duration = Duration::from_millis(1);
-/// Maximum delay before a node saves its commit index on disk. After a restart, the node can serve the data up to the saved index without
-/// contacting other nodes. Saving costs at most a few syncs per second.
-const COMMIT_RECORD_DELAY: Duration = Duration::from_millis(250);
 
 /// Run one node of a replicated key-value store (Raft)
 ///
@@ -127,33 +119,8 @@ impl Args {
         self.peers.iter().flatten().filter(|peer| peer.id != self.id)
     }
 
-    /// Returns the host names that clients may use for this node: its listen host, its advertised host and its ID.
-    pub(super) fn names(&self, advertised: Option<&str>) -> Vec<String> {
-        names(self.listen.as_deref().into_iter().chain(advertised), self.id)
-    }
-
-    /// Returns true if the command line has `--join`, or a `--peer` other than this node.
-    pub(super) fn names_members(&self) -> bool {
-        self.join.is_some() || self.others().next().is_some()
-    }
-
-    /// Returns the initial members of a new cluster. The map is empty if this node joins an existing cluster.
-    pub(super) fn first_members(&self, advertised: Option<&str>) -> BTreeMap<String, String> {
-        if self.join.is_some() {
-            return BTreeMap::new();
-        }
-        let others = self.others().map(|peer| (peer.id.to_string(), peer.addr.clone()));
-        others.chain([(self.id.to_string(), advertised.unwrap_or_default().to_owned())]).collect()
-    }
-
     pub(super) fn timing(&self) -> Config {
-        Config {
-            heartbeat: self.heartbeat,
-            election_timeout: self.election_timeout.clone(),
-            batch_delay: BATCH_DELAY,
-            note_commit: COMMIT_RECORD_DELAY,
-            ..Config::new(self.id, 0, [])
-        }
+        netbelt_net::node::raft::timing(self.id, self.heartbeat, self.election_timeout.clone())
     }
 
     /// Validates the options before the node opens any file or socket.
@@ -167,7 +134,7 @@ impl Args {
                 )));
             }
         }
-        self.timing().validate().map_err(|error| Failure::usage(error.to_string()))
+        self.timing().validate().or_fail(Kind::Usage)
     }
 }
 

@@ -2,18 +2,18 @@
 
 use std::path::PathBuf;
 
+use netbelt_net::node::raft::{self, LogContents};
 use serde_json::json;
 
 use super::args::Args;
-use super::recovery;
-use crate::command::{Failure, Output, Tool, signals};
+use crate::command::{Failure, Kind, OrFail, Output, Tool, signals};
 use crate::kv::State;
 use crate::kv::backup::{Header, Writer};
 use crate::net::identity::data_dir::{DataDirError, Remains};
 use crate::net::identity::random_id::RandomId;
 use crate::raft::Index;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
-use crate::tools::node::data_dir_failure;
+use crate::tools::node::{data_dir_failure, node_failure};
 
 pub(super) const NAME: &str = "dump";
 pub(super) const ABOUT: &str = "Back up the data directory of a stopped node";
@@ -114,12 +114,12 @@ fn read(options: &Options) -> Result<Dump, Failure> {
             "a node uses {}. Stop it, or back it up with raft-ctl snapshot --out (with --stale if there is no leader)",
             dir.display()
         )),
-        error => data_dir_failure(&error),
+        error => data_dir_failure(error),
     })?;
-    let recovery::LogContents { machine, committed } = recovery::read(&remains)?;
+    let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let last = machine.raft().log().last().index;
     let through = if options.committed_only { committed } else { last };
-    let state = machine.into_state(through).map_err(|error| Failure::local(error.to_string()))?;
+    let state = machine.into_state(through).or_fail(Kind::Local)?;
     Ok(Dump { options: options.clone(), id: remains.id().to_owned(), state, through, committed, last })
 }
 

@@ -2,25 +2,23 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::time::Duration;
 
+use netbelt_net::node::raft::{self, LogContents};
 use serde_json::json;
 
 use super::args::Args;
-use super::{dump, recovery};
-use crate::command::{Failure, Kind, Output, Tool};
-use crate::kv::State;
-use crate::net::disk::{self, Batch, Log, Options};
-use crate::net::identity::data_dir::{DataDirError, Remains};
+use super::dump;
+use crate::command::{Failure, Kind, OrFail, Output, Tool};
+use crate::net::identity::data_dir::Remains;
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::node_id::NodeId;
-use crate::raft::{Checkpoint, Configuration, HardState, Member, Position, Record};
+use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::raft_kv::PROTOCOL;
 use crate::tools::entropy;
-use crate::tools::node::{data_dir_failure, disk_failure};
+use crate::tools::node::{data_dir_failure, node_failure};
 use crate::tools::node_status;
-use crate::wire::Wire;
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -48,12 +46,12 @@ impl Survivor {
 /// Converts the data directory to that of a new single-node cluster.
 pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failure> {
     let Survivor { id, dir, addr, peer_addrs } = survivor;
-    let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(|error| data_dir_failure(&error))?;
-    let recovery::LogContents { machine, committed } = recovery::read(&remains)?;
+    let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
+    let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
     let (last, hard_state) = (raft.log().last(), raft.hard_state());
     let members = raft.configuration().members().clone();
-    let state = machine.into_state(last.index).map_err(|error| Failure::local(error.to_string()))?;
+    let state = machine.into_state(last.index).or_fail(Kind::Local)?;
     let Some(cluster) = state.cluster().map(RandomId) else {
         return Err(rejection(format!(
             "{} contains no data, because its cluster never had a leader. Start {id} with an empty --data-dir",
@@ -82,14 +80,14 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
     let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let (keys, version) = (state.store().len(), state.store().version());
-    let to_failure = |error: DataDirError| data_dir_failure(&error);
-    let log = remains.new_log().map_err(to_failure)?;
+    let log = remains.new_log().map_err(data_dir_failure)?;
     let configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
-    if let Err(error) = write_log(&log, state.moved_to(new_cluster.0), last, hard_state, configuration) {
+    let checkpoint = Checkpoint { hard_state: HardState { voted_for: None, ..hard_state }, last, configuration };
+    if let Err(error) = raft::write_snapshot(&log, state.moved_to(new_cluster.0), checkpoint) {
         remains.give_up();
-        return Err(error);
+        return Err(node_failure(error));
     }
-    let kept = remains.replace(&format!("before-{cluster}"), incarnation, PROTOCOL).map_err(to_failure)?;
+    let kept = remains.replace(&format!("before-{cluster}"), incarnation, PROTOCOL).map_err(data_dir_failure)?;
 
     let names: Vec<_> = others.keys().map(NodeId::as_str).collect();
     let names = names.join(", ");
@@ -168,30 +166,6 @@ async fn check_other_members(
         tracing::warn!("{name} at {addr} answers. Its data is not newer than that of {id}");
     }
     Ok(())
-}
-
-/// Writes a new log that contains only a snapshot of the state after entry `last`.
-fn write_log(
-    dir: &Path,
-    mut state: State,
-    last: Position,
-    hard_state: HardState,
-    configuration: Configuration,
-) -> Result<(), Failure> {
-    let opened = Log::open(dir, Options::new(entropy()?)).and_then(disk::Recovery::finish);
-    let (mut log, _) = opened.map_err(|error| disk_failure(&error))?;
-    let mut batch = Batch::new();
-    let mut write = |record: Record| {
-        batch.push_with(|out| record.encode(out));
-        log.append(&mut batch).map(drop).map_err(|error| disk_failure(&error))
-    };
-    let hard_state = HardState { voted_for: None, ..hard_state };
-    write(Record::SnapshotBegin(Checkpoint { hard_state, last, configuration }))?;
-    let view = state.open_view();
-    while let Some(chunk) = state.next_chunk(view) {
-        write(Record::SnapshotChunk(chunk))?;
-    }
-    write(Record::SnapshotEnd)
 }
 
 fn rejection(message: String) -> Failure {

@@ -8,9 +8,8 @@ use std::time::Duration;
 use clap::Parser;
 
 use super::peer::{self, Peer};
-use crate::command::{Common, Failure, args, origin};
+use crate::command::{Common, Failure, Kind, OrFail, args, origin};
 use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_BACKLOG, REPLICA_HASH_EVERY};
-use crate::http::roster::{CHANGES, Settings};
 use crate::node_id::NodeId;
 use crate::replica::{Config, Replication, Rule};
 use crate::tools::key_options::Security;
@@ -181,10 +180,9 @@ impl Args {
         self.peers.iter().flatten().filter(|peer| peer.id.is_none()).map(|peer| peer.addr.clone()).collect()
     }
 
-    /// Returns the configuration of the replication state machine. `unnamed` is the number of peers that were given without an ID.
-    pub(super) fn config(&self, unnamed: usize, seed: u64) -> Config {
+    pub(super) fn config(&self) -> Config {
         Config {
-            unnamed,
+            unnamed: self.unnamed().len(),
             rule: self.rule,
             sticky: !self.take_over,
             replication: self.replication,
@@ -194,14 +192,14 @@ impl Args {
             election_timeout: self.election_timeout.clone(),
             backlog: self.backlog.unwrap_or(REPLICA_BACKLOG),
             hash_every: self.hash_every,
-            ..Config::new(self.id, seed, self.named().into_keys())
+            ..Config::new(self.id, 0, self.named().into_keys())
         }
     }
 
     /// Returns warnings about options that have no effect, or less effect than the user may expect.
     pub(super) fn option_warnings(&self) -> Vec<&'static str> {
         let is_async = self.replication == Replication::Async;
-        let nodes = self.config(self.unnamed().len(), 0).nodes();
+        let nodes = self.config().nodes();
         let is_majority = 2 * (self.min_replicas + 1) > nodes;
         let mut idle = Vec::new();
         if self.replication == Replication::SemiSync && self.lag_timeout.is_some() {
@@ -219,25 +217,6 @@ impl Args {
             );
         }
         idle
-    }
-
-    /// Returns the settings that must be the same on every node. The number of nodes must match too, but `Roster` adds that setting.
-    pub(super) fn settings(&self) -> Settings {
-        let switch = |is_on: bool| if is_on { "on" } else { "off" }.to_owned();
-        let time = |duration: Duration| humantime::format_duration(duration).to_string();
-        let (start, end) = (*self.election_timeout.start(), *self.election_timeout.end());
-        let changes = self.change_settings.then(|| (CHANGES, "yes".to_owned()));
-        let settings = vec![
-            ("rule", self.rule.as_str().to_owned()),
-            ("take-over", switch(self.take_over)),
-            ("replication", self.replication.as_str().to_owned()),
-            ("min-replicas", self.min_replicas.to_string()),
-            ("lag-timeout", self.lag_timeout.map_or("none".to_owned(), time)),
-            ("heartbeat", time(self.heartbeat)),
-            ("election-timeout", format!("{}..{}", time(start), time(end))),
-            ("hash-every", self.hash_every.to_string()),
-        ];
-        Settings(settings.into_iter().chain(changes).collect())
     }
 
     /// Validates the options before the node opens any file or socket.
@@ -265,7 +244,7 @@ impl Args {
                  with the new settings",
             ));
         }
-        self.config(self.unnamed().len(), 0).validate().map_err(|error| Failure::usage(error.to_string()))
+        self.config().validate().or_fail(Kind::Usage)
     }
 }
 

@@ -1,13 +1,13 @@
 //! `replica-node rejected DIR`: prints the writes that a node has rolled back.
 
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
 
 use serde_json::Value;
 
 use super::args::NAME;
-use crate::command::{Failure, Output, escape};
+use crate::command::{Failure, OrFail, Output, escape};
 use crate::http::replica::rejected::RejectedFiles;
 use crate::net::identity::data_dir;
 use crate::tools::node::data_dir_failure;
@@ -33,17 +33,14 @@ pub(super) struct Options {
 const VALUE_WIDTH: usize = 60;
 
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    data_dir::owner(&options.dir, NAME).map_err(|error| data_dir_failure(&error))?;
-    let read = |path: &Path| {
-        let path = path.to_owned();
-        move |error: io::Error| Failure::local(format!("cannot read {}: {error}", path.display()))
-    };
-    let files = RejectedFiles::of(&options.dir).files().map_err(read(&options.dir))?;
+    data_dir::owner(&options.dir, NAME).map_err(data_dir_failure)?;
+    let reading = |path: &Path| format!("cannot read {}", path.display());
+    let files = RejectedFiles::of(&options.dir).files().or_local(|| reading(&options.dir))?;
     let mut is_first = true;
     for file in files {
-        let lines = BufReader::new(File::open(&file).map_err(read(&file))?).lines();
+        let lines = BufReader::new(File::open(&file).or_local(|| reading(&file))?).lines();
         for line in lines {
-            let line = line.map_err(read(&file))?;
+            let line = line.or_local(|| reading(&file))?;
             if output.is_json() {
                 output.line(&line)?;
                 continue;

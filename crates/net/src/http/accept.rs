@@ -20,21 +20,25 @@ pub(super) type ServerStream = Either<HangupAware, Box<TlsStream<HangupAware>>>;
 pub(super) const TLS_HANDSHAKE: u8 = 22;
 
 /// Returns the stream for HTTP, and what the handshake has proved about the caller at `ip`. Returns `None` if the handshake fails.
-pub(super) async fn accept(mut stream: HangupAware, ip: IpAddr) -> Option<(ServerStream, Caller)> {
+pub(super) async fn accept(
+    mut stream: HangupAware,
+    ip: IpAddr,
+    keys: Option<&Keyring>,
+) -> Option<(ServerStream, Caller)> {
     if stream.first_byte().await.ok()? != Some(TLS_HANDSHAKE) {
         return Some((Either::Left(stream), Caller { ip, is_encrypted: false, node: None }));
     }
     stream.set_encrypted();
-    let stream = Box::pin(handshake(stream, ip)).await?;
+    let stream = Box::pin(handshake(stream, ip, keys)).await?;
     let node = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(tls::node_name);
     Some((Either::Right(Box::new(stream)), Caller { ip, is_encrypted: true, node }))
 }
 
-async fn handshake(stream: HangupAware, ip: IpAddr) -> Option<TlsStream<HangupAware>> {
+async fn handshake(stream: HangupAware, ip: IpAddr, keys: Option<&Keyring>) -> Option<TlsStream<HangupAware>> {
     let start = LazyConfigAcceptor::new(Acceptor::default(), stream).await;
-    let mut start = start.inspect_err(|error| log_failure(ip, None, error)).ok()?;
+    let mut start = start.inspect_err(|error| log_failure(ip, keys, None, error)).ok()?;
     let greeting = Greeting::of(&start.client_hello());
-    let Some(config) = Keyring::of_node().and_then(Keyring::server) else {
+    let Some(config) = keys.and_then(Keyring::server) else {
         let has = if greeting.keys.is_empty() {
             "uses https".to_owned()
         } else {
@@ -49,11 +53,11 @@ async fn handshake(stream: HangupAware, ip: IpAddr) -> Option<TlsStream<HangupAw
         let _ = start.io.write_all(b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n").await;
         return None;
     };
-    start.into_stream(config).await.inspect_err(|error| log_failure(ip, Some(&greeting), error)).ok()
+    start.into_stream(config).await.inspect_err(|error| log_failure(ip, keys, Some(&greeting), error)).ok()
 }
 
-fn log_failure(ip: IpAddr, greeting: Option<&Greeting>, error: &io::Error) {
-    let names = Keyring::of_node().map(Keyring::names).unwrap_or_default();
+fn log_failure(ip: IpAddr, keys: Option<&Keyring>, greeting: Option<&Greeting>, error: &io::Error) {
+    let names = keys.map(Keyring::names).unwrap_or_default();
     let (own, theirs) = (key_list(&names), greeting.map_or(&[][..], |greeting| &greeting.keys));
     let foreign = ForeignCertificate::in_error(error);
     let why = if foreign.is_some() {

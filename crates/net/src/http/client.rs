@@ -15,6 +15,7 @@ use thiserror::Error;
 
 use super::dial::{self, Dialled, KeyMismatch};
 use super::reply::NEEDS_KEY;
+use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::{MAX_LIST_BYTES, MAX_VALUE_BYTES};
 
 /// Maximum response size that a client accepts. One page of a key listing fits, even if JSON escapes every byte as `\u0000`.
@@ -78,8 +79,16 @@ impl ClientError {
 impl Client {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`, for error messages.
     pub async fn connect(addr: &str, server: &'static str) -> Result<Self, ClientError> {
+        Self::connect_with(addr, server, Keyring::installed()).await
+    }
+
+    pub(crate) async fn connect_with(
+        addr: &str,
+        server: &'static str,
+        keys: Option<&Keyring>,
+    ) -> Result<Self, ClientError> {
         let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
-        let Dialled { stream, ends, host, authorization, .. } = dial::as_client(addr).await.map_err(failed)?;
+        let Dialled { stream, ends, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
         let header = |text| HeaderValue::try_from(text).map_err(|_| failed(io::ErrorKind::InvalidInput.into()));
         let (host, mut authorization) = (header(host)?, authorization.map(header).transpose()?);
         authorization.iter_mut().for_each(|header| header.set_sensitive(true));

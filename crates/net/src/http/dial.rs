@@ -1,4 +1,4 @@
-//! Opens a connection to a node, with TLS if this process has a key.
+//! Opens a connection to a node, with TLS if there is a keyring.
 
 use std::io;
 use std::net::SocketAddr;
@@ -43,14 +43,14 @@ impl KeyMismatch {
 }
 
 /// Connects to `addr` as a client, within [`CONNECT_TIMEOUT`].
-pub(super) async fn as_client(addr: &str) -> io::Result<Dialled> {
-    let dialled = tokio::time::timeout(CONNECT_TIMEOUT, dial(addr, CLIENT_STALL)).await;
+pub(super) async fn as_client(addr: &str, keys: Option<&Keyring>) -> io::Result<Dialled> {
+    let dialled = tokio::time::timeout(CONNECT_TIMEOUT, dial(addr, CLIENT_STALL, keys)).await;
     dialled.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()))
 }
 
 /// Connects to `addr`. `stall` is the longest time for which the node may accept no data.
-pub(super) async fn dial(addr: &str, stall: Duration) -> io::Result<Dialled> {
-    let Some(keyring) = Keyring::installed() else { return open(addr, stall).await };
+pub(super) async fn dial(addr: &str, stall: Duration, keys: Option<&Keyring>) -> io::Result<Dialled> {
+    let Some(keyring) = keys else { return open(addr, stall).await };
     match Box::pin(encrypt(open(addr, stall).await?, keyring)).await {
         Err(error) if keyring.allows_plain && is_not_tls(&error) => open(addr, stall).await,
         result => result.map_err(|error| explain(error, keyring)),
@@ -83,7 +83,7 @@ fn is_not_tls(error: &io::Error) -> bool {
 
 fn explain(error: io::Error, keyring: &Keyring) -> io::Error {
     let own = key_list(&keyring.names());
-    let this = if Keyring::of_node().is_some() { "this node" } else { "this client" };
+    let this = if keyring.is_node() { "this node" } else { "this client" };
     let why = match ForeignCertificate::in_error(&error) {
         Some(ForeignCertificate { node: Some(node), key: Some(key) }) if !keyring.names().contains(key) => {
             format!("{node} has the key {key}, but {this} has {own}. Use the same key file on both sides")

@@ -112,7 +112,7 @@ impl Feed {
     }
 
     /// Starts a task that ends the feed when `stop` is cancelled.
-    pub(super) fn end_at(&self, stop: CancellationToken) {
+    pub(crate) fn end_at(&self, stop: CancellationToken) {
         let feed = self.clone();
         tokio::spawn(async move {
             stop.cancelled().await;

@@ -25,9 +25,8 @@ pub(super) struct Caller {
     pub(super) node: Option<NodeId>,
 }
 
-/// Returns the error response if this node has a key and must not serve the request.
-pub(super) fn refusal<B>(request: &Request<B>, caller: &Caller) -> Option<Reply> {
-    let keyring = Keyring::of_node()?;
+/// Returns the error response if a node with a key must not serve the request.
+pub(super) fn refusal<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Option<Reply> {
     let path = request.uri().path();
     let is_preflight =
         || request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);

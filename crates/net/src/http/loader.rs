@@ -66,8 +66,9 @@ enum ExchangeError {
 impl Connection {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`. `timeout` applies to each response.
     pub async fn open(addr: &str, server: &'static str, timeout: Duration) -> Result<Self, ClientError> {
-        let dialled =
-            dial::as_client(addr).await.map_err(|source| ClientError::Connect { addr: addr.to_owned(), source });
+        let dialled = dial::as_client(addr, crate::net::tls::Keyring::installed())
+            .await
+            .map_err(|source| ClientError::Connect { addr: addr.to_owned(), source });
         let Dialled { stream, host, authorization, .. } = dialled?;
         let authorization = authorization.map(|value| format!("authorization: {value}\r\n")).unwrap_or_default();
         let headers = format!("host: {host}\r\n{authorization}");

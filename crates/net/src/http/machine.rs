@@ -93,6 +93,19 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         }
     }
 
+    /// Sends a command that writes a snapshot. Returns false if the caller must try again.
+    pub(super) async fn compact(
+        &self,
+        command: impl FnOnce(u64) -> P::Command,
+        is_done: fn(&A) -> bool,
+    ) -> Result<bool, Stopped> {
+        match self.request(command, SideEffect::DiskWrite, REQUEST_TIMEOUT).await {
+            Ok(answer) => Ok(is_done(&answer)),
+            Err(_) if self.halted.get().is_some() => Err(Stopped),
+            Err(_) => self.handle.inspect(|_| false).await, // timed out, but the snapshot may still be written
+        }
+    }
+
     /// Runs a closure on the state machine. See [`inspect_with_timeout`].
     pub(super) async fn inspect<T: Send + 'static>(
         &self,

@@ -8,6 +8,7 @@
 //! - [`page`]: serves one HTML page with a feed.
 //! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
+//! - `monitor`: the routes for monitoring.
 //! - `partition`: simulates a network partition.
 //! - `accept`, `dial`: start TLS on incoming and outgoing connections.
 //! - `gate`, `refusal_log`: check the certificate of a peer and the token of a client, and log refusals.
@@ -37,6 +38,7 @@ pub mod loader;
 pub mod machine;
 mod memory;
 mod metrics;
+mod monitor;
 mod origin;
 pub mod page;
 mod partition;

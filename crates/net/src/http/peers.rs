@@ -14,7 +14,6 @@ use tokio_util::sync::CancellationToken;
 
 use super::reply::Reply;
 use super::upgrade::{self, Admission, DialError, PeerProtocol};
-use crate::net::advertise::ServerAddress;
 use crate::net::driver::Handle;
 use crate::net::link;
 use crate::net::session::Session;
@@ -51,22 +50,21 @@ pub(super) enum Verdict {
     Retry,
 }
 
-/// Dials a peer. The parameters `to` and `addr` are the peer's name and address. `from` and `own_addr` are those of this node.
+/// Dials a peer. The parameters `to` and `addr` are the peer's name and address.
 ///
 /// # Errors
 /// Fails if no node responds in time, if a node other than the expected peer responds, or if either side rejects the other.
 pub(super) async fn dial(
     addr: &str,
     protocol: PeerProtocol,
-    (from, own_addr): (NodeId, &ServerAddress),
+    from: upgrade::Dialling<'_>,
     to: NodeId,
     mut call: impl Call,
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
     let dialled = async {
         loop {
             let (response, own) =
-                upgrade::send_request(addr, protocol, (from, own_addr), Some(to), |headers| call.introduce(headers))
-                    .await?;
+                upgrade::send_request(addr, protocol, from, Some(to), |headers| call.introduce(headers)).await?;
             let status = response.status();
             if let Some(own) = own
                 && status == StatusCode::SWITCHING_PROTOCOLS
@@ -146,6 +144,7 @@ mod tests {
     use super::*;
     use crate::http::server::{self, AsyncHandler};
     use crate::http::upgrade::Version;
+    use crate::net::advertise::ServerAddress;
     use crate::net::driver::Driver;
     use crate::net::link::Outbox;
     use crate::net::links::Links;
@@ -193,7 +192,9 @@ mod tests {
     struct AcceptAll(NodeId);
 
     impl Admission for AcceptAll {
-        const PROTOCOL: PeerProtocol = TEST_PROTOCOL;
+        fn protocol(&self) -> PeerProtocol {
+            TEST_PROTOCOL
+        }
         type Hello = ();
         type Peer = NodeId;
 
@@ -236,7 +237,9 @@ mod tests {
         let (own_addr, links) = (ServerAddress::Listening(listener.local_addr().unwrap()), Links::default());
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
             let own_addr = own_addr.clone();
-            async move { link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr), to, Plain)).await }
+            async move {
+                link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, Plain)).await
+            }
         });
         let (sender, receiver) = mpsc::unbounded_channel();
         let on_event = move |event| sender.send(event).unwrap_or_default();

@@ -2,7 +2,7 @@
 
 use std::convert::Infallible;
 use std::pin::Pin;
-use std::task::{Context, Poll};
+use std::task::{Context, Poll, Waker};
 
 use http_body_util::Full;
 use hyper::body::{Bytes, Frame, SizeHint};
@@ -70,7 +70,7 @@ impl hyper::body::Body for Body {
 }
 
 /// An HTTP error response.
-pub(super) struct Refusal(Box<Reply>);
+pub(crate) struct Refusal(Box<Reply>);
 
 impl Refusal {
     pub(super) fn new(code: StatusCode, message: &str) -> Self {
@@ -103,6 +103,16 @@ impl Refusal {
     pub(super) fn retry_after(mut self, seconds: u16) -> Self {
         self.0.headers_mut().insert(RETRY_AFTER, HeaderValue::from(seconds));
         self
+    }
+
+    /// Returns the status and the message.
+    pub(crate) fn into_parts(self) -> (StatusCode, String) {
+        let (head, mut body) = self.0.into_parts();
+        let frame = hyper::body::Body::poll_frame(Pin::new(&mut body), &mut Context::from_waker(Waker::noop()));
+        let json =
+            if let Poll::Ready(Some(Ok(frame))) = frame { frame.into_data().unwrap_or_default() } else { Bytes::new() };
+        let json: serde_json::Value = serde_json::from_slice(&json).unwrap_or_default();
+        (head.status, json["error"].as_str().unwrap_or_default().to_owned())
     }
 
     pub(super) fn into_reply(self) -> Reply {

@@ -27,6 +27,7 @@ use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
 use super::{gate, upgrade};
 use crate::net::tcp::{Acceptor, most_connections};
+use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
 /// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
@@ -45,6 +46,13 @@ pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
 {
+    serve_with(listener, handle, Keyring::share_installed(), stop).await;
+}
+
+type Keys = Option<Arc<Keyring>>;
+
+pub(crate) async fn serve_with(listener: TcpListener, handle: impl AsyncHandler, keys: Keys, stop: CancellationToken) {
+    let keys = keys.filter(|keys| keys.is_node());
     // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS + OVERFLOW_SLOTS);
@@ -56,16 +64,16 @@ where
             () = stop.cancelled() => break,
             accepted = acceptor.next() => accepted,
         };
-        let (handle, stop, connection) = (handle.clone(), stop.clone(), connection.clone());
+        let (handle, keys, stop, connection) = (handle.clone(), keys.clone(), stop.clone(), connection.clone());
         if let Ok(slot) = slots.clone().try_acquire_owned() {
             tokio::spawn(async move {
-                serve_connection(stream, handle, ConnectionLimits::REGULAR, stop).await;
+                serve_connection(stream, handle, keys, ConnectionLimits::REGULAR, stop).await;
                 drop((slot, connection));
             });
         } else {
             doorstep.evict_if_full().await;
             doorstep.latest.push_back(tokio::spawn(async move {
-                serve_overflow(stream, handle, stop).await;
+                serve_overflow(stream, handle, keys, stop).await;
                 drop(connection);
             }));
         }
@@ -97,7 +105,7 @@ impl Overflow {
 const PRIORITY_PATHS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
 
 /// Handles a connection that exceeds the client limit. Serves a request for one of `PRIORITY_PATHS`, and rejects any other request.
-async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: CancellationToken) {
+async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, keys: Keys, stop: CancellationToken) {
     let mut head = [0; 32];
     let peeked = tokio::select! {
         () = stop.cancelled() => return,
@@ -105,7 +113,7 @@ async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, stop: Can
     };
     let len = peeked.ok().and_then(Result::ok).unwrap_or_default();
     if is_priority_request(&head[..len]) || head[0] == TLS_HANDSHAKE {
-        serve_connection(stream, handle, ConnectionLimits::OVERFLOW, stop).await;
+        serve_connection(stream, handle, keys, ConnectionLimits::OVERFLOW, stop).await;
     } else {
         reject(stream).await;
     }
@@ -148,6 +156,7 @@ pub trait AsyncHandler: Clone + Send + 'static {
 async fn serve_connection<H: AsyncHandler>(
     stream: TcpStream,
     handle: H,
+    keys: Keys,
     limits: ConnectionLimits,
     stop: CancellationToken,
 ) {
@@ -155,14 +164,15 @@ async fn serve_connection<H: AsyncHandler>(
     let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let events = EventStream::default();
     let Ok(remote) = stream.peer_addr() else { return };
-    let accepted = accept(HangupAware::new(stream, events.clone()), remote.ip().to_canonical());
+    let accepted = accept(HangupAware::new(stream, events.clone()), remote.ip().to_canonical(), keys.as_deref());
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
     let Some(Ok(Some((stream, caller)))) = accepted else { return };
     let service_events = events.clone();
     let service = service_fn(move |request: Request<Incoming>| {
         let (handle, events) = (handle.clone(), service_events.clone());
         // Check before the future is created, and box the refusal, because hyper copies the future for each request.
-        let refusal = gate::refusal(&request, &caller).or_else(|| limits.refusal(request.uri().path())).map(Box::new);
+        let refusal = keys.as_ref().and_then(|keys| gate::refusal(&request, &caller, keys));
+        let refusal = refusal.or_else(|| limits.refusal(request.uri().path())).map(Box::new);
         async move {
             if let Some(refusal) = refusal {
                 return Ok(*refusal);

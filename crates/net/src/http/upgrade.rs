@@ -41,6 +41,7 @@ use crate::net::address::without_zone;
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::data_dir::{FORMAT, VERSION};
 use crate::net::session::Session;
+use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::CONNECT_TIMEOUT;
 use netbelt_protocols::node_id::NodeId;
 
@@ -88,10 +89,11 @@ impl fmt::Display for PeerProtocol {
     }
 }
 
+/// The name, address and keys of the node that dials.
+pub(super) type Dialling<'a> = (NodeId, &'a ServerAddress, Option<&'a Keyring>);
+
 /// Decides which incoming peer connections a node accepts.
 pub(super) trait Admission {
-    const PROTOCOL: PeerProtocol;
-
     /// The identity data that a peer sends in addition to its name.
     type Hello;
 
@@ -99,6 +101,8 @@ pub(super) trait Admission {
     type Peer: Copy;
 
     fn id(&self) -> NodeId;
+
+    fn protocol(&self) -> PeerProtocol;
 
     /// Converts the name of an accepted peer into the protocol's peer id.
     fn peer(from: NodeId) -> Self::Peer;
@@ -196,7 +200,7 @@ fn refusal_text(addr: &str, status: StatusCode, reason: &str, code: Option<&str>
 pub(super) async fn query_name(
     addr: &str,
     protocol: PeerProtocol,
-    from: (NodeId, &ServerAddress),
+    from: Dialling<'_>,
 ) -> Result<(NodeId, HeaderMap), DialError> {
     let query = async {
         let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
@@ -214,14 +218,14 @@ pub(super) async fn query_name(
 pub(super) async fn send_request(
     addr: &str,
     protocol: PeerProtocol,
-    from: (NodeId, &ServerAddress),
+    from: Dialling<'_>,
     to: Option<NodeId>,
     introduce: impl FnOnce(&mut HeaderMap),
 ) -> Result<(Response<Incoming>, Option<String>), DialError> {
-    let (from, own_addr) = from;
+    let (from, own_addr, keys) = from;
     let http = |source| DialError::Http { addr: addr.to_owned(), source };
     let Dialled { stream, ends, node, .. } =
-        dial::dial(addr, PEER_STALL).await.map_err(|source| match KeyMismatch::in_error(&source) {
+        dial::dial(addr, PEER_STALL, keys).await.map_err(|source| match KeyMismatch::in_error(&source) {
             Some(why) => key_refusal(addr, why.to_string()),
             None => DialError::Connect { addr: addr.to_owned(), source },
         })?;
@@ -325,7 +329,7 @@ pub(super) fn accept<A: Admission, T>(
 where
     T: Future<Output = ()> + Send,
 {
-    let (id, protocol) = (admission.id(), A::PROTOCOL);
+    let (id, protocol) = (admission.id(), admission.protocol());
     if !is_from_peer(&request, protocol) {
         let offered = offered(&request);
         let what = if protocol.is_name_of(offered) {

@@ -212,6 +212,11 @@ impl SessionRequest {
 pub struct EncodedRequest(Bytes);
 
 impl EncodedRequest {
+    /// Wraps an entry that the replicated application has validated.
+    pub(crate) const fn unchecked(entry: Bytes) -> Self {
+        Self(entry)
+    }
+
     pub fn has_session(&self) -> bool {
         self.0[1] > 0
     }

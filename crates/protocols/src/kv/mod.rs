@@ -6,7 +6,7 @@
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
 //! - [`changes`]: the latest changes, for watchers.
 //!
-//! [`raft_kv`](crate::raft_kv) combines Raft and this state into one machine.
+//! [`replicated`](crate::replicated) combines Raft and this state into one machine.
 
 #![warn(clippy::wildcard_enum_match_arm)] // inputs, messages and effects are matched exhaustively
 

@@ -146,6 +146,16 @@ impl Checker {
         Err(format!("durability: {node} has committed {entry:?}, but only the disks of {disks:?} have it"))
     }
 
+    /// Returns all entries up to the last committed one. `committed` lacks those that a node compacted before they were compared.
+    pub(super) fn committed_log(&self) -> Vec<Entry> {
+        let last = self.committed.values().last().and_then(|(entry, _)| self.entries.get(&entry.position));
+        let mut log: Vec<_> = std::iter::successors(last, |(_, before)| self.entries.get(before))
+            .map(|(entry, _)| entry.clone())
+            .collect();
+        log.reverse();
+        log
+    }
+
     /// Forgets the log and the commit index of a node that has lost its disk.
     pub(super) fn on_wiped(&mut self, node: NodeId) {
         self.disks.remove(&node);

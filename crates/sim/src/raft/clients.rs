@@ -7,21 +7,24 @@ use bytes::Bytes;
 use rand_chacha::rand_core::Rng;
 
 use super::kv_model::{KvOperation, Write, WriteResult, check};
+use super::load::Load;
 use crate::faults::{draw_within, pick};
 use crate::history::Span;
 use crate::world::World;
-use netbelt_protocols::kv::command::{Outcome, SessionId, SessionRequest};
+use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
-use netbelt_protocols::raft_kv::{self, Answer, Ask, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::raft::Entry;
+use netbelt_protocols::raft_kv::{self, Answer, Ask, KeyValue, Query, RaftKv, RequestError, RequestId};
 
 /// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a client with a session waits for a response before it retries on another node. Many elections take longer than this.
 const SESSION_TIMEOUT: Duration = Duration::from_millis(400);
+const CLIENTS: usize = 4;
 const KEYS: u64 = 3;
 
-pub(super) struct Clients {
+pub struct Clients {
     clients: Vec<Client>,
     /// The pending requests, at most one per client.
     pending: BTreeMap<RequestId, PendingRequest>,
@@ -58,52 +61,34 @@ struct PendingRequest {
     operation: KvOperation,
 }
 
-impl Clients {
-    pub(super) fn new(count: usize) -> Self {
-        Self {
-            clients: (0..count).map(Client::new).collect(),
-            pending: BTreeMap::new(),
-            history: BTreeMap::new(),
-            last_read: BTreeMap::new(),
-            retried: 0,
-        }
+impl Default for Clients {
+    fn default() -> Self {
+        let (pending, history, last_read) = Default::default();
+        Self { clients: (0..CLIENTS).map(Client::new).collect(), pending, history, last_read, retried: 0 }
+    }
+}
+
+impl Load for Clients {
+    type State = KeyValue;
+
+    fn limit_sessions(node: RaftKv, clients: usize) -> RaftKv {
+        node.remembering(clients)
     }
 
-    /// Returns the time at which the next idle client sends a request.
-    pub(super) fn next_at(&self) -> Option<Time> {
+    fn latest_change(node: &RaftKv) -> u64 {
+        node.changes().latest()
+    }
+
+    fn probe(node: NodeId) -> Ask {
+        let set = Operation::Set { key: Bytes::from("probe"), value: Bytes::from(format!("{node}")), condition: None };
+        Ask::Write(SessionRequest::once(set).encode())
+    }
+
+    fn next_at(&self) -> Option<Time> {
         self.clients.iter().filter(|client| client.in_flight.is_none()).map(|client| client.next_at).min()
     }
 
-    /// Returns the number of requests with a result and the number of requests with an unknown outcome.
-    pub(super) fn answered_and_open(&self) -> (usize, usize) {
-        let (all, open) = self
-            .history
-            .values()
-            .flatten()
-            .fold((0, 0), |(all, open), span| (all + 1, open + usize::from(span.returned.is_none())));
-        (all - open, open)
-    }
-
-    /// Returns the number of writes that returned a result after a retry.
-    pub(super) const fn retried(&self) -> usize {
-        self.retried
-    }
-
-    /// Checks that the history of every key is linearizable.
-    pub(super) fn check_history(&self) -> Result<(), String> {
-        self.history.iter().try_for_each(|(key, spans)| check(key, spans))
-    }
-
-    /// Marks the outcome of all pending requests to the crashed `node` as unknown.
-    pub(super) fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
-        let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
-        for id in lost {
-            self.outcome_unknown(world, id);
-        }
-    }
-
-    /// Sends a request from every idle client whose delay has passed.
-    pub(super) fn send_requests(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+    fn send_requests(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
         let now = world.now();
         for client in 0..self.clients.len() {
             if self.clients[client].in_flight.is_some() || self.clients[client].next_at > now {
@@ -139,56 +124,7 @@ impl Clients {
         }
     }
 
-    fn name_of(&self, client: usize) -> Bytes {
-        self.clients[client].names.last().expect("it has one").clone().into()
-    }
-
-    /// Gives a client a new id after the cluster has evicted its session. Every second id ends in `;since=` and the store's current
-    /// version, so that ids with and without this suffix are tested.
-    fn rename(&mut self, world: &World<RaftKv>, client: usize) {
-        let number = self.clients[client].names.len();
-        let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();
-        let since = if number.is_multiple_of(2) { String::new() } else { format!(";since={version}") };
-        self.clients[client].names.push(format!("c{client}-{number}{since}"));
-    }
-
-    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, request: PendingRequest) {
-        let id = RequestId(*next_request);
-        *next_request += 1;
-        let ask = match &request.operation {
-            KvOperation::Write(write, _) => {
-                let operation = write.operation(request.key.clone());
-                Ask::Write(SessionRequest { session: request.session.clone(), operation }.encode())
-            }
-            KvOperation::Get(_) => Ask::Read(Query::Get { key: request.key.clone() }),
-        };
-        let timeout = match request.session {
-            Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
-            None => CLIENT_TIMEOUT,
-        };
-        let is_accepted = world.request(request.node, raft_kv::Command { id, ask, timeout });
-        let client = &mut self.clients[request.client];
-        if is_accepted {
-            client.in_flight = Some(id);
-            self.pending.insert(id, request);
-        } else if request.tries > 0 {
-            client.retry = Some(request); // the node is down
-        }
-    }
-
-    /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
-    fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
-        match self.pending.get(&id) {
-            Some(request) if request.session.is_some() => {
-                let request = self.pending.remove(&id).expect("it was there");
-                let client = &mut self.clients[request.client];
-                (client.in_flight, client.retry) = (None, Some(request));
-            }
-            Some(_) | None => self.finish(world, id, None),
-        }
-    }
-
-    pub(super) fn on_answer(
+    fn on_answer(
         &mut self,
         world: &World<RaftKv>,
         id: RequestId,
@@ -238,6 +174,89 @@ impl Clients {
         Ok(())
     }
 
+    fn on_crash(&mut self, world: &World<RaftKv>, node: NodeId) {
+        let lost: Vec<_> = self.pending.iter().filter(|(_, a)| a.node == node).map(|(id, _)| *id).collect();
+        for id in lost {
+            self.outcome_unknown(world, id);
+        }
+    }
+
+    fn abandon(&mut self, world: &World<RaftKv>) {
+        for id in self.pending.keys().copied().collect::<Vec<_>>() {
+            self.finish(world, id, None);
+        }
+        for request in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
+            self.record(world, request, None);
+        }
+    }
+
+    fn check_end(&self, world: &World<RaftKv>, _: impl FnOnce() -> Vec<Entry>) -> Result<(), String> {
+        for a in world.machines() {
+            for b in world.machines() {
+                if a.raft().last_applied() == b.raft().last_applied() && a.state() != b.state() {
+                    return Err(format!("the states of {} and {} differ", a.raft().config().id, b.raft().config().id));
+                }
+            }
+        }
+        self.history.iter().try_for_each(|(key, spans)| check(key, spans))
+    }
+
+    fn counts(&self) -> (usize, usize, usize) {
+        let open = self.history.values().flatten().filter(|span| span.returned.is_none()).count();
+        (self.history.values().flatten().count() - open, open, self.retried)
+    }
+}
+
+impl Clients {
+    fn name_of(&self, client: usize) -> Bytes {
+        self.clients[client].names.last().expect("it has one").clone().into()
+    }
+
+    /// Gives a client a new id after the cluster has evicted its session. Every second id ends in `;since=` and the store's current
+    /// version, so that ids with and without this suffix are tested.
+    fn rename(&mut self, world: &World<RaftKv>, client: usize) {
+        let number = self.clients[client].names.len();
+        let version = world.machines().map(|machine| machine.store().version()).next().unwrap_or_default();
+        let since = if number.is_multiple_of(2) { String::new() } else { format!(";since={version}") };
+        self.clients[client].names.push(format!("c{client}-{number}{since}"));
+    }
+
+    fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64, request: PendingRequest) {
+        let id = RequestId(*next_request);
+        *next_request += 1;
+        let ask = match &request.operation {
+            KvOperation::Write(write, _) => {
+                let operation = write.operation(request.key.clone());
+                Ask::Write(SessionRequest { session: request.session.clone(), operation }.encode())
+            }
+            KvOperation::Get(_) => Ask::Read(Query::Get { key: request.key.clone() }),
+        };
+        let timeout = match request.session {
+            Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
+            None => CLIENT_TIMEOUT,
+        };
+        let is_accepted = world.request(request.node, raft_kv::Command { id, ask, timeout });
+        let client = &mut self.clients[request.client];
+        if is_accepted {
+            client.in_flight = Some(id);
+            self.pending.insert(id, request);
+        } else if request.tries > 0 {
+            client.retry = Some(request); // the node is down
+        }
+    }
+
+    /// Handles a request with an unknown outcome. A write with a session is retried; any other request is abandoned.
+    fn outcome_unknown(&mut self, world: &World<RaftKv>, id: RequestId) {
+        match self.pending.get(&id) {
+            Some(request) if request.session.is_some() => {
+                let request = self.pending.remove(&id).expect("it was there");
+                let client = &mut self.clients[request.client];
+                (client.in_flight, client.retry) = (None, Some(request));
+            }
+            Some(_) | None => self.finish(world, id, None),
+        }
+    }
+
     /// Completes a request and adds it to the history. `seen` is the result that the client received, or `None` if the outcome is unknown.
     fn finish(&mut self, world: &World<RaftKv>, id: RequestId, seen: Option<KvOperation>) {
         let Some(request) = self.pending.remove(&id) else { return };
@@ -256,15 +275,5 @@ impl Clients {
             return; // an unanswered read is irrelevant to the linearizability check
         }
         self.history.entry(request.key).or_default().push(Span { called: request.called, returned, operation });
-    }
-
-    /// Stops all clients, and records the outcome of their pending writes as unknown.
-    pub(super) fn abandon(&mut self, world: &World<RaftKv>) {
-        for id in self.pending.keys().copied().collect::<Vec<_>>() {
-            self.finish(world, id, None);
-        }
-        for request in std::mem::take(&mut self.clients).into_iter().filter_map(|client| client.retry) {
-            self.record(world, request, None);
-        }
     }
 }

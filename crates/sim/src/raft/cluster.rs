@@ -16,28 +16,26 @@ use std::fmt;
 use std::ops::{AddAssign, RangeInclusive};
 use std::time::Duration;
 
-use bytes::Bytes;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
 use super::checker::Checker;
 use super::clients::{CLIENT_TIMEOUT, Clients};
+use super::load::{Load, Node};
 use super::operator::{self, MEMBERS, Operator};
 use crate::faults::{Kind, TICK, draw_rate, percent};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
-use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{self, RoleName, invariants};
-use netbelt_protocols::raft_kv::{self, Answer, Ask, Event, RaftKv, RequestError, RequestId};
+use netbelt_protocols::raft_kv::{self, Answer, Event, Replicated, RequestError, RequestId};
 
 /// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
 
-const CLIENTS: usize = 4;
 /// Number of applied bytes that triggers a snapshot. This value causes a snapshot every few dozen writes.
 const SNAPSHOT_EVERY: u64 = 2000;
 /// After the faults end, removed nodes are shut down at this interval.
@@ -75,7 +73,10 @@ impl fmt::Display for Figures {
 }
 
 /// A simulated test of a Raft cluster. The seed determines its parameters.
-pub struct Cluster {
+pub type Cluster = Replicas<Clients>;
+
+#[doc(hidden)]
+pub struct Replicas<L> {
     peers: Vec<NodeId>,
     draws: Draws,
     /// True if pre-vote is enabled. Some seeds disable pre-vote or check-quorum, because Raft must be safe without them.
@@ -89,7 +90,7 @@ pub struct Cluster {
     /// Maximum number of client sessions in the store, if set. It is deliberately low, so that sessions are evicted while clients retry.
     session_limit: Option<usize>,
     checker: Checker,
-    clients: Clients,
+    clients: L,
     operator: Operator,
     next_request: u64,
     /// The pending test writes, one per node, that must succeed after the faults end.
@@ -98,7 +99,7 @@ pub struct Cluster {
     cleanup_at: Option<Time>,
 }
 
-impl fmt::Display for Cluster {
+impl<L> fmt::Display for Replicas<L> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let on = |on| if on { "on" } else { "off" };
         let (pre_vote, check_quorum, timeout) = (on(self.pre_vote), on(self.check_quorum), &self.election_timeout);
@@ -112,8 +113,8 @@ impl fmt::Display for Cluster {
     }
 }
 
-impl Scenario for Cluster {
-    type Machine = RaftKv;
+impl<L: Load> Scenario for Replicas<L> {
+    type Machine = Node<L>;
     type Figures = Figures;
 
     const OWN_FAULTS: &'static [Kind] = &[MEMBERS];
@@ -136,7 +137,7 @@ impl Scenario for Cluster {
             operator_rate,
             session_limit: rng.next_u64().is_multiple_of(4).then_some(2),
             checker: Checker::default(),
-            clients: Clients::new(CLIENTS),
+            clients: L::default(),
             operator: Operator::new(plan.nodes, operator_rate),
             next_request: 0,
             probes: BTreeMap::new(),
@@ -152,7 +153,7 @@ impl Scenario for Cluster {
         self.peers.clone()
     }
 
-    fn spawn(&self) -> Spawn<RaftKv> {
+    fn spawn(&self) -> Spawn<Node<L>> {
         let config = raft::Config {
             batch_delay: Duration::from_millis(1), // same as in the real driver
             note_commit: Duration::from_millis(20),
@@ -173,9 +174,9 @@ impl Scenario for Cluster {
             if !config.initial.contains(id) {
                 config.initial = raft::Configuration::default(); // the node joined after the cluster was founded
             }
-            let node = RaftKv::recover(config, SNAPSHOT_EVERY, records);
+            let node = Replicated::recover(config, SNAPSHOT_EVERY, records);
             let node = node.expect("the configuration and its records are valid");
-            if let Some(clients) = remembered { node.remembering(clients) } else { node }
+            if let Some(clients) = remembered { L::limit_sessions(node, clients) } else { node }
         })
     }
 
@@ -183,7 +184,7 @@ impl Scenario for Cluster {
         [self.clients.next_at(), self.operator.next_at(), self.cleanup_at].into_iter().flatten().min()
     }
 
-    fn act(&mut self, world: &mut World<RaftKv>) {
+    fn act(&mut self, world: &mut World<Node<L>>) {
         self.clients.send_requests(world, &mut self.next_request);
         self.operator.send_request(world, &mut self.next_request);
         if self.cleanup_at.is_some_and(|at| at <= world.now()) {
@@ -191,14 +192,14 @@ impl Scenario for Cluster {
         }
     }
 
-    fn on_occurrence(&mut self, world: &mut World<RaftKv>, occurrence: Occurrence<RaftKv>) -> Result<(), String> {
+    fn on_occurrence(&mut self, world: &mut World<Node<L>>, occurrence: Occurrence<Node<L>>) -> Result<(), String> {
         match occurrence {
             Occurrence::Emitted { node, event: Event::Answered { id, answer } } => {
                 self.check_commit(world, node)?;
                 self.on_answer(world, node, id, answer)
             }
             Occurrence::Emitted { node, event: Event::Changed { through } } => {
-                let latest = world.machine(node).map(|machine| machine.changes().latest());
+                let latest = world.machine(node).map(L::latest_change);
                 match latest {
                     Some(latest) if latest < through => {
                         Err(format!("{node} announced changes up to version {through}, but has only {latest}"))
@@ -213,9 +214,9 @@ impl Scenario for Cluster {
             Occurrence::Emitted { node, event: Event::RoleChanged { role, term, .. } } => {
                 if role == RoleName::Leader {
                     // The node may have stepped down since it emitted this event, so its current state may belong to a later term.
-                    self.checker.on_leader(node, term, world.machine(node).map(RaftKv::raft))?;
+                    self.checker.on_leader(node, term, world.machine(node).map(Replicated::raft))?;
                 }
-                invariants::election_safety(world.machines().map(RaftKv::raft))
+                invariants::election_safety(world.machines().map(Replicated::raft))
             }
             Occurrence::Durable { node, records } => {
                 self.checker.on_durable(node, &records)?;
@@ -233,7 +234,7 @@ impl Scenario for Cluster {
         }
     }
 
-    fn on_healed(&mut self, world: &mut World<RaftKv>) {
+    fn on_healed(&mut self, world: &mut World<Node<L>>) {
         self.clients.abandon(world);
         self.operator.stop();
         self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
@@ -242,25 +243,18 @@ impl Scenario for Cluster {
         }
     }
 
-    fn has_recovered(&self, _: &World<RaftKv>) -> bool {
+    fn has_recovered(&self, _: &World<Node<L>>) -> bool {
         self.probes.is_empty()
     }
 
-    fn missing(&self, _: &World<RaftKv>) -> String {
+    fn missing(&self, _: &World<Node<L>>) -> String {
         let waiting: BTreeSet<_> = self.probes.values().collect();
         format!("these nodes have not served a write: {waiting:?}")
     }
 
     /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
-    fn check_end(&self, world: &World<RaftKv>) -> Result<(), String> {
-        for a in world.machines() {
-            for b in world.machines() {
-                if a.raft().last_applied() == b.raft().last_applied() && a.state() != b.state() {
-                    return Err(format!("the states of {} and {} differ", a.raft().config().id, b.raft().config().id));
-                }
-            }
-        }
-        let nodes: Vec<_> = world.machines().map(RaftKv::raft).collect();
+    fn check_end(&self, world: &World<Node<L>>) -> Result<(), String> {
+        let nodes: Vec<_> = world.machines().map(Replicated::raft).collect();
         for a in &nodes {
             for b in &nodes {
                 invariants::log_matching(a, b)?;
@@ -268,7 +262,7 @@ impl Scenario for Cluster {
                 invariants::leader_completeness(a, b)?;
             }
         }
-        self.clients.check_history()
+        self.clients.check_end(world, || self.checker.committed_log())
     }
 
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
@@ -276,21 +270,21 @@ impl Scenario for Cluster {
     }
 
     fn figures(&self) -> Figures {
-        let (answered, open) = self.clients.answered_and_open();
+        let (answered, open, retried) = self.clients.counts();
         Figures {
             leaders: self.checker.leaders.len(),
             committed: self.checker.committed.len() as u64,
             answered,
             open,
-            retried: self.clients.retried(),
+            retried,
         }
     }
 }
 
-impl Cluster {
+impl<L: Load> Replicas<L> {
     /// Shuts down each node whose removal from the cluster is committed. The simulated operator normally does this, but a fault can prevent
     /// the operator from noticing a removal.
-    fn retire_non_members(&mut self, world: &mut World<RaftKv>) {
+    fn retire_non_members(&mut self, world: &mut World<Node<L>>) {
         for node in operator::non_members(world) {
             world.retire(node);
         }
@@ -301,13 +295,13 @@ impl Cluster {
 
     /// Checks that all nodes agree with the committed entries of `node`. Skips the check while `node` has pending disk writes, because a
     /// leader counts its own copy of an entry before that copy is durable. Its commit index is therefore not reliable yet.
-    fn check_commit(&mut self, world: &World<RaftKv>, node: NodeId) -> Result<(), String> {
+    fn check_commit(&mut self, world: &World<Node<L>>, node: NodeId) -> Result<(), String> {
         world.settled_machine(node).map_or(Ok(()), |machine| self.checker.on_commit(node, machine.raft()))
     }
 
     fn on_answer(
         &mut self,
-        world: &mut World<RaftKv>,
+        world: &mut World<Node<L>>,
         node: NodeId,
         id: RequestId,
         answer: Result<Answer, RequestError>,
@@ -324,12 +318,10 @@ impl Cluster {
         self.clients.on_answer(world, id, answer)
     }
 
-    fn probe(&mut self, world: &mut World<RaftKv>, node: NodeId) {
+    fn probe(&mut self, world: &mut World<Node<L>>, node: NodeId) {
         let id = RequestId(self.next_request);
         self.next_request += 1;
-        let set = Operation::Set { key: Bytes::from("probe"), value: Bytes::from(format!("{node}")), condition: None };
         self.probes.insert(id, node);
-        let ask = Ask::Write(SessionRequest::once(set).encode());
-        world.request(node, raft_kv::Command { id, ask, timeout: CLIENT_TIMEOUT });
+        world.request(node, raft_kv::Command { id, ask: L::probe(node), timeout: CLIENT_TIMEOUT });
     }
 }

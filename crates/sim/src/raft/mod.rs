@@ -1,6 +1,7 @@
 //! Simulation of Raft, in these modules:
 //!
 //! - [`cluster`]: the scenario of a key-value cluster, with its `clients` and its `operator`;
+//! - `load`, [`service`]: the same scenario for a user's state machine;
 //! - `checker` and `kv_model`: check Raft's safety properties and linearizability;
 //! - [`wipes`]: checks that nodes cannot start a second cluster after losing their disks;
 //! - [`script`]: the Raft-specific part of scripts;
@@ -10,7 +11,10 @@ mod checker;
 mod clients;
 pub mod cluster;
 mod kv_model;
+mod load;
 pub mod observe;
 mod operator;
 pub mod script;
+#[doc(hidden)]
+pub mod service;
 pub mod wipes;

@@ -8,7 +8,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
     self, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Position, Raft, RoleName,
 };
-use netbelt_protocols::raft_kv::{self, Forwarding, RaftKv};
+use netbelt_protocols::raft_kv::{self, Application, Forwarding, Replicated};
 
 /// The description of a log entry in traces and script output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -147,7 +147,7 @@ fn labelled(kind: &'static str, term: raft::Term, details: Vec<(&'static str, Va
     Label::new(kind, facts([("term", json!(term.0))].into_iter().chain(details)))
 }
 
-impl Observable for RaftKv {
+impl<A: Application> Observable for Replicated<A> {
     fn looks(&self, number: impl Fn(NodeId) -> usize) -> Vec<Look> {
         self.raft().looks(number)
     }

@@ -10,7 +10,9 @@ use crate::world::World;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Change, RoleName};
-use netbelt_protocols::raft_kv::{Administration, Answer, Ask, Command, RaftKv, RequestError, RequestId};
+use netbelt_protocols::raft_kv::{
+    Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
+};
 
 /// Maximum number of nodes in a run, including removed nodes.
 const MAX_NODES: usize = 15;
@@ -47,7 +49,7 @@ impl Operator {
     }
 
     /// Sends a random request if one is due.
-    pub(super) fn send_request(&mut self, world: &mut World<RaftKv>, next_request: &mut u64) {
+    pub(super) fn send_request(&mut self, world: &mut World<Replicated<impl Application>>, next_request: &mut u64) {
         let now = world.now();
         if self.next_at.is_none_or(|at| at > now) {
             return;
@@ -83,7 +85,7 @@ impl Operator {
         &mut self,
         id: RequestId,
         answer: &Result<Answer, RequestError>,
-        world: &mut World<RaftKv>,
+        world: &mut World<Replicated<impl Application>>,
     ) -> bool {
         let Some(removed) = self.pending.remove(&id) else { return false };
         if let (Some(node), Ok(Answer::Done)) = (removed, answer) {
@@ -94,8 +96,8 @@ impl Operator {
 }
 
 /// Returns the nodes that are not in the leader's configuration. Returns an empty list unless that configuration is committed.
-pub(super) fn non_members(world: &World<RaftKv>) -> Vec<NodeId> {
-    let leaders = world.machines().map(RaftKv::raft).filter(|raft| raft.role() == RoleName::Leader);
+pub(super) fn non_members(world: &World<Replicated<impl Application>>) -> Vec<NodeId> {
+    let leaders = world.machines().map(Replicated::raft).filter(|raft| raft.role() == RoleName::Leader);
     let Some(leader) = leaders.max_by_key(|raft| raft.hard_state().current_term) else { return Vec::new() };
     // A leader that has not committed an entry of its own term may be stale.
     let commit = leader.log().position(leader.commit_index());

@@ -10,12 +10,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::protocol::BullyProtocol;
-use super::status::{HEALTHY, NodeInfo};
+use super::status::NodeInfo;
 use crate::http::feed::Feed;
 use crate::http::machine::inspect_with_timeout;
 use crate::http::memory::Memory;
+use crate::http::monitor::{self, health_status};
 use crate::http::peers::{self, Streams};
-use crate::http::reply::{Refusal, Reply, json, open_metrics};
+use crate::http::reply::{Refusal, Reply, json};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{origin, partition, replace, upgrade};
@@ -64,34 +65,16 @@ impl AsyncHandler for Api {
 }
 
 async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let method = match request.method() {
-        &Method::HEAD => Method::GET, // hyper omits the body
-        method => method.clone(),
-    };
-    let uri = request.uri().clone();
+    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
-        (&Method::GET, "/status") => {
-            let info = node.info.clone();
-            let status = inspect_with_timeout(&node.handle, move |machine| info.status(machine)).await?;
-            Ok(json(StatusCode::OK, &node.feed.with_times(status, node.info.disk.as_ref())))
+        (&Method::GET, path) if monitor::handles_path(path) => {
+            monitor::get(&request, (&node.handle, &node.feed), &node.info, None).await
         }
-        (&Method::GET, "/events") => node.feed.start(&request),
         (&Method::GET, "/leader") => {
             let info = node.info.clone();
             let of = move |machine: &Bully| (info.is_leader(machine), machine.leader(), machine.term());
             let (is_leader, leader, term) = inspect_with_timeout(&node.handle, of).await?;
             Ok(json(health_status(is_leader), &object!({ "leaderId": leader.map(|leader| leader.0), "term": term.0 })))
-        }
-        (&Method::GET, "/health" | "/readyz") => {
-            let info = node.info.clone();
-            let health = inspect_with_timeout(&node.handle, move |machine| info.health(machine)).await?;
-            Ok(json(health_status(health == HEALTHY), &object!({ "status": health })))
-        }
-        // The liveness check passes even if no leader is known, because restarting the node would not help.
-        (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
-        (&Method::GET, "/metrics") => {
-            let info = node.info.clone();
-            Ok(open_metrics(inspect_with_timeout(&node.handle, move |machine| info.metrics(machine)).await?))
         }
         (&Method::POST, "/replace") => {
             let is_alive = async |name: String| {
@@ -107,14 +90,9 @@ async fn route(node: &BullyApi, request: Request<Incoming>) -> Result<Reply, Ref
         (&Method::GET, upgrade::PATH) => Ok(peers::accept(request, &node.info.roster, &node.streams, &node.handle)),
         (_, "/replace") => Err(Refusal::method("POST", "use POST /replace {\"id\":3}")),
         (_, "/cut") if node.info.may_cut => Err(Refusal::method("POST", "use POST /cut {\"peers\":[\"ID\"]}")),
-        (
-            _,
-            path @ ("/status" | "/events" | "/leader" | "/health" | "/livez" | "/readyz" | "/metrics" | upgrade::PATH),
-        ) => Err(Refusal::method("GET, HEAD", &format!("use GET {path}"))),
+        (_, path) if monitor::handles_path(path) || matches!(path, "/leader" | upgrade::PATH) => {
+            Err(Refusal::method("GET, HEAD", &format!("use GET {path}")))
+        }
         _ => Err(Refusal::new(StatusCode::NOT_FOUND, "not found")),
     }
-}
-
-const fn health_status(is_healthy: bool) -> StatusCode {
-    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
 }

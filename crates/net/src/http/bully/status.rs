@@ -9,14 +9,12 @@ use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
 use crate::http::metrics::{self, NodeMetrics, gauge};
+use crate::http::monitor::{HEALTHY, Monitored};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
 use netbelt_protocols::bully::{Bully, Id, RoleName};
 use netbelt_protocols::protocol::Time;
-
-/// The `status` value in the health response of a healthy node.
-pub(super) const HEALTHY: &str = "ok";
 
 /// Node state that is kept outside the Bully state machine.
 #[derive(Clone, Debug)]
@@ -49,7 +47,7 @@ pub struct CommandState {
 /// The body of `/status`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Status {
+pub(in crate::http) struct Status {
     node_id: u64,
     role: &'static str,
     term: u64,
@@ -87,6 +85,26 @@ struct PeerStatus {
 struct Promised {
     term: u64,
     to: u64,
+}
+
+impl Monitored<Bully> for NodeInfo {
+    type Status = Status;
+
+    fn status_of(&self, machine: &Bully, _: Option<&str>) -> Status {
+        self.status(machine)
+    }
+
+    fn health_of(&self, machine: &Bully, _: Option<&str>) -> String {
+        self.health(machine)
+    }
+
+    fn metrics_of(&self, machine: &Bully) -> String {
+        self.metrics(machine)
+    }
+
+    fn disk(&self) -> Option<&DiskMetrics> {
+        self.disk.as_ref()
+    }
 }
 
 impl NodeInfo {

@@ -13,7 +13,8 @@ use hyper::{Request, Response, StatusCode};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
-use super::node::{RaftApi, no_data_error};
+use super::node::is_stale;
+use super::store::{StoreApi, no_data_error};
 use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
@@ -27,14 +28,10 @@ pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");
 pub const LAST: HeaderName = HeaderName::from_static("netbelt-last");
 
 /// Handles `GET /snapshot`.
-pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let open_timeout = parameters.timeout()?;
-    let ask = match parameters.get("consistency") {
-        None | Some("linearizable") => Ask::OpenView,
-        Some("stale") => Ask::OpenStaleView,
-        Some(_) => return Err(Refusal::new(StatusCode::BAD_REQUEST, "consistency is linearizable or stale")),
-    };
+    let ask = if is_stale(&parameters)? { Ask::OpenStaleView } else { Ask::OpenView };
     let slot = Arc::clone(&node.backups).try_acquire_owned();
     let slot = slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many backups").retry_after(5))?;
     let (opened, open_result) = oneshot::channel();
@@ -72,7 +69,7 @@ pub(super) async fn start(node: &Arc<RaftApi>, request: &Request<Incoming>) -> R
 
 /// Sends the whole backup. Returns `None` if the client disconnects or stops reading, or if the data can no longer be read.
 async fn send(
-    node: &RaftApi,
+    node: &StoreApi,
     id: ViewId,
     header: Header,
     parts: &mpsc::Sender<Result<Bytes, BrokenOff>>,

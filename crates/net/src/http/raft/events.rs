@@ -11,20 +11,20 @@ use crate::http::feed::Feed;
 use crate::net::driver::Handle;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::RoleName;
-use netbelt_protocols::raft_kv::RaftKv;
+use netbelt_protocols::replicated::{Application, Replicated};
 
 /// Interval at which the connections to the peers are checked. A lost leader is thus reported before the next election.
 const LINK_CHECK_INTERVAL: Duration = Duration::from_millis(100);
 
 /// Publishes events until the driver of the node stops.
-pub(super) async fn publish(node: Handle<RaftKv>, members: Arc<Members>, feed: Feed) {
+pub(super) async fn publish(node: Handle<Replicated<impl Application>>, members: Arc<Members>, feed: Feed) {
     tokio::select! {
         () = publish_roles(&node, feed.clone()) => {}
         () = publish_links(&members, &feed) => {}
     }
 }
 
-async fn publish_roles(node: &Handle<RaftKv>, feed: Feed) {
+async fn publish_roles(node: &Handle<Replicated<impl Application>>, feed: Feed) {
     let mut published = None;
     let watch = node.until(move |machine| {
         let raft = machine.raft();

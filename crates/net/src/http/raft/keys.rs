@@ -3,7 +3,7 @@
 use hyper::Request;
 use hyper::body::{Bytes, Incoming};
 
-use super::node::RaftApi;
+use super::store::StoreApi;
 use crate::http::kv::items::{deleted, item, listing, not_found, not_written};
 use crate::http::kv::keys::{condition_of, key_in_path, limit_of, parse_set_body, session_of};
 use crate::http::reply::{Refusal, Reply};
@@ -11,7 +11,7 @@ use crate::http::request::Parameters;
 use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
 use netbelt_protocols::raft_kv::{Ask, Query};
 
-pub(super) async fn set(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let parameters = Parameters::parse(head.uri.query(), &["timeout"])?;
     let condition = condition_of(&head.headers)?;
@@ -25,7 +25,7 @@ pub(super) async fn set(node: &RaftApi, request: Request<Incoming>) -> Result<Re
     })
 }
 
-pub(super) async fn delete(node: &RaftApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn delete(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["timeout"])?;
     let key = key_in_path(key)?;
     let operation = Operation::Delete { key: key.clone(), condition: condition_of(request.headers())? };
@@ -35,7 +35,7 @@ pub(super) async fn delete(node: &RaftApi, request: &Request<Incoming>, key: &st
     })
 }
 
-pub(super) async fn get(node: &RaftApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
+pub(super) async fn get(node: &StoreApi, request: &Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
     let key = key_in_path(key)?;
     Ok(match node.read(Query::Get { key: key.clone() }, &parameters).await?? {
@@ -44,7 +44,7 @@ pub(super) async fn get(node: &RaftApi, request: &Request<Incoming>, key: &str) 
     })
 }
 
-pub(super) async fn list(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn list(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let names = ["prefix", "after", "limit", "consistency", "timeout"];
     let parameters = Parameters::parse(request.uri().query(), &names)?;
     let bytes = |name| parameters.get(name).map(|value| Bytes::from(value.to_owned()));
@@ -54,7 +54,7 @@ pub(super) async fn list(node: &RaftApi, request: &Request<Incoming>) -> Result<
 }
 
 async fn write(
-    node: &RaftApi,
+    node: &StoreApi,
     session: Option<SessionId>,
     operation: Operation,
     parameters: &Parameters<'_>,

@@ -7,7 +7,7 @@ use crate::http::upgrade::Version;
 use crate::net::identity::random_id::MemberAddr;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft;
-use netbelt_protocols::raft_kv::RaftKv;
+use netbelt_protocols::replicated::{Application, Replicated};
 
 /// One member in the response to `/status` or `/members`.
 #[derive(Debug, Serialize)]
@@ -34,7 +34,7 @@ impl Member {
 }
 
 /// Returns one row for each member of the cluster. `own_addr` is this node's listening address.
-pub(super) fn rows(machine: &RaftKv, members: &Members, own_addr: &str) -> Vec<Member> {
+pub(super) fn rows(machine: &Replicated<impl Application>, members: &Members, own_addr: &str) -> Vec<Member> {
     let raft = machine.raft();
     let links = members.links().states();
     let mut versions = members.versions();

@@ -22,20 +22,24 @@ use hyper::{Method, Request, StatusCode};
 use serde::{Deserialize, Serialize};
 
 use super::member_rows::{Member, rows};
-use super::node::RaftApi;
+use super::node::{RaftApi, is_stale};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id, percent_decode};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration};
-use netbelt_protocols::raft_kv::{Administration, Ask, Query, RequestError};
+use netbelt_protocols::raft_kv::{Administration, Application, Ask, Query, RequestError};
 
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")
 }
 
-pub(super) async fn route(node: &RaftApi, method: &Method, request: Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn route(
+    node: &RaftApi<impl Application>,
+    method: &Method,
+    request: Request<Incoming>,
+) -> Result<Reply, Refusal> {
     let path = request.uri().path().to_owned();
     match (method, path.as_str(), path.strip_prefix("/members/")) {
         (&Method::GET, "/members", _) => list(node, &request).await,
@@ -58,18 +62,20 @@ pub(super) async fn route(node: &RaftApi, method: &Method, request: Request<Inco
     }
 }
 
-async fn list(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+async fn list(node: &RaftApi<impl Application>, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["consistency", "timeout"])?;
-    if parameters.get("consistency") != Some("stale") {
+    if is_stale(&parameters)? {
+        node.info.stale_reads.inc();
+    } else {
         require_cluster(node).await?;
+        barrier(node, parameters.timeout()?).await?;
     }
-    let _: u64 = node.read(Query::Version, &parameters).await?.map_err(|error| refusal(node, error))?;
     let info = node.info.clone();
     let rows = node.machine.inspect(move |machine| rows(machine, &info.members, &info.addr)).await?;
     Ok(json(StatusCode::OK, &serde_json::json!({ "members": rows })))
 }
 
-async fn add_member(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn add_member(node: &RaftApi<impl Application>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
@@ -83,7 +89,7 @@ async fn add_member(node: &RaftApi, request: Request<Incoming>) -> Result<Reply,
     let (configuration, cluster, rows) = node
         .machine
         .inspect(move |machine| {
-            let cluster = machine.state().cluster().map(RandomId);
+            let cluster = machine.application().cluster().map(RandomId);
             (machine.raft().configuration().clone(), cluster, rows(machine, &info.members, &info.addr))
         })
         .await?;
@@ -116,9 +122,18 @@ async fn add_member(node: &RaftApi, request: Request<Incoming>) -> Result<Reply,
     Ok(json(if has.is_none() { StatusCode::CREATED } else { StatusCode::OK }, &added))
 }
 
-async fn remove_member(node: &RaftApi, request: &Request<Incoming>, id: &str) -> Result<Reply, Refusal> {
+async fn remove_member(
+    node: &RaftApi<impl Application>,
+    request: &Request<Incoming>,
+    id: &str,
+) -> Result<Reply, Refusal> {
     let timeout = Parameters::parse(request.uri().query(), &["timeout"])?.timeout()?;
     let id = id_in_path(id)?;
+    remove(node, id, timeout).await?;
+    Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
+}
+
+pub(super) async fn remove(node: &RaftApi<impl Application>, id: NodeId, timeout: Duration) -> Result<(), Refusal> {
     require_cluster(node).await?;
     barrier(node, timeout).await?;
     let info = node.info.clone();
@@ -127,13 +142,12 @@ async fn remove_member(node: &RaftApi, request: &Request<Incoming>, id: &str) ->
     if let Some(why) = needed {
         return Err(Refusal::new(StatusCode::CONFLICT, &why).retry_after(1));
     }
-    administer(node, Administration::Change(Change::Remove { node: id }), timeout).await?;
-    Ok(json(StatusCode::OK, &serde_json::json!({ "id": id.as_str(), "removed": true })))
+    administer(node, Administration::Change(Change::Remove { node: id }), timeout).await
 }
 
 /// Makes this node accept the next peer that connects as `id`, without checking the identity of the peer's data directory. The request
 /// needs no leader, because the cluster may be unable to elect a leader until that peer is accepted.
-fn vouch(node: &RaftApi, id: &str) -> Result<Reply, Refusal> {
+fn vouch(node: &RaftApi<impl Application>, id: &str) -> Result<Reply, Refusal> {
     let id = id_in_path(id)?;
     match node.info.members.known_peers().vouch(id.as_str()) {
         Ok(true) => {
@@ -149,7 +163,7 @@ fn vouch(node: &RaftApi, id: &str) -> Result<Reply, Refusal> {
     }
 }
 
-async fn change_leader(node: &RaftApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
+async fn change_leader(node: &RaftApi<impl Application>, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
@@ -163,18 +177,22 @@ async fn change_leader(node: &RaftApi, request: Request<Incoming>) -> Result<Rep
 }
 
 /// Asks the leader to change the membership or to transfer its leadership.
-pub(super) async fn administer(node: &RaftApi, what: Administration, timeout: Duration) -> Result<(), Refusal> {
+pub(super) async fn administer(
+    node: &RaftApi<impl Application>,
+    what: Administration,
+    timeout: Duration,
+) -> Result<(), Refusal> {
     node.request(Ask::Administer(what), timeout).await?.map_err(|error| refusal(node, error))
 }
 
 /// Waits until this node has applied all entries that were committed before the call.
-async fn barrier(node: &RaftApi, timeout: Duration) -> Result<(), Refusal> {
+async fn barrier(node: &RaftApi<impl Application>, timeout: Duration) -> Result<(), Refusal> {
     let read = node.request::<u64>(Ask::Read(Query::Version), timeout).await?;
     read.map(drop).map_err(|error| refusal(node, error))
 }
 
 /// Converts `error` into a response. A "no leader" error includes any known cause, for example that this node was removed.
-fn refusal(node: &RaftApi, error: RequestError) -> Refusal {
+pub(super) fn refusal(node: &RaftApi<impl Application>, error: RequestError) -> Refusal {
     match (error, node.info.members.known_peers().refusal()) {
         (RequestError::NoLeader, Some(why)) => {
             Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &format!("no leader: {why}")).retry_after(1)
@@ -184,7 +202,7 @@ fn refusal(node: &RaftApi, error: RequestError) -> Refusal {
 }
 
 /// Fails immediately if this node is not in a cluster, because waiting for a leader would be pointless.
-async fn require_cluster(node: &RaftApi) -> Result<(), Refusal> {
+async fn require_cluster(node: &RaftApi<impl Application>) -> Result<(), Refusal> {
     let info = node.info.clone();
     match node.machine.inspect(move |machine| info.outside(machine)).await? {
         Some(why) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &why).retry_after(1)),

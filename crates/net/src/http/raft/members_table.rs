@@ -12,6 +12,7 @@ use crate::net::identity::random_id::MemberAddr;
 use crate::net::link::Outbox;
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
+use crate::net::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::Configuration;
 
@@ -27,6 +28,8 @@ pub struct Members {
     /// This node's own address, as it was last sent to a peer.
     advertised_addr: Mutex<Option<String>>,
     view: watch::Sender<View>,
+    pub(super) protocol: &'static str,
+    pub(crate) keyring: Option<Arc<Keyring>>,
 }
 
 #[derive(Clone, Debug)]
@@ -41,6 +44,8 @@ struct View {
 }
 
 impl Members {
+    pub(crate) const PROTOCOL_NAME: &str = "netbelt-raft";
+
     /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
     ///
     /// # Errors
@@ -58,9 +63,15 @@ impl Members {
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
         });
-        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view };
+        let (protocol, keyring) = (Self::PROTOCOL_NAME, Keyring::share_installed());
+        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view, protocol, keyring };
         members.set_configuration(configuration)?;
         Ok(members)
+    }
+
+    /// Sets the name of the protocol between the nodes, and their keys.
+    pub(crate) fn speaking(self, protocol: &'static str, keyring: Option<Arc<Keyring>>) -> Self {
+        Self { protocol, keyring, ..self }
     }
 
     /// Replaces the cluster configuration.

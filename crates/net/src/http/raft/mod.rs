@@ -34,14 +34,18 @@ mod members_table;
 mod node;
 mod peers;
 mod routes;
+mod service;
 mod status;
+mod store;
 mod subscribers;
 #[cfg(test)]
 mod tests;
 mod watch;
 
 pub use members_table::Members;
+pub(crate) use node::RaftApi;
 pub use peers::{Dialler, dial};
 pub use routes::Api;
+pub(crate) use service::ServiceApi;
 pub use status::NodeInfo;
 pub use subscribers::Subscribers;

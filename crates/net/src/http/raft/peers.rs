@@ -37,7 +37,9 @@ pub struct Dialler {
 pub async fn dial(addr: &str, from: &Dialler, to: NodeId) -> Result<Option<(TcpStream, Session)>, DialError> {
     let known = from.members.known_peers();
     let call = RaftCall { from, handshake: Handshake::new(known, to), to };
-    let dialled = peers::dial(addr, Members::PROTOCOL, (from.id, &from.place), to, call).await;
+    let dialled =
+        peers::dial(addr, from.members.protocol(), (from.id, &from.place, from.members.keyring.as_deref()), to, call)
+            .await;
     if handshake::record_dial(known, to, &dialled) { Ok(None) } else { dialled }
 }
 
@@ -68,8 +70,6 @@ impl Call for RaftCall<'_> {
 }
 
 impl Admission for Members {
-    const PROTOCOL: PeerProtocol = PeerProtocol { name: "netbelt-raft", number: PROTOCOL };
-
     type Hello = Hello;
 
     type Peer = NodeId;
@@ -80,6 +80,10 @@ impl Admission for Members {
 
     fn id(&self) -> NodeId {
         self.id()
+    }
+
+    fn protocol(&self) -> PeerProtocol {
+        PeerProtocol { name: self.protocol, number: PROTOCOL }
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Hello, &'static str> {

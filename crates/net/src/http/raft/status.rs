@@ -10,19 +10,18 @@ use serde::Serialize;
 use super::member_rows::{Member, rows};
 use super::members_table::Members;
 use crate::http::metrics::{self, NodeMetrics, gauge};
+use crate::http::monitor::{HEALTHY, Monitored};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
 use crate::net::writer::DiskMetrics;
 use netbelt_protocols::defaults::MAX_LIST_LIMIT;
+use netbelt_protocols::kv::State;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft_kv::PROTOCOL;
-use netbelt_protocols::raft_kv::RaftKv;
+use netbelt_protocols::replicated::{Application, PROTOCOL, Replicated};
 
 /// Maximum bytes of the store that `/debug` shows.
 const MAX_DEBUG_BYTES: usize = 1 << 20;
-/// The `status` value in the health response of a healthy node.
-pub(super) const HEALTHY: &str = "ok";
 
 /// Node state that is kept outside the Raft state machine.
 #[derive(Clone)]
@@ -79,13 +78,34 @@ pub struct Status {
     state_machine_truncated: Option<bool>,
 }
 
+impl<A: Application> Monitored<Replicated<A>> for NodeInfo {
+    type Status = Status;
+
+    fn status_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> Status {
+        self.status(machine, halted, false)
+    }
+
+    fn health_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
+        self.health(machine, halted)
+    }
+
+    fn metrics_of(&self, machine: &Replicated<A>) -> String {
+        self.metrics(machine)
+    }
+
+    fn disk(&self) -> Option<&DiskMetrics> {
+        Some(&self.disk)
+    }
+}
+
 impl NodeInfo {
     /// Returns the node's status. If `with_store` is true, the status includes the first keys and values of the store.
-    pub fn status(&self, machine: &RaftKv, halted: Option<&str>, with_store: bool) -> Status {
+    pub fn status<A: Application>(&self, machine: &Replicated<A>, halted: Option<&str>, with_store: bool) -> Status {
         let raft = machine.raft();
         let log = raft.log();
         let name = |id: NodeId| id.as_str().to_owned();
-        let (state_machine, state_machine_truncated) = with_store.then(|| store_of(machine)).unzip();
+        let store = machine.application().as_store();
+        let (state_machine, state_machine_truncated) = store.filter(|_| with_store).map(store_of).unzip();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
         Status {
@@ -104,20 +124,20 @@ impl NodeInfo {
             commit_index: raft.commit_index().0,
             last_applied: raft.last_applied().0,
             snapshot_index: raft.snapshot().index.0,
-            cluster_id: machine.state().cluster().map(RandomId).or(self.members.known_peers().cluster()),
+            cluster_id: machine.application().cluster().map(RandomId).or(self.members.known_peers().cluster()),
             incarnation: self.members.known_peers().incarnation(),
             members: rows(machine, &self.members, &self.addr),
             health: self.health(machine, halted),
             warnings: self.warnings(machine),
-            keys: machine.store().len(),
-            version: machine.store().version(),
+            keys: store.map_or(0, |state| state.store().len()),
+            version: machine.application().version(),
             state_machine,
             state_machine_truncated,
         }
     }
 
     /// Returns the metrics in the OpenMetrics text format.
-    pub fn metrics(&self, machine: &RaftKv) -> String {
+    pub fn metrics<A: Application>(&self, machine: &Replicated<A>) -> String {
         let mut registry = Registry::with_prefix("netbelt_raft");
         let disk = self.disk.clone();
         metrics::register_disk(&mut registry, "batch", &disk);
@@ -132,7 +152,7 @@ impl NodeInfo {
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
-    pub fn outside(&self, machine: &RaftKv) -> Option<String> {
+    pub fn outside<A: Application>(&self, machine: &Replicated<A>) -> Option<String> {
         let raft = machine.raft();
         if raft.leader().is_some() || raft.configuration().contains(self.id) {
             return None;
@@ -160,7 +180,7 @@ impl NodeInfo {
     }
 
     /// Returns warnings if members are disconnected, if connections are rejected, or if no emergency disk space is reserved.
-    fn warnings(&self, machine: &RaftKv) -> Vec<String> {
+    fn warnings<A: Application>(&self, machine: &Replicated<A>) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
         let warning = |member: &Member| {
@@ -182,7 +202,7 @@ impl NodeInfo {
     }
 
     /// Returns `ok`, or the reason why the node cannot serve requests.
-    pub fn health(&self, machine: &RaftKv, halted: Option<&str>) -> String {
+    pub fn health<A: Application>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
         let stands_still = self.disk.stall_reason();
         match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
@@ -201,8 +221,8 @@ impl NodeInfo {
 }
 
 /// Returns the first keys of the store with their values, and a flag that is true if the store has further keys.
-fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
-    let page = machine.store().list(b"", None, MAX_LIST_LIMIT);
+fn store_of(state: &State) -> (BTreeMap<String, String>, bool) {
+    let page = state.store().list(b"", None, MAX_LIST_LIMIT);
     let mut bytes = 0;
     let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
     let mut map = BTreeMap::new();
@@ -216,7 +236,8 @@ fn store_of(machine: &RaftKv) -> (BTreeMap<String, String>, bool) {
     (map, page.more)
 }
 
-fn collect_metrics(info: &NodeInfo, machine: &RaftKv) -> NodeMetrics {
+fn collect_metrics(info: &NodeInfo, machine: &Replicated<impl Application>) -> NodeMetrics {
+    let of_store = |count: fn(&State) -> usize| gauge(machine.application().as_store().map_or(0, count) as u64);
     let raft = machine.raft();
     let is_leader = raft.role() == netbelt_protocols::raft::RoleName::Leader;
     let links = info.members.links().states();
@@ -236,15 +257,15 @@ fn collect_metrics(info: &NodeInfo, machine: &RaftKv) -> NodeMetrics {
                 gauge(raft.commit_index().0 - raft.last_applied().0),
             ),
             ("snapshot_index", "Last entry that the latest snapshot replaces", gauge(raft.snapshot().index.0)),
-            ("sessions", "Clients whose writes are remembered", gauge(machine.state().sessions().len() as u64)),
+            ("sessions", "Clients whose writes are remembered", of_store(|state| state.sessions().len())),
             (
                 "forgotten_names",
                 "Forgotten clients that are recognised by name",
-                gauge(machine.state().sessions().forgotten_names() as u64),
+                of_store(|state| state.sessions().forgotten_names()),
             ),
             ("members", "Members of the cluster", gauge(raft.configuration().members().len() as u64)),
             ("reserve_bytes", "Space that is reserved for a full disk", gauge(info.reserve.bytes())),
-            ("keys", "Keys in the store", gauge(machine.store().len() as u64)),
+            ("keys", "Keys in the store", of_store(|state| state.store().len())),
             ("requests_in_hand", "Requests in progress", gauge(machine.requests_in_hand() as u64)),
             ("links_up", "Peers this node is connected to", gauge(links_up as u64)),
             ("warnings", "Warnings in /status", gauge(info.warnings(machine).len() as u64)),

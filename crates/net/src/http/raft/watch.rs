@@ -31,14 +31,14 @@
 use hyper::body::{Bytes, Incoming};
 use hyper::{Request, StatusCode};
 
-use super::node::RaftApi;
+use super::store::StoreApi;
 use crate::http::events;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_protocols::raft_kv::Query;
 
 /// Handles `GET /watch`.
-pub(super) async fn start(node: &RaftApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
+pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["prefix", "after", "timeout"])?;
     let slot = node.watchers.reserve_slot()?;
     if events::is_reconnect_after_gone(request.headers()) {

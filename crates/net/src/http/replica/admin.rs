@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::json as object;
 
 use super::node::ReplicaApi;
-use super::status::health_status;
+use crate::http::monitor::health_status;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id};
 use netbelt_protocols::defaults::REPLICA_LAG;

@@ -6,20 +6,19 @@ use std::time::Duration;
 use hyper::body::Incoming;
 use hyper::header::ORIGIN;
 use hyper::{Method, Request, StatusCode};
-use serde_json::json as object;
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::node::ReplicaApi;
-use super::status::{HEALTHY, NodeInfo, health_status};
+use super::status::NodeInfo;
 use super::subscribers::Subscribers;
 use super::{ReplicaProtocol, admin, cors, dump, keys, pages};
-use crate::http::machine::{Halted, SideEffect};
-use crate::http::reply::{Refusal, Reply, json, open_metrics};
+use crate::http::machine::Halted;
+use crate::http::reply::{Refusal, Reply};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
-use crate::http::{origin, partition, peers, replace, upgrade};
+use crate::http::{monitor, origin, partition, peers, replace, upgrade};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
@@ -65,14 +64,8 @@ impl Api {
     /// # Errors
     /// Fails if the node has stopped or halted.
     pub async fn compact(&self) -> Result<bool, Stopped> {
-        let machine = &self.0.machine;
         let command = |id| Command::Ask { id: RequestId(id), ask: Ask::Snapshot, timeout: REQUEST_TIMEOUT };
-        match machine.request(command, SideEffect::DiskWrite, REQUEST_TIMEOUT).await {
-            Ok(answered) => Ok(answered.is_ok()),
-            Err(_) if machine.halted.get().is_some() => Err(Stopped),
-            // The request timed out, so return false to make the caller try again. The snapshot may still be written in the meantime.
-            Err(_) => machine.handle.inspect(|_| false).await,
-        }
+        self.0.machine.compact(command, Result::is_ok).await
     }
 
     /// Starts a task that serves requests on `listener` until `stop` is cancelled. This function is deliberately not generic, so that the
@@ -113,11 +106,7 @@ impl AsyncHandler for Api {
 }
 
 async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Reply, Refusal> {
-    let method = match request.method() {
-        &Method::HEAD => Method::GET, // hyper omits the body
-        method => method.clone(),
-    };
-    let uri = request.uri().clone();
+    let (method, uri) = (monitor::method_of(&request), request.uri().clone());
     match (&method, uri.path()) {
         (&Method::OPTIONS, path) => match methods(path, node.info.may_cut) {
             Some(methods) => cors::options(&request, &node.info.allow_origin, methods),
@@ -129,20 +118,15 @@ async fn route(node: &Arc<ReplicaApi>, request: Request<Incoming>) -> Result<Rep
             keys::delete(node, &request, key).await
         }
         (&Method::GET, "/keys") => dump::start(node, &request).await,
-        (&Method::GET, "/status") => status(node).await,
         (&Method::GET, "/leader") => admin::leader(node).await,
         (&Method::GET, "/replica") => admin::replica(node, &request).await,
         (&Method::POST, "/step-down") => admin::step_down(node, request).await,
         (&Method::POST, "/promote") => admin::promote(node, request).await,
         (&Method::POST, "/verify") => admin::verify(node, &request).await,
         (&Method::GET, "/rejected") => pages::list(node, &request).await,
-        (&Method::GET, "/events") => node.subscribers.feed.start(&request),
-        (&Method::GET, "/health" | "/readyz") => health(node).await,
-        // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
-        (&Method::GET, "/livez") => Ok(json(StatusCode::OK, &object!({ "status": HEALTHY }))),
-        (&Method::GET, "/metrics") => {
-            let info = node.info.clone();
-            Ok(open_metrics(node.machine.inspect(move |machine| info.metrics(machine)).await?))
+        (&Method::GET, path) if monitor::handles_path(path) => {
+            let source = (&node.machine.handle, &node.subscribers.feed);
+            monitor::get(&request, source, &node.info, node.machine.halted.get().cloned()).await
         }
         (&Method::POST, "/replace") => {
             let is_alive = async |name: String| {
@@ -181,32 +165,11 @@ const ACTION_METHODS: &str = "OPTIONS, POST";
 /// Returns the methods allowed on `path`, or `None` if the path does not exist.
 fn methods(path: &str, may_cut: bool) -> Option<&'static str> {
     match path {
-        "/keys"
-        | "/status"
-        | "/leader"
-        | "/replica"
-        | "/rejected"
-        | "/events"
-        | "/health"
-        | "/livez"
-        | "/readyz"
-        | "/metrics"
-        | upgrade::PATH => Some(READ_METHODS),
+        path if monitor::handles_path(path) => Some(READ_METHODS),
+        "/keys" | "/leader" | "/replica" | "/rejected" | upgrade::PATH => Some(READ_METHODS),
         "/step-down" | "/promote" | "/verify" | "/replace" => Some(ACTION_METHODS),
         "/cut" if may_cut => Some(ACTION_METHODS),
         path if path.starts_with("/key/") => Some("DELETE, GET, HEAD, OPTIONS, PUT"),
         _ => None,
     }
-}
-
-async fn status(node: &ReplicaApi) -> Result<Reply, Refusal> {
-    let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
-    let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref())).await?;
-    Ok(json(StatusCode::OK, &node.subscribers.feed.with_times(status, Some(&node.info.disk))))
-}
-
-async fn health(node: &ReplicaApi) -> Result<Reply, Refusal> {
-    let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
-    let health = node.machine.inspect(move |machine| info.health(machine, halted.as_deref())).await?;
-    Ok(json(health_status(health == HEALTHY), &object!({ "status": health })))
 }

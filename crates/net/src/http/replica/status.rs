@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::StatusCode;
 use prometheus_client::registry::Registry;
 use serde::Serialize;
 use tokio::sync::watch;
@@ -13,6 +12,7 @@ use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
+use crate::http::monitor::{HEALTHY, Monitored};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -24,12 +24,6 @@ use netbelt_protocols::replica::{FollowerStatus, PROTOCOL, Replica, Replication,
 
 /// Maximum number of keys that `/status` lists.
 const STATUS_KEYS: usize = 1000;
-/// The `status` value in the health response of a healthy node.
-pub(super) const HEALTHY: &str = "ok";
-
-pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
-    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
-}
 
 /// The state machine's clock, which measures the time since a fixed instant.
 #[derive(Clone, Copy, Debug)]
@@ -68,7 +62,7 @@ pub struct NodeInfo {
 /// The body of `/status`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
-pub(super) struct Status {
+pub(in crate::http) struct Status {
     node_id: String,
     role: &'static str,
     term: u64,
@@ -170,6 +164,26 @@ pub fn minority_leader_warning(rule: Rule, is_leader: bool, live_peers: usize, n
     ))
 }
 netbelt_protocols::renamed!(goes_on_alone(rule: Rule, leads: bool, living: usize, nodes: usize) -> Option<String> => minority_leader_warning);
+
+impl Monitored<Replica> for NodeInfo {
+    type Status = Status;
+
+    fn status_of(&self, machine: &Replica, halted: Option<&str>) -> Status {
+        self.status(machine, halted)
+    }
+
+    fn health_of(&self, machine: &Replica, halted: Option<&str>) -> String {
+        self.health(machine, halted)
+    }
+
+    fn metrics_of(&self, machine: &Replica) -> String {
+        self.metrics(machine)
+    }
+
+    fn disk(&self) -> Option<&DiskMetrics> {
+        Some(&self.disk)
+    }
+}
 
 impl NodeInfo {
     pub(super) const fn clock(&self) -> Clock {

@@ -27,9 +27,11 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 mod protocol;
+mod reports;
 mod settings;
 
 pub use self::protocol::{RosterProtocol, Speech};
+pub use self::reports::{NameLookup, PeerReport, Told};
 use self::settings::NAMES;
 pub use self::settings::{CHANGES, Settings};
 use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, duplicate_in, rejection_in};
@@ -46,6 +48,7 @@ use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
 use crate::net::peer_addrs::PeerAddrs;
 use crate::net::session::Session;
+use crate::net::tls::Keyring;
 use netbelt_protocols::node_id::NodeId;
 
 /// How long a node waits before it fails, if peers report that its name is in use. After a restart, the peers may still see the connection
@@ -75,6 +78,7 @@ pub struct Roster<S: RosterProtocol> {
     has_node_settings: bool,
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, PeerState>>,
+    keyring: Option<Arc<Keyring>>,
     protocol: PhantomData<S>,
 }
 
@@ -112,37 +116,6 @@ struct PeerState {
     local_rejection: Option<String>,
 }
 
-/// The result of querying the name of the node at an address.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub enum NameLookup {
-    /// The address belongs to a new peer with this name.
-    Name(NodeId),
-    /// The address belongs to this node.
-    Own,
-    /// The address belongs to a peer that is already known under another address.
-    Again(NodeId),
-    /// The address belongs to another node that has this node's name.
-    Duplicate,
-    /// The server at the address rejected the name query.
-    Other { status: StatusCode, why: String },
-}
-
-/// Deprecated: renamed to [`NameLookup`].
-#[doc(hidden)]
-pub use NameLookup as Told;
-
-/// The state of a peer, for status reports.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct PeerReport {
-    pub addr: String,
-    /// Whether this node's outgoing link to the peer is up.
-    pub is_connected: bool,
-    /// Number of messages to the peer that were dropped.
-    pub dropped: u64,
-    /// A description of the connection problem, if there is one.
-    pub trouble: Option<String>,
-}
-
 impl<S: RosterProtocol> Roster<S> {
     /// Creates the peer list of node `id` from `addrs`. `boot` is a random id for this start of the node. `known` is `None` if the node has
     /// no data directory.
@@ -174,8 +147,13 @@ impl<S: RosterProtocol> Roster<S> {
             has_node_settings: false,
             view,
             state,
+            keyring: Keyring::share_installed(),
             protocol: PhantomData,
         }
+    }
+
+    pub(crate) fn with_keyring(self, keyring: Option<Arc<Keyring>>) -> Self {
+        Self { keyring, ..self }
     }
 
     /// Adds the addresses of peers whose names are unknown. This node then rejects all connections until [`Roster::were_asked`] is called.
@@ -197,7 +175,7 @@ impl<S: RosterProtocol> Roster<S> {
     /// Queries the cluster id of `peer`. `own_addr` is this node's address.
     pub async fn cluster_of(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<ClusterInfo> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
-        upgrade::query_name(&addr, S::PROTOCOL, (self.id, own_addr))
+        upgrade::query_name(&addr, S::PROTOCOL, (self.id, own_addr, self.keyring.as_deref()))
             .await
             .ok()
             .and_then(|(_, headers)| cluster_in(&headers))
@@ -208,8 +186,10 @@ impl<S: RosterProtocol> Roster<S> {
     pub async fn ask_names(&self, own_addr: &ServerAddress) -> Vec<(String, NameLookup)> {
         let mut queries = JoinSet::new();
         for addr in self.unnamed().into_keys() {
-            let (id, own_addr) = (self.id, own_addr.clone());
-            queries.spawn(async move { (upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr)).await, addr) });
+            let (id, own_addr, keys) = (self.id, own_addr.clone(), self.keyring.clone());
+            queries.spawn(async move {
+                (upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr, keys.as_deref())).await, addr)
+            });
         }
         let mut names: BTreeSet<_> = self.view.borrow().peers.keys().copied().collect();
         let (mut lookups, mut answers) = (Vec::new(), queries.join_all().await);
@@ -482,7 +462,7 @@ async fn dial<S: RosterProtocol>(
 ) -> Result<Option<(TcpStream, Session)>, DialError> {
     let handshake = roster.known.as_ref().map(|known| Handshake::new(known, to));
     let call = Caller { roster, to, handshake };
-    let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, own_addr), to, call).await;
+    let dialled = peers::dial(addr, S::PROTOCOL, (roster.id, own_addr, roster.keyring.as_deref()), to, call).await;
     let is_known_as_new = roster.known.as_ref().is_some_and(|known| handshake::record_dial(known, to, &dialled));
     let is_new = roster.known.as_ref().is_some_and(|known| known.is_new());
     let rejection = rejection_in(&dialled);
@@ -559,8 +539,6 @@ pub(super) struct Introduction {
 }
 
 impl<S: RosterProtocol> Admission for Roster<S> {
-    const PROTOCOL: PeerProtocol = S::PROTOCOL;
-
     type Hello = Introduction;
 
     type Peer = S::Peer;
@@ -571,6 +549,10 @@ impl<S: RosterProtocol> Admission for Roster<S> {
 
     fn id(&self) -> NodeId {
         self.id
+    }
+
+    fn protocol(&self) -> PeerProtocol {
+        S::PROTOCOL
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Introduction, &'static str> {

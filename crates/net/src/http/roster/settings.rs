@@ -24,6 +24,14 @@ impl fmt::Display for Settings {
 }
 
 impl Settings {
+    pub(crate) fn switch(is_on: bool) -> String {
+        if is_on { "on" } else { "off" }.to_owned()
+    }
+
+    pub(crate) fn time(duration: std::time::Duration) -> String {
+        humantime::format_duration(duration).to_string()
+    }
+
     /// Describes each difference between these settings and those of another node.
     pub(super) fn differences(&self, theirs: &str) -> Vec<String> {
         let theirs: BTreeMap<_, _> =

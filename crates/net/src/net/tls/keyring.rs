@@ -1,5 +1,4 @@
-//! The keys of a process. After [`Keyring::install`], all HTTP connections that the process opens use TLS. If the process is a node, its
-//! HTTP server uses TLS too.
+//! The keys of a node or a client, and the TLS settings that result from them.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, OnceLock};
@@ -16,7 +15,7 @@ use super::names::{NODE_PREFIX, issuer_name};
 use super::verify::Verifier;
 use netbelt_protocols::node_id::NodeId;
 
-static INSTALLED: OnceLock<Keyring> = OnceLock::new();
+static INSTALLED: OnceLock<Arc<Keyring>> = OnceLock::new();
 
 #[derive(Debug)]
 pub struct Keyring {
@@ -63,18 +62,21 @@ impl Keyring {
         Ok(Self { keys, token_hashes, client: Arc::new(client), server, allows_plain })
     }
 
-    /// Makes these the keys of this process. Only the first call has an effect.
+    /// Makes these the keys of all released functions that take no keyring. Only the first call has an effect.
     pub fn install(self) {
-        INSTALLED.get_or_init(|| self);
+        INSTALLED.get_or_init(|| Arc::new(self));
     }
 
     pub(crate) fn installed() -> Option<&'static Self> {
-        INSTALLED.get()
+        INSTALLED.get().map(Arc::as_ref)
     }
 
-    /// Returns the keyring if this process is a node with a key.
-    pub(crate) fn of_node() -> Option<&'static Self> {
-        Self::installed().filter(|keyring| keyring.server.is_some())
+    pub(crate) fn share_installed() -> Option<Arc<Self>> {
+        INSTALLED.get().cloned()
+    }
+
+    pub(crate) const fn is_node(&self) -> bool {
+        self.server.is_some()
     }
 
     pub(crate) fn server(&self) -> Option<Arc<ServerConfig>> {

@@ -1,18 +1,21 @@
 //! TLS 1.3 between the nodes of a cluster and their clients, from one key file. docs/design/keys.md has the reasons.
 //!
-//! - [`key`]: the file, with a certificate authority (CA) and a token.
+//! - [`key`]: the file, with a certificate authority (CA) and a token. `files` reads it.
 //! - `leaves`: the certificates that a node creates in memory at each start.
 //! - `verify`: the check of the other side's certificate. `names` reads the names in a certificate.
 //! - `ciphers`: the algorithms.
 //! - [`keyring`]: the keys of a process, and the TLS settings that result from them.
 
 mod ciphers;
+mod files;
 pub mod key;
 pub mod keyring;
 mod leaves;
 mod names;
 mod verify;
 
+#[doc(hidden)]
+pub use files::KeyFileError;
 pub use key::{Key, KeyError};
 pub use keyring::{Keyring, Node};
 pub(crate) use names::{Greeting, key_list, node_name};

@@ -7,6 +7,7 @@ mod dht;
 mod disks;
 mod replica;
 mod scripts;
+mod service;
 mod traps;
 mod wipes;
 

@@ -6,9 +6,10 @@
 //!
 //! A follower reports its support by sending the upgrade command to the leader. An old leader cannot decode the command and ignores it.
 
+use super::application::Application;
 use super::message::{Message, RequestId};
-use super::node::{Origin, RaftKv, UpgradeReadiness};
-use crate::kv::command::{Operation, SessionRequest};
+use super::node::{Origin, Replicated, UpgradeReadiness};
+use crate::kv::command::EncodedRequest;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
@@ -16,7 +17,7 @@ use crate::raft::{RoleName, Term};
 /// A follower reports its support for the cluster upgrade again after this many log entries, in case its earlier report was lost.
 const READY_REPORT_INTERVAL: u64 = 256;
 
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     /// Returns true if applying the entry at `index` should make a follower report its support for the cluster upgrade. This is the case
     /// for the no-op entry of each new leader, and at regular intervals in the log.
     pub(super) const fn should_report_ready(index: u64, is_noop: bool) -> bool {
@@ -26,7 +27,7 @@ impl RaftKv {
     pub(super) fn report_ready(&self, out: &mut Effects<Self>) {
         let (term, leader) = (self.raft.hard_state().current_term, self.raft.leader());
         if let Some(leader) = leader.filter(|leader| *leader != self.raft.config().id && self.needs_upgrade()) {
-            let request = self.init_request().encode().into_bytes();
+            let request = self.init_request().into_bytes();
             out.send(leader, Message::Forward { id: RequestId(0), term, request });
         }
     }
@@ -49,17 +50,16 @@ impl RaftKv {
 
     pub(super) fn init_cluster(&mut self, now: Time, out: &mut Effects<Self>) {
         self.ready.proposed = true;
-        self.propose(now, Origin::Internal, self.init_request().encode(), out);
+        self.propose(now, Origin::Internal, self.init_request(), out);
     }
 
-    fn init_request(&self) -> SessionRequest {
-        let cluster = self.raft.config().boot_nonce; // `boot_nonce` is random, so it can serve as a unique cluster id.
-        SessionRequest::once(Operation::InitCluster { cluster, keep_forgotten: true })
+    fn init_request(&self) -> EncodedRequest {
+        A::init_command(self.raft.config().boot_nonce) // `boot_nonce` is random, so it can serve as a unique cluster id
     }
 
     /// Returns true if an older netbelt initialised the cluster and the cluster has not been upgraded.
     fn needs_upgrade(&self) -> bool {
-        self.state.cluster().is_some() && !self.state.sessions().keeps_forgotten()
+        self.state.cluster().is_some() && self.state.as_store().is_some_and(|store| !store.sessions().keeps_forgotten())
     }
 
     fn all_are_ready(&self) -> bool {

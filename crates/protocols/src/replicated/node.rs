@@ -1,15 +1,13 @@
-//! The state of a Raft key-value node and its accessors.
+//! The state of a replicated node and its accessors.
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use super::application::Application;
 use super::forwards::ForwardsSeen;
-use super::message::{Administration, Answer, Query, RequestId, Timer};
+use super::message::{Administration, Query, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;
-use crate::kv::changes::Changes;
 use crate::kv::command::EncodedRequest;
-use crate::kv::state::State;
-use crate::kv::store::Store;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{Index, Position, Raft, Term, Ticket};
@@ -25,12 +23,11 @@ pub struct Counters {
     pub forwarded: u64,
 }
 
-/// A Raft node together with the key-value state that it replicates.
+/// A Raft node together with the state that it replicates.
 #[derive(Debug)]
-pub struct RaftKv {
+pub struct Replicated<A: Application> {
     pub(super) raft: Raft,
-    pub(super) state: State,
-    pub(super) changes: Changes,
+    pub(super) state: A,
     pub(super) requests: BTreeMap<RequestId, Request>,
     /// Maps each request that waits for a result from Raft to its sender. A write moves to the field `proposed` once it is in the log.
     pub(super) tickets: BTreeMap<Ticket, Origin>,
@@ -38,7 +35,7 @@ pub struct RaftKv {
     /// Uncommitted writes that this node appended as the leader. A write is removed when any entry at its index is committed.
     pub(super) proposed: BTreeMap<Index, (Position, Origin)>,
     pub(super) forwards: ForwardsSeen,
-    pub(super) snapshots: Snapshots,
+    pub(super) snapshots: Snapshots<A>,
     pub(super) deadlines: Deadlines<Timer>,
     pub(super) raft_effects: Effects<Raft>,
     pub(super) counters: Counters,
@@ -109,14 +106,13 @@ pub(super) struct UpgradeReadiness {
     pub(super) proposed: bool,
 }
 
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     /// Creates a node from a recovered Raft log. `state` is the content of the log's snapshot. The node applies the later entries once they
-    /// are committed. Called by [`Recovery`](super::recovery::Recovery).
-    pub(super) fn new(raft: Raft, state: State, snapshots: Snapshots) -> Self {
+    /// are committed.
+    pub(super) fn new(raft: Raft, state: A, snapshots: Snapshots<A>) -> Self {
         Self {
             forwards: ForwardsSeen::since(raft.hard_state().current_term),
             raft,
-            changes: Changes::starting_after(state.store().version()),
             state,
             snapshots,
             requests: BTreeMap::new(),
@@ -130,30 +126,13 @@ impl RaftKv {
         }
     }
 
-    /// Limits the number of client sessions, so that a simulation with few clients reaches the limit. All nodes of a cluster must always
-    /// use the same limit.
-    #[must_use]
-    pub fn remembering(mut self, clients: usize) -> Self {
-        self.state.limit_clients(clients);
-        self
-    }
-
     pub const fn raft(&self) -> &Raft {
         &self.raft
     }
 
-    /// Returns the state that results from the entries applied so far.
-    pub const fn state(&self) -> &State {
+    #[doc(hidden)]
+    pub const fn application(&self) -> &A {
         &self.state
-    }
-
-    pub const fn store(&self) -> &Store {
-        self.state.store()
-    }
-
-    /// Returns the recent changes of the store. Changes newer than the last [`Event::Changed`](super::Event::Changed) may not be durable.
-    pub const fn changes(&self) -> &Changes {
-        &self.changes
     }
 
     pub const fn counters(&self) -> Counters {
@@ -163,29 +142,6 @@ impl RaftKv {
     /// Returns the number of pending local requests.
     pub fn requests_in_hand(&self) -> usize {
         self.requests.len()
-    }
-
-    /// Runs a query without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet. `announced`
-    /// is the latest durable version, as reported by [`Event::Changed`](super::Event::Changed).
-    pub fn read_durable(&self, query: &Query, announced: u64) -> Option<Answer> {
-        let since = self.changes.after(announced).ok();
-        let has_changed = match query {
-            _ if self.store().version() == announced => false,
-            Query::Get { key } => since.is_none_or(|mut since| since.any(|change| change.key == *key)),
-            Query::List { prefix, .. } => {
-                since.is_none_or(|mut since| since.any(|change| change.key.starts_with(prefix)))
-            }
-            Query::Version => true,
-        };
-        (!has_changed).then(|| self.query(query))
-    }
-
-    pub(super) fn query(&self, query: &Query) -> Answer {
-        match query {
-            Query::Get { key } => Answer::Value(self.store().get(key).cloned()),
-            Query::Version => Answer::Version(self.store().version()),
-            Query::List { prefix, after, limit } => Answer::Page(self.store().list(prefix, after.as_deref(), *limit)),
-        }
     }
 
     pub(super) fn take_ticket(&mut self, origin: Origin) -> Ticket {

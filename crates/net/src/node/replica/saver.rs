@@ -10,8 +10,8 @@ use tokio::sync::{mpsc, watch};
 use super::report::Reporter;
 use crate::http::replica::rejected::{RejectedFiles, Saved};
 use crate::net::driver::Handle;
-use crate::replica::{Command, Event, Position, Rejected, Replica};
 use crate::threads;
+use netbelt_protocols::replica::{Command, Event, Position, Rejected, Replica};
 
 /// Delay before `replica-node` tries again to save the writes that it must roll back, after a disk error.
 const SAVE_RETRY_INTERVAL: Duration = Duration::from_secs(1);

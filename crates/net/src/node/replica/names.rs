@@ -1,7 +1,7 @@
-//! Discovers the names of peers that are given only by address, as in `PEERS=http://node2:4000`.
+//! Discovers the names of peers that are given only by address.
 //!
 //! The node requests the name from each such address. An address that turns out to be this node itself is removed before any decision
-//! depends on the number of nodes. With `--rule vote`, the node starts only when all names are known, because a majority requires a fixed
+//! depends on the number of nodes. With votes, the node starts only when all names are known, because a majority requires a fixed
 //! set of nodes. With the other rules, an unreachable peer counts as down, and the node starts without its name.
 
 use std::collections::BTreeMap;
@@ -9,10 +9,8 @@ use std::sync::{Arc, Mutex, PoisonError};
 
 use hyper::StatusCode;
 
-use super::args::{Args, peers_option_name};
 use super::cluster_id::NAME_RETRY_INTERVAL;
-use super::recovery::check_members;
-use crate::command::{Failure, Kind};
+use super::config::Config;
 use crate::http::replica::ReplicaProtocol;
 use crate::http::roster::{NameLookup, Roster};
 use crate::net::advertise::ServerAddress;
@@ -20,11 +18,19 @@ use crate::net::driver::Handle;
 use crate::net::identity::data_dir::DataDir;
 use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::peer_names::PeerNames;
-use crate::node_id::NodeId;
-use crate::replica::{Command, Replica, Rule};
-use crate::tools::node::ProgressLog;
+use crate::node::error::Error;
+use crate::node::site::{SettingNames, Tasks};
+use crate::node::storage::set_members;
+use crate::node::waiting::{ProgressLog, wait_until_admitted};
+use netbelt_protocols::defaults::CONNECT_TIMEOUT;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica::{self, Command, Replica, Rule};
 
 pub(super) struct NameDiscovery {
+    pub(super) config: Config,
+    /// The address at which clients reach this node.
+    pub(super) own: String,
+    pub(super) names: SettingNames,
     pub(super) roster: Arc<Roster<ReplicaProtocol>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: ServerAddress,
@@ -37,38 +43,68 @@ pub(super) struct NameDiscovery {
 }
 
 impl NameDiscovery {
-    /// Requests the names of all unnamed peers. With `--rule vote`, retries until all names are known.
-    pub(super) async fn learn(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
-        self.request_names(args, true).await?;
+    /// Discovers the names, starts the machine, and then discovers the remaining names.
+    pub(super) async fn run(mut self, tasks: Tasks) {
+        match self.start(&tasks).await {
+            Ok(()) => self.learn_the_rest().await,
+            Err(error) => tasks.fail(error),
+        }
+    }
+
+    async fn start(&mut self, tasks: &Tasks) -> Result<(), Error> {
+        self.learn().await?;
+        tracing::info!("{}", self.machine_config().guarantee());
+        tasks.spawn(Arc::clone(&self.roster).follow(self.place.clone()));
+        wait_until_admitted(&self.roster, CONNECT_TIMEOUT).await?;
+        if self.roster.known_peers().is_none() {
+            self.forget_directories();
+        }
+        self.roster.start();
+        let _ = self.handle.start().await; // fails only if the driver has stopped
+        Ok(())
+    }
+
+    fn machine_config(&self) -> replica::Config {
+        self.config.with_unnamed(self.roster.peers().len() + self.roster.unnamed().len() - self.config.named.len())
+    }
+
+    /// Requests the names of all unnamed peers. With votes, retries until all names are known.
+    async fn learn(&mut self) -> Result<(), Error> {
+        self.request_names(true).await?;
         self.use_stored_names().await;
         self.roster.were_asked();
         let mut progress = ProgressLog::default();
-        while args.rule == Rule::Vote && !self.roster.unnamed().is_empty() {
+        while self.config.machine.rule == Rule::Vote && !self.roster.unnamed().is_empty() {
             let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
-            let message = format!("{} waits until the nodes at {} report their names", args.id, unnamed.join(", "));
+            let message = format!(
+                "{} waits until the nodes at {} report their names",
+                self.config.machine.id,
+                unnamed.join(", ")
+            );
             progress.report(&message, false);
             tokio::time::sleep(NAME_RETRY_INTERVAL).await;
-            self.request_names(args, false).await?;
+            self.request_names(false).await?;
         }
-        self.store_names(args, own)
+        self.store_names()
     }
 
-    /// Deletes the stored IDs of the peers' data directories. A node that runs without `--rule vote` does not keep these IDs up to date. At
-    /// a later start with `--rule vote`, a stale ID would make this node reject a peer that has replaced its directory.
-    pub(super) fn forget_directories(&self) {
+    /// Deletes the stored IDs of the peers' data directories. A node that runs without votes does not keep these IDs up to date. At
+    /// a later start with votes, a stale ID would make this node reject a peer that has replaced its directory.
+    fn forget_directories(&self) {
         let dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
         if let Err(error) = KnownPeers::forget(dir.path()) {
             tracing::warn!(
-                "{error}; a later start with --rule vote will reject peers whose data directory was replaced"
+                "{error}; a later start with {} will reject peers whose data directory was replaced",
+                self.names.vote
             );
         }
     }
 
     /// Keeps requesting names until all peers have reported theirs.
-    pub(super) async fn learn_the_rest(mut self, args: Arc<Args>, own: String) {
+    async fn learn_the_rest(mut self) {
         while !self.roster.unnamed().is_empty() {
             tokio::time::sleep(NAME_RETRY_INTERVAL).await;
-            if let Err(why) = self.request_names(&args, false).await.and_then(|()| self.store_names(&args, &own)) {
+            if let Err(why) = self.request_names(false).await.and_then(|()| self.store_names()) {
                 tracing::warn!("{why}");
                 return;
             }
@@ -77,21 +113,21 @@ impl NameDiscovery {
 
     /// Requests the name of each peer whose name is unknown. A peer may turn out to have this node's ID or an incompatible version. On the
     /// first call (`is_first`), that is an error. Later calls only log the problem, because it may be temporary.
-    async fn request_names(&mut self, args: &Args, is_first: bool) -> Result<(), Failure> {
+    async fn request_names(&mut self, is_first: bool) -> Result<(), Error> {
         for (addr, lookup) in self.roster.ask_names(&self.place).await {
-            let refuse = |why: String| Failure::new(Kind::Peer, why);
+            let refuse = |reason| Error::Refused { reason };
             match lookup {
                 NameLookup::Name(name) => self.introduce(&addr, name).await,
                 NameLookup::Own => {
-                    tracing::info!("{addr} is this node itself, so {} can omit it", peers_option_name());
-                    self.forget(args, &addr).await?;
+                    tracing::info!("{addr} is this node itself, so {} can omit it", self.names.peers);
+                    self.forget(&addr).await?;
                 }
                 NameLookup::Again(name) => {
-                    tracing::warn!("{addr} is {name}, which {} also names by another address", peers_option_name());
-                    self.forget(args, &addr).await?;
+                    tracing::warn!("{addr} is {name}, which {} also names by another address", self.names.peers);
+                    self.forget(&addr).await?;
                 }
                 NameLookup::Duplicate => {
-                    let id = args.id;
+                    let id = self.config.machine.id;
                     let why = format!(
                         "there are two nodes {id}: one answers at {addr}, and the other is this node. Give every node its own \
                          ID, or stop one of the two"
@@ -118,11 +154,9 @@ impl NameDiscovery {
         self.names_by_addr.insert(addr.to_owned(), name);
     }
 
-    async fn forget(&mut self, args: &Args, addr: &str) -> Result<(), Failure> {
+    async fn forget(&mut self, addr: &str) -> Result<(), Error> {
         self.roster.forget(addr);
-        let nodes = self.roster.peers().len() + self.roster.unnamed().len();
-        let others = nodes - args.named().len();
-        args.config(others, 0).validate().map_err(|error| Failure::usage(error.to_string()))?;
+        self.machine_config().validate().map_err(Error::config)?;
         let _ = self.handle.request(Command::NoPeer).await; // fails only if the driver has stopped
         Ok(())
     }
@@ -139,7 +173,7 @@ impl NameDiscovery {
     }
 
     /// Stores the discovered names. Once all names are known, also checks and stores the member list.
-    fn store_names(&mut self, args: &Args, own: &str) -> Result<(), Failure> {
+    fn store_names(&mut self) -> Result<(), Error> {
         let names = self.names_by_addr.iter().map(|(addr, name)| (addr.clone(), name.to_string())).collect();
         if let Err(error) = self.stored_names.set(names) {
             tracing::warn!(
@@ -152,9 +186,13 @@ impl NameDiscovery {
         let peers = self.roster.peers();
         let mut members: BTreeMap<_, _> = peers.iter().map(|(name, addr)| (name.to_string(), addr.clone())).collect();
         let names = members.keys().cloned().collect();
-        members.insert(args.id.to_string(), own.to_owned());
+        members.insert(self.config.machine.id.to_string(), self.own.clone());
         let mut dir = self.dir.lock().unwrap_or_else(PoisonError::into_inner);
-        check_members(&mut dir, &members, args.rule, self.has_begun)?;
+        let has_votes = self.config.machine.rule == Rule::Vote;
+        match set_members(&mut dir, &members, has_votes && self.has_begun, 0) {
+            Err(error) if !has_votes => tracing::warn!("{error}"), // only votes depend on the stored members
+            result => result?,
+        }
         if let Some(known) = self.roster.known_peers() {
             known.set_peer_names(names);
         }

@@ -1,8 +1,8 @@
 //! Handles Raft's effects and events: applies committed entries to the state, and responds to requests.
 
+use super::application::Application;
 use super::message::{Answer, Event, Forwarding, Message, RequestError, Timer};
-use super::node::{Origin, RaftKv, Request, Stage, Work};
-use crate::kv::command::SessionRequest;
+use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 use crate::raft::{self, Entry, Payload, Position, Raft, Refusal, RoleName, Ticket};
@@ -16,8 +16,8 @@ struct DeferredWork {
     chunks: Vec<(NodeId, u64)>,
 }
 
-impl RaftKv {
-    /// Passes one input to Raft, and converts Raft's effects into `RaftKv` effects in the same order.
+impl<A: Application> Replicated<A> {
+    /// Passes one input to Raft, and converts Raft's effects into this node's effects in the same order.
     pub(super) fn step_raft(&mut self, now: Time, input: Input<Raft>, out: &mut Effects<Self>) {
         let mut effects = std::mem::take(&mut self.raft_effects);
         self.raft.step(now, input, &mut effects);
@@ -91,7 +91,7 @@ impl RaftKv {
 
     /// Applies committed entries. Returns true if this node is the leader and should [initialise](Self::init_cluster) the cluster.
     pub(super) fn apply(&mut self, entries: Vec<Entry>, out: &mut Effects<Self>) -> bool {
-        let (before, mut init, mut should_report) = (self.store().version(), false, false);
+        let (before, mut init, mut should_report) = (self.state.version(), false, false);
         for entry in entries {
             should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
             let outcome = match entry.payload {
@@ -106,13 +106,10 @@ impl RaftKv {
                 Payload::Command(bytes) => {
                     let size = bytes.len();
                     // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate
-                    // commands before they propose them, so an undecodable command can only come from a newer version of netbelt.
-                    let request = SessionRequest::decode(bytes);
-                    let request = request.unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
-                    let (outcome, change) = self.state.apply(request);
+                    // commands before they propose them, so an undecodable command can only come from a newer version of the program.
+                    let request = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
                     self.snapshots.count_applied(size);
-                    change.into_iter().for_each(|change| self.changes.push(change));
-                    Some(outcome)
+                    Some(self.state.apply(request))
                 }
             };
             let Some((position, origin)) = self.proposed.remove(&entry.position.index) else { continue };
@@ -130,7 +127,7 @@ impl RaftKv {
                 (_, _, origin) => self.on_lost(origin, out),
             }
         }
-        let through = self.store().version();
+        let through = self.state.version();
         if through > before {
             out.emit(Event::Changed { through });
         }
@@ -144,7 +141,7 @@ impl RaftKv {
         for ticket in tickets {
             let Some(Origin::Local(id)) = self.tickets.remove(ticket) else { continue };
             let answer = match self.requests.get(&id) {
-                Some(Request { work: Work::Read(query), .. }) => Ok(self.query(query)),
+                Some(Request { work: Work::Read(query), .. }) => Ok(self.state.query(query)),
                 Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, out),
                 Some(_) | None => continue,
             };

@@ -3,12 +3,10 @@
 use bytes::Bytes;
 use thiserror::Error;
 
-use super::node::RaftKv;
+use super::application::Application;
+use super::node::Replicated;
 use super::snapshots::Snapshots;
-use crate::kv::command::{DecodeError, SessionRequest};
-use crate::kv::restore::Restorer;
 use crate::kv::snapshot::SnapshotError;
-use crate::kv::state::State;
 use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 
 /// Rebuilds a node by replaying its records, oldest first.
@@ -17,9 +15,9 @@ use crate::raft::{self, Config, ConfigError, Raft, Record, Recovered};
 /// the latest complete one, because a node deletes all older records when it completes a snapshot. A later snapshot usually exists only
 /// because the node stopped while writing it.
 #[derive(Debug)]
-pub struct Recovery {
+pub struct Replay<A> {
     raft: raft::Recovery,
-    state: State,
+    state: A,
     /// Selects the snapshot to restore: 1 for the first snapshot in the records, 2 for the second, and so on.
     snapshot_to_restore: usize,
     snapshots_seen: usize,
@@ -39,13 +37,13 @@ pub enum RecoverError {
     Snapshot(#[from] SnapshotError),
 }
 
-impl Recovery {
+impl<A: Application> Replay<A> {
     /// Starts a recovery that restores the first snapshot in the records. `initial` holds the original members of the cluster.
     pub fn new(initial: raft::Configuration) -> Self {
         let raft = raft::Recovery::new(initial);
         Self {
             raft,
-            state: State::default(),
+            state: A::default(),
             snapshot_to_restore: 1,
             snapshots_seen: 0,
             parts: Vec::new(),
@@ -54,7 +52,7 @@ impl Recovery {
         }
     }
 
-    /// Starts a recovery that restores the snapshot with the given number. Used for a second pass after [`Recovery::lacks`].
+    /// Starts a recovery that restores the snapshot with the given number. Used for a second pass after [`Self::lacks`].
     pub fn keeping(initial: raft::Configuration, snapshot: usize) -> Self {
         Self { snapshot_to_restore: snapshot, ..Self::new(initial) }
     }
@@ -77,9 +75,11 @@ impl Recovery {
             Recovered::Whole => {
                 self.latest_complete = Some(self.snapshots_seen);
                 if self.snapshots_seen == self.snapshot_to_restore {
-                    let mut restorer = Restorer::default();
-                    std::mem::take(&mut self.parts).into_iter().try_for_each(|part| restorer.push(part))?;
-                    self.state = restorer.finish()?;
+                    let mut reader = A::Reader::default();
+                    std::mem::take(&mut self.parts)
+                        .into_iter()
+                        .try_for_each(|part| A::read_chunk(&mut reader, part))?;
+                    self.state.restore(A::finish_reading(reader)?);
                 }
             }
         }
@@ -87,7 +87,7 @@ impl Recovery {
     }
 
     /// Returns the number of the latest complete snapshot, unless this recovery has restored that snapshot. Call this after the last
-    /// record. If it returns a number, the caller must replay all records again with `Recovery::keeping`.
+    /// record. If it returns a number, the caller must replay all records again with `keeping`.
     pub fn lacks(&self) -> Option<usize> {
         self.latest_complete.filter(|latest| *latest != self.snapshot_to_restore)
     }
@@ -95,38 +95,26 @@ impl Recovery {
     /// Returns the recovered node. `snapshot_every` is the minimum number of bytes that the node applies between two snapshots.
     ///
     /// # Panics
-    /// Panics if [`Recovery::lacks`] returns a snapshot number.
-    pub fn finish(self, config: Config, snapshot_every: u64) -> Result<RaftKv, RecoverError> {
+    /// Panics if [`Self::lacks`] returns a snapshot number.
+    pub fn finish(self, config: Config, snapshot_every: u64) -> Result<Replicated<A>, RecoverError> {
         assert_eq!(self.lacks(), None, "the state is another snapshot");
         let raft = Raft::recovered(config, self.raft)?;
         let latest = self.latest_complete.map_or(0, |_| self.bytes);
-        Ok(RaftKv::new(raft, self.state, Snapshots::new(snapshot_every, latest)))
+        Ok(Replicated::new(raft, self.state, Snapshots::new(snapshot_every, latest)))
     }
 }
 
-impl RaftKv {
-    /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
-    /// has lost its majority and cannot determine which entries are committed.
-    pub fn into_state(self, through: raft::Index) -> Result<State, DecodeError> {
-        let Self { raft, mut state, .. } = self;
-        for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
-            if let raft::Payload::Command(bytes) = entry.payload {
-                state.apply(SessionRequest::decode(bytes)?);
-            }
-        }
-        Ok(state)
-    }
-
+impl<A: Application> Replicated<A> {
     /// Recovers a node from all its records. Reads the records twice if the first snapshot is not the latest complete one.
     pub fn recover(
         config: Config,
         snapshot_every: u64,
         records: impl IntoIterator<Item = Record> + Clone,
     ) -> Result<Self, RecoverError> {
-        let mut recovery = Recovery::new(config.initial.clone());
+        let mut recovery = Replay::new(config.initial.clone());
         records.clone().into_iter().try_for_each(|record| recovery.push(record))?;
         if let Some(snapshot) = recovery.lacks() {
-            recovery = Recovery::keeping(config.initial.clone(), snapshot);
+            recovery = Replay::keeping(config.initial.clone(), snapshot);
             records.into_iter().try_for_each(|record| recovery.push(record))?;
         }
         recovery.finish(config, snapshot_every)

@@ -9,10 +9,9 @@ use std::collections::BTreeMap;
 
 use bytes::Bytes;
 
+use super::application::Application;
 use super::message::RequestId;
-use crate::kv::restore::Restorer;
 use crate::kv::snapshot::SnapshotError;
-use crate::kv::state::State;
 use crate::kv::view::ViewId;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
@@ -20,7 +19,7 @@ use crate::raft::{InstallSnapshot, Term};
 
 /// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]
-pub(super) struct Snapshots {
+pub(super) struct Snapshots<A: Application> {
     /// Minimum number of bytes to apply between two local snapshots.
     pub(super) interval_bytes: u64,
     pub(super) applied_bytes: u64,
@@ -29,7 +28,7 @@ pub(super) struct Snapshots {
     /// Snapshots that are being sent to followers.
     pub(super) installs: BTreeMap<NodeId, Install>,
     /// The snapshot that is being received from the leader.
-    pub(super) incoming: Option<Incoming>,
+    pub(super) incoming: Option<Incoming<A>>,
     /// The last term in which this node rejected a snapshot from the leader.
     pub(super) rejected_term: Option<Term>,
     /// Expiry time of each backup in progress. Each read by the backup's client postpones the expiry.
@@ -54,28 +53,32 @@ pub(super) struct Install {
 }
 
 /// The part of the leader's snapshot that has been received so far.
-#[derive(Debug, Default)]
-pub(super) struct Incoming {
+#[derive(Debug)]
+pub(super) struct Incoming<A: Application> {
     pub(super) parts: u64,
     pub(super) bytes: u64,
-    pub(super) restorer: Restorer,
+    pub(super) reader: A::Reader,
     /// The restored state, available after the final chunk.
-    pub(super) state: Option<State>,
+    pub(super) state: Option<A::Snapshot>,
 }
 
-impl Incoming {
+impl<A: Application> Incoming<A> {
+    pub(super) fn new() -> Self {
+        Self { parts: 0, bytes: 0, reader: A::Reader::default(), state: None }
+    }
+
     pub(super) fn push_chunk(&mut self, part: &InstallSnapshot) -> Result<(), SnapshotError> {
         self.parts += 1;
         self.bytes += part.data.len() as u64;
-        self.restorer.push(part.data.clone())?;
+        A::read_chunk(&mut self.reader, part.data.clone())?;
         if part.done {
-            self.state = Some(std::mem::take(&mut self.restorer).finish()?);
+            self.state = Some(A::finish_reading(std::mem::take(&mut self.reader))?);
         }
         Ok(())
     }
 }
 
-impl Snapshots {
+impl<A: Application> Snapshots<A> {
     pub(super) const fn new(interval_bytes: u64, latest_bytes: u64) -> Self {
         Self {
             interval_bytes,

@@ -1,7 +1,8 @@
 //! Handles the requests of this node's clients: accepts them, passes them to Raft or to the leader, and responds by their deadline.
 
+use super::application::Application;
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
-use super::node::{Origin, RaftKv, Request, Stage, Work};
+use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::defaults::{MAX_REQUESTS, MAX_UNCOMMITTED_BYTES};
 use crate::kv::command::{EncodedRequest, Outcome};
 use crate::node_id::NodeId;
@@ -9,7 +10,7 @@ use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Refusal, Term};
 
 /// Accepting and submitting requests.
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
         let is_write = matches!(ask, Ask::Write(_) | Ask::Administer(_));
@@ -30,7 +31,7 @@ impl RaftKv {
             }
             Ask::ReadStale(query) => {
                 self.counters.reads += 1;
-                return out.emit(Event::Answered { id, answer: Ok(self.query(&query)) });
+                return out.emit(Event::Answered { id, answer: Ok(self.state.query(&query)) });
             }
             Ask::OpenStaleView => {
                 self.counters.reads += 1;
@@ -130,7 +131,7 @@ impl RaftKv {
 }
 
 /// Completing, retrying and timing out requests.
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     /// Fails the requests that have timed out, and retries the requests that are waiting for a leader. Also cancels each backup download
     /// whose client has stopped reading.
     pub(super) fn on_deadline(&mut self, now: Time, out: &mut Effects<Self>) {

@@ -14,8 +14,8 @@ use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::cluster::Cluster;
 use crate::net::identity::random_id::RandomId;
-use crate::node_id::NodeId;
-use crate::replica::{Replica, RoleName};
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica::{Replica, RoleName};
 
 /// Interval between attempts to get a peer's name or the cluster ID.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);

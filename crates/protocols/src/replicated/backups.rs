@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
+use super::application::Application;
 use super::message::{Answer, Event, OpenedView, RequestError, RequestId};
-use super::node::RaftKv;
+use super::node::Replicated;
 use crate::defaults::MAX_BACKUPS;
 use crate::kv::view::ViewId;
 use crate::protocol::{Effects, Time};
@@ -11,7 +12,7 @@ use crate::protocol::{Effects, Time};
 /// A backup is closed if its client reads nothing for this time.
 const BACKUP_IDLE_TIMEOUT: Duration = Duration::from_secs(30);
 
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     pub(super) fn open_backup(&mut self, now: Time, out: &mut Effects<Self>) -> Result<Answer, RequestError> {
         if self.snapshots.backups.len() >= MAX_BACKUPS {
             return Err(RequestError::Overloaded);
@@ -21,7 +22,7 @@ impl RaftKv {
         self.snapshots.backups.insert(id, deadline);
         self.deadlines.set(now, deadline, out);
         let (through, last) = (self.raft.last_applied(), self.raft.log().last().index);
-        let (version, cluster) = (self.store().version(), self.state.cluster());
+        let (version, cluster) = (self.state.version(), self.state.cluster());
         Ok(Answer::View(OpenedView { id, version, cluster, through, last }))
     }
 

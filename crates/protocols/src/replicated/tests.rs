@@ -10,6 +10,7 @@ use crate::kv::state::State;
 use crate::protocol::Effect;
 use crate::protocol::testing::StepEffects;
 use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Position, Record, RoleName, Term};
+use crate::state_machine::StateMachine;
 
 const BOOT_NONCE: u64 = 77;
 
@@ -178,7 +179,7 @@ fn first_leader_sets_permanent_cluster_id() {
     acknowledge(&mut node, 2);
     assert_eq!(flush_and_count_entries(&mut node), 2);
     let other = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE + 1, keep_forgotten: false });
-    let (outcome, _) = node.state.apply(other);
+    let outcome = node.state.apply(other);
     assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
 }
 

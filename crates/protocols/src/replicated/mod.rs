@@ -1,4 +1,4 @@
-//! A key-value store that is replicated with Raft. Each node is a state machine without I/O.
+//! A [`StateMachine`](crate::state_machine::StateMachine) that is replicated with Raft. Each node is a state machine without I/O.
 //!
 //! A request first waits until a leader is known, or until its deadline. Any node then serves a read locally, using Raft's read index. If
 //! the leader receives a write, it proposes the write. If a follower receives a write, it forwards the write to the leader.
@@ -10,6 +10,7 @@
 //!
 //! | topic | modules |
 //! |---|---|
+//! | the replicated state: the key-value store, or a user's machine | [`application`](self), [`store`](self), [`json`] |
 //! | requests, responses and messages between nodes | [`message`](self), [`wire`](self) |
 //! | the state of a node | [`node`](self), [`snapshots`](self), [`forwards`](self) |
 //! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
@@ -21,11 +22,14 @@ use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Protocol, Time};
 use crate::raft::{self, Raft};
 
+mod application;
 mod backups;
 mod cluster_init;
 mod forwarding;
 mod forwards;
 mod install;
+#[doc(hidden)]
+pub mod json;
 mod message;
 mod node;
 mod own_snapshot;
@@ -33,6 +37,7 @@ mod raft_events;
 mod recovery;
 mod requests;
 mod snapshots;
+mod store;
 #[cfg(test)]
 mod tests;
 mod wire;
@@ -40,11 +45,14 @@ mod wire;
 pub use message::{
     Administration, Answer, Ask, Command, Event, Forwarding, Message, OpenedView, Query, RequestError, RequestId, Timer,
 };
-pub use node::{Counters, RaftKv};
-pub use recovery::{RecoverError, Recovery};
+pub use node::Counters;
+pub use recovery::RecoverError;
+pub use store::{RaftKv, Recovery};
 pub use wire::PROTOCOL;
+#[doc(hidden)]
+pub use {application::Application, node::Replicated, recovery::Replay, store::KeyValue};
 
-impl Protocol for RaftKv {
+impl<A: Application> Protocol for Replicated<A> {
     type Peer = NodeId;
     type Message = Message;
     type Command = Command;
@@ -55,7 +63,7 @@ impl Protocol for RaftKv {
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
         match input {
             Input::Started => {
-                out.emit(Event::Changed { through: self.store().version() }); // Announce the version that was recovered from the snapshot.
+                out.emit(Event::Changed { through: self.state.version() }); // Announce the version that was recovered from the snapshot.
                 self.step_raft(now, Input::Started, out);
             }
             Input::Received { from, message: Message::Raft(message) } => {

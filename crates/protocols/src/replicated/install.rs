@@ -1,15 +1,15 @@
 //! Sends snapshots to followers, and receives snapshots from the leader.
 
+use super::application::Application;
 use super::message::Event;
-use super::node::{Origin, RaftKv};
+use super::node::{Origin, Replicated};
 use super::snapshots::{Incoming, Install};
-use crate::kv::changes::Changes;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Body, Position};
 
 /// Sending snapshots to followers.
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
         if number == 0 {
             self.close_install(to);
@@ -42,7 +42,7 @@ impl RaftKv {
 }
 
 /// Receiving snapshots from the leader.
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     /// Decodes a snapshot chunk before Raft persists or acknowledges it. Returns false if the message must not be passed to Raft.
     ///
     /// After an invalid chunk, the node discards the snapshot and ignores all further chunks in this term. Otherwise the leader's retries
@@ -64,7 +64,7 @@ impl RaftKv {
         if part.number == 0 {
             self.snapshots.incoming = None;
         }
-        match self.snapshots.incoming.get_or_insert_default().push_chunk(part) {
+        match self.snapshots.incoming.get_or_insert_with(Incoming::new).push_chunk(part) {
             Ok(()) => true,
             Err(why) => {
                 self.step_raft(now, Input::Requested(raft::Command::GiveUpInstall), out);
@@ -88,9 +88,7 @@ impl RaftKv {
     /// Replaces the state with the received snapshot, which covers the entries up to `last`.
     pub(super) fn restore(&mut self, last: Position, out: &mut Effects<Self>) {
         let Incoming { bytes, state, .. } = self.snapshots.incoming.take().expect("its parts have come");
-        let state = state.expect("its last part has come");
-        self.state.replace(state);
-        self.changes = Changes::starting_after(self.store().version());
+        self.state.restore(state.expect("its last part has come"));
         (self.snapshots.applied_bytes, self.snapshots.latest_bytes) = (0, bytes);
         // Abort all outgoing snapshots and backups, because they were reading the replaced state.
         self.snapshots.installs.clear();
@@ -101,6 +99,6 @@ impl RaftKv {
                 self.on_unknown_outcome(id, out);
             }
         }
-        out.emit(Event::Changed { through: self.store().version() });
+        out.emit(Event::Changed { through: self.state.version() });
     }
 }

@@ -2,14 +2,15 @@
 
 use bytes::Bytes;
 
+use super::application::Application;
 use super::message::{Administration, Answer, Forwarding, Message, RequestError, RequestId};
-use super::node::{Origin, RaftKv, Stage, Work};
+use super::node::{Origin, Replicated, Stage, Work};
 use crate::kv::command::{EncodedRequest, SessionRequest};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
 
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     /// Handles a write that a follower forwarded. If the write may be a duplicate, it is ignored. It is not rejected, because the follower
     /// would conclude that the write had no effect, although the first copy may have been applied.
     pub(super) fn on_forward(
@@ -28,7 +29,7 @@ impl RaftKv {
             return;
         }
         // A correct node forwards only valid requests. An invalid request must not reach the log.
-        let Ok(request) = EncodedRequest::try_from(request) else { return };
+        let Ok(request) = A::decode(request.clone()).map(|_| EncodedRequest::unchecked(request)) else { return };
         let leads = self.raft.role() == RoleName::Leader && self.raft.hard_state().current_term == term;
         let result = if !leads {
             Forwarding::NotLeader
@@ -80,7 +81,7 @@ impl RaftKv {
         // Only a faulty leader sends a result of the wrong type. Ignore such a result, so that the request stays pending.
         let fits_request = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
-            (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),
+            (Work::Write(write), Forwarding::Applied(outcome)) => A::can_have(write, outcome),
             (Work::Administer(_), Forwarding::Done) => true,
             (_, Forwarding::Applied(_) | Forwarding::Done) => false,
         };

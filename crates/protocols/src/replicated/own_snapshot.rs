@@ -1,13 +1,14 @@
 //! Writes a snapshot of this node's state to its log.
 
+use super::application::Application;
 use super::message::{Answer, Event, RequestError, RequestId, Timer};
-use super::node::RaftKv;
+use super::node::Replicated;
 use super::snapshots::OwnSnapshot;
 use crate::defaults::SNAPSHOT_PAUSE;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft;
 
-impl RaftKv {
+impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {
         if self.snapshots.is_due() && !self.raft.is_taking_snapshot() {
             self.begin_snapshot(now, Vec::new(), out);

@@ -1,0 +1,63 @@
+//! The routes for monitoring, which the nodes of all protocols serve.
+
+use hyper::body::Incoming;
+use hyper::{Method, Request, StatusCode};
+use netbelt_protocols::protocol::Protocol;
+use serde::Serialize;
+
+use super::feed::Feed;
+use super::machine::inspect_with_timeout;
+use super::reply::{Refusal, Reply, json, open_metrics};
+use crate::net::driver::Handle;
+use crate::net::writer::DiskMetrics;
+
+/// The `status` value in the health response of a healthy node.
+pub(super) const HEALTHY: &str = "ok";
+
+/// The state of a node outside its machine `P`. `halted` is the error that has halted the node.
+pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
+    type Status: Serialize + Send + 'static;
+
+    fn status_of(&self, machine: &P, halted: Option<&str>) -> Self::Status;
+    /// Returns [`HEALTHY`], or the reason why the node cannot serve requests.
+    fn health_of(&self, machine: &P, halted: Option<&str>) -> String;
+    fn metrics_of(&self, machine: &P) -> String;
+    fn disk(&self) -> Option<&DiskMetrics>;
+}
+
+pub(super) fn handles_path(path: &str) -> bool {
+    matches!(path, "/status" | "/events" | "/health" | "/livez" | "/readyz" | "/metrics")
+}
+
+/// Handles `GET` of a path for which [`handles_path`] is true.
+pub(super) async fn get<P: Protocol>(
+    request: &Request<Incoming>,
+    (handle, feed): (&Handle<P>, &Feed),
+    info: &impl Monitored<P>,
+    halted: Option<String>,
+) -> Result<Reply, Refusal> {
+    let own = info.clone();
+    let health = match request.uri().path() {
+        "/events" => return feed.start(request),
+        "/metrics" => {
+            return Ok(open_metrics(inspect_with_timeout(handle, move |machine| own.metrics_of(machine)).await?));
+        }
+        "/status" => {
+            let status = inspect_with_timeout(handle, move |machine| own.status_of(machine, halted.as_deref())).await?;
+            return Ok(json(StatusCode::OK, &feed.with_times(status, info.disk())));
+        }
+        // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
+        "/livez" => HEALTHY.to_owned(),
+        _ => inspect_with_timeout(handle, move |machine| own.health_of(machine, halted.as_deref())).await?,
+    };
+    Ok(json(health_status(health == HEALTHY), &serde_json::json!({ "status": health })))
+}
+
+pub(super) const fn health_status(is_healthy: bool) -> StatusCode {
+    if is_healthy { StatusCode::OK } else { StatusCode::SERVICE_UNAVAILABLE }
+}
+
+/// Returns the method of a request, with `GET` for `HEAD`. hyper omits the body.
+pub(super) fn method_of<B>(request: &Request<B>) -> Method {
+    if request.method() == Method::HEAD { Method::GET } else { request.method().clone() }
+}

@@ -1,0 +1,78 @@
+//! Reads key files, and makes the keyring of a node from them.
+
+use std::collections::BTreeSet;
+use std::fs::File;
+use std::io::{self, Read};
+use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
+use std::path::{Path, PathBuf};
+
+use netbelt_protocols::node_id::NodeId;
+
+use super::key::{Key, KeyError};
+use super::keyring::{Keyring, Node};
+use crate::datagram::socket::own_addresses;
+
+/// Maximum size of a key file. One key has about 1 KiB.
+const MAX_FILE_BYTES: u64 = 64 << 10;
+/// Directories in which Docker, Kubernetes and systemd provide secrets. They control the access themselves, and set their own file modes.
+const SECRET_DIRS: [&str; 3] = ["/run/secrets", "/var/run/secrets", "/run/credentials"];
+
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum KeyFileError {
+    #[error("cannot read the key file {}", path.display())]
+    Io { path: PathBuf, source: io::Error },
+    #[error("{} is not a key file", path.display())]
+    Invalid { path: PathBuf, source: KeyError },
+    #[error("other users can access the key file {} (mode {mode:o})", path.display())]
+    Exposed { path: PathBuf, mode: u32 },
+    #[error("the key {name} is from a key file for clients, so a node cannot join with it")]
+    ForClients { name: String },
+    #[error(transparent)]
+    Keyring(#[from] KeyError),
+}
+
+impl Key {
+    /// Reads the keys of a key file. Fails if other users can read or change it.
+    pub fn read_file(path: &Path) -> Result<Vec<Self>, KeyFileError> {
+        let unreadable = |source| KeyFileError::Io { path: path.to_owned(), source };
+        let (file, mut text) = (File::open(path).map_err(unreadable)?, Vec::new());
+        let mode = file.metadata().map_err(unreadable)?.permissions().mode() & 0o777;
+        file.take(MAX_FILE_BYTES).read_to_end(&mut text).map_err(unreadable)?;
+        let keys = Self::parse_all(&text).map_err(|source| KeyFileError::Invalid { path: path.to_owned(), source })?;
+        let is_secret = path.canonicalize().is_ok_and(|path| SECRET_DIRS.iter().any(|dir| path.starts_with(dir)));
+        if mode & 0o066 != 0 && !is_secret {
+            return Err(KeyFileError::Exposed { path: path.to_owned(), mode });
+        }
+        Ok(keys)
+    }
+}
+
+impl Keyring {
+    /// Returns the keyring of node `id`, which listens on `addr`. `addrs` are its other addresses.
+    #[doc(hidden)]
+    pub fn for_node(
+        keys: Vec<Key>,
+        id: NodeId,
+        addr: SocketAddr,
+        addrs: &[String],
+        allows_plain: bool,
+    ) -> Result<Self, KeyFileError> {
+        if let Some(key) = keys.iter().find(|key| !key.can_sign()) {
+            return Err(KeyFileError::ForClients { name: key.name().to_owned() });
+        }
+        let keyring = Self::new(keys, Some(Node { id, hosts: hosts(id, addr, addrs), allows_plain }))?;
+        tracing::info!("this node serves https, and trusts these keys: {}", keyring.names().join(", "));
+        Ok(keyring)
+    }
+}
+
+/// Returns the names and addresses for the node's certificate. The loopback names also serve tunnels and published ports of containers.
+fn hosts(id: NodeId, addr: SocketAddr, addrs: &[String]) -> BTreeSet<String> {
+    let ips = if addr.ip().is_unspecified() { own_addresses().unwrap_or_default() } else { vec![addr.ip()] };
+    let host_name = std::fs::read_to_string("/proc/sys/kernel/hostname").unwrap_or_default();
+    let given = addrs.iter().filter_map(|addr| Some(addr.rsplit_once(':')?.0.trim_matches(['[', ']']).to_owned()));
+    let fixed = ["localhost", "127.0.0.1", "::1", id.as_str(), host_name.trim()].map(str::to_owned);
+    ips.iter().map(ToString::to_string).chain(given).chain(fixed).collect()
+}

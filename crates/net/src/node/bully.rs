@@ -1,0 +1,167 @@
+//! Starts a node of the bully election.
+
+use std::collections::BTreeMap;
+use std::future;
+use std::sync::Arc;
+use std::time::Duration;
+
+use netbelt_protocols::bully::{self, Bully, Event, Id, Promise, Term};
+use netbelt_protocols::defaults::CONNECT_TIMEOUT;
+use tokio::sync::watch;
+use tokio::time::Instant;
+
+use super::error::{Error, entropy};
+use super::reach::warn_if_unreachable;
+use super::site::{Node, Site};
+use super::storage::{open_log, replay, set_members, start_writer};
+use super::waiting::wait_until_admitted;
+use crate::http::bully::{Api, BullyProtocol, CommandState, NodeInfo, PROTOCOL, Publisher, name_of};
+use crate::http::feed::Feed;
+use crate::http::roster::Settings;
+use crate::net::advertise::ServerAddress;
+use crate::net::disk::{self, Log};
+use crate::net::driver::{Driver, Handle};
+use crate::net::fault_injection::FaultyTransport;
+use crate::net::identity::data_dir::DataDir;
+use crate::net::identity::known_peers::{KnownPeers, Membership};
+use crate::net::links::Links;
+use crate::net::writer::{self, RecordKind};
+
+/// Each record replaces all earlier records.
+const RECORDS: RecordKind<Promise> = RecordKind { entries: |_| 1, begins: |_| true, completes: |_| true };
+
+pub struct Config {
+    pub machine: bully::Config,
+    pub peers: BTreeMap<Id, String>,
+    /// Lead only in terms above this one.
+    pub first_term: Term,
+    /// Delay and loss rate of outgoing messages, for experiments.
+    pub faults: (Duration, f64),
+    /// The state of the leader's command, for the status.
+    pub command: watch::Receiver<Option<CommandState>>,
+}
+
+/// Returns the node, its machine, and the origin of the machine's time. `on_stop` runs at the start of the shutdown.
+pub fn start(
+    site: Site,
+    config: Config,
+    mut on_event: Box<dyn FnMut(Event) + Send>,
+    on_stop: impl Future<Output = ()> + Send + 'static,
+) -> Result<(Node, Handle<Bully>, Instant), Error> {
+    let (machine, stored) = recover(&site, &config)?;
+    let Config { machine: settings, peers, faults: (delay, loss), command, .. } = config;
+    let (mut dir, mut known, mut writer) = (None, None, None);
+    if let Some((data_dir, log, peers)) = stored {
+        (dir, writer) = (Some(data_dir), Some(start_writer(log, Some(&peers), RECORDS)?));
+        known = Some(Arc::new(peers));
+    }
+    let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
+    let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
+    let roster = Arc::new(site.roster::<BullyProtocol>(
+        shared_settings(&settings, &peers),
+        addrs,
+        known.clone(),
+        links.clone(),
+    )?);
+    let mut publisher = Publisher::new(feed.clone(), settings.id, settings.rule, machine.term());
+    let on_event = move |event: Event| {
+        if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
+            known.has_seen_term(term.0);
+        }
+        on_event(event);
+        publisher.on_event(event);
+    };
+    let transport = FaultyTransport::new(links, delay, loss, entropy()?);
+    let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+
+    let (addr, names, epoch) = (site.addr.to_string(), site.host_names(), driver.epoch());
+    let info = NodeInfo {
+        id: settings.id,
+        addr,
+        names,
+        roster: Arc::clone(&roster),
+        may_cut: site.may_cut,
+        command,
+        disk,
+        epoch,
+    };
+    feed.end_at(site.stop.clone());
+    let api = Api::with_feed(handle.clone(), info, feed);
+    let place = ServerAddress::Listening(site.addr);
+    tasks.spawn(Arc::clone(&roster).follow(place.clone()));
+    tasks.spawn(warn_if_unreachable(place, peers.into_values().collect()));
+    let (machine, failing) = (handle.clone(), tasks.clone());
+    tasks.spawn(async move {
+        let start_up = async {
+            wait_until_admitted(&roster, settings.timeout.min(CONNECT_TIMEOUT)).await?;
+            roster.start();
+            let _ = machine.start().await; // fails only if the driver has stopped
+            future::pending::<Result<(), Error>>().await
+        };
+        // Keep checking for another node with the same id, to prevent two leaders. One check can miss a node that starts at the same time.
+        failing.fail(tokio::select! {
+            biased;
+            reason = roster.until_duplicate() => Error::Refused { reason },
+            Err(error) = start_up => error,
+        });
+    });
+    let failing = tasks.clone();
+    let halt = move |error: &disk::Error| {
+        tracing::error!("{error}. This node exits"); // another node takes over
+        failing.fail(Error::Halted { reason: error.to_string() });
+    };
+    Ok((Box::pin(site.launch((tasks, dir), api, driver, on_stop, halt)), handle, epoch))
+}
+
+/// Returns the settings that must be the same on every node.
+fn shared_settings(config: &bully::Config, peers: &BTreeMap<Id, String>) -> Settings {
+    let mut nodes: Vec<_> = peers.keys().chain([&config.id]).collect();
+    nodes.sort_unstable();
+    let nodes: Vec<_> = nodes.into_iter().map(Id::to_string).collect();
+    Settings(vec![
+        ("nodes", nodes.join(",")),
+        ("rule", config.rule.as_str().to_owned()),
+        ("quorum", Settings::switch(config.quorum)),
+        ("sticky", Settings::switch(config.sticky)),
+        ("heartbeat", Settings::time(config.heartbeat)),
+        ("timeout", Settings::time(config.timeout)),
+        ("grace", Settings::time(config.grace)),
+    ])
+}
+
+type Stored = (DataDir, Log, KnownPeers);
+
+/// Creates the machine. Only a node with a quorum has a data directory.
+fn recover(site: &Site, config: &Config) -> Result<(Bully, Option<Stored>), Error> {
+    let machine = |promise| Bully::recover(config.machine.clone(), promise).map_err(Error::config);
+    if !config.machine.quorum {
+        return Ok((machine(None)?, None));
+    }
+    let peers = config.peers.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
+    let members = peers.chain([(site.id.to_string(), site.addr.to_string())]).collect();
+    let mut dir = site.open_data_dir(PROTOCOL, &members)?;
+    let (mut log, mut promise) = (open_log(&dir.log())?, None);
+    replay(&dir.log(), log.by_ref(), |latest: Promise| {
+        promise = Some(latest); // the latest record has the highest term
+        Ok(())
+    })?;
+    let (mut log, _) = log.finish()?;
+    let mut known = site.known_peers(&dir)?.with_membership(Membership::Fixed);
+    // A stored vote normally proves that this node has taken part in the cluster. While a new cluster is being founded, the vote proves
+    // nothing, because `first_term` also stores a vote.
+    let has_begun = known.has_waited() || (promise.is_some() && !dir.is_founding());
+    let newest = promise.map_or(Term(0), |promise| promise.term);
+    set_members(&mut dir, &members, has_begun, newest.0)?;
+    // With a stored vote in `first_term`, the node can lead only in higher terms, even after a restart.
+    if config.first_term > newest {
+        writer::write_now(&mut log, promise.insert(Promise { term: config.first_term, to: config.machine.id }))?;
+    }
+    known.has_seen_term(newest.0);
+    if dir.is_founding() && !has_begun {
+        known = known.waiting_for(config.peers.keys().map(Id::to_string).collect(), site.peers_have_no_data);
+    } else {
+        site.log_needless_founding();
+    }
+    let machine = machine(promise)?;
+    Ok((if site.peers_have_no_data { machine } else { machine.without_memory() }, Some((dir, log, known))))
+}

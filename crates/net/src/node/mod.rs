@@ -1,0 +1,13 @@
+//! The runtime of a cluster node. Each protocol's `start` recovers its machine at a [`Site`], and returns the running [`Node`].
+
+pub mod bully;
+mod error;
+pub mod raft;
+pub mod reach;
+pub mod replica;
+mod site;
+mod storage;
+mod waiting;
+
+pub use error::Error;
+pub use site::{Node, SettingNames, Site};

@@ -1,0 +1,113 @@
+//! Starts a Raft node: of the key-value store, or of a user's state machine.
+
+mod config;
+mod membership;
+mod recovery;
+
+use std::sync::Arc;
+
+pub use config::{Config, Notice, timing};
+use netbelt_protocols::raft::Record;
+use netbelt_protocols::replicated::{Application, Event, PROTOCOL};
+pub use recovery::{LogContents, read, write_snapshot};
+
+use super::error::{Error, entropy};
+use super::reach::{guess_advertised_addr, warn_if_unreachable};
+use super::site::{Node, Site};
+use super::storage::{first_request, reserve, start_writer};
+use crate::http::machine::Halted;
+use crate::http::raft::{Api, Dialler, Members, NodeInfo, RaftApi, Subscribers};
+use crate::http::server::AsyncHandler;
+use crate::net::driver::Driver;
+use crate::net::links::Links;
+use crate::net::writer::RecordKind;
+use crate::net::{disk, full_disk};
+
+/// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
+const RECORDS: RecordKind<Record> = RecordKind {
+    entries: Record::entries,
+    begins: |record| matches!(record, Record::SnapshotBegin(_)),
+    completes: |record| matches!(record, Record::SnapshotEnd),
+};
+
+pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
+
+pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
+    start(site, config, Members::PROTOCOL_NAME, notify, Api::of_store).map(|(node, _)| node)
+}
+
+/// Only nodes with the same `protocol` name connect to each other. `routes` adds the routes of the application.
+pub(crate) fn start<A: Application, H: AsyncHandler>(
+    site: Site,
+    config: Config,
+    protocol: &'static str,
+    notify: Notify,
+    routes: impl FnOnce(Arc<RaftApi<A>>, &Subscribers) -> H,
+) -> Result<(Node, H), Error> {
+    let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
+    let (mut log, machine, known) = recovery::recover::<A>(&site, &config, &mut dir)?;
+    let reserve = reserve(&mut log, machine.application().snapshot_bytes());
+    let (writer, disk) = start_writer(log, Some(&known), RECORDS)?;
+    let (links, subscribers, halted, tasks) =
+        (Links::default(), Subscribers::default(), Halted::default(), site.tasks());
+    let members = Members::new(
+        site.id,
+        machine.raft().configuration().clone(),
+        config.peers.clone(),
+        Arc::new(known),
+        links.clone(),
+    )?;
+    let members = Arc::new(members.speaking(protocol, site.keyring.clone()));
+    let on_event = {
+        let (subscribers, notify, members) = (subscribers.clone(), Arc::clone(&notify), Arc::clone(&members));
+        move |event| {
+            if let Event::RoleChanged { role, term, leader } = event {
+                notify(Notice::Role { role, term, leader });
+            } else if let Event::MembersChanged(configuration) = &event {
+                membership::on_members_changed(&members, configuration);
+            }
+            subscribers.on_event(event);
+        }
+    };
+    let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, links, on_event);
+
+    let info = NodeInfo {
+        id: site.id,
+        names: site.host_names(),
+        addr: config.advertised().unwrap_or_else(|| guess_advertised_addr(site.addr).to_string()),
+        members: Arc::clone(&members),
+        may_cut: site.may_cut,
+        disk: disk.clone(),
+        stale_reads: Default::default(),
+        reserve: reserve.clone(),
+    };
+    tasks.spawn(warn_if_unreachable(config.place.clone(), config.peers.into_values().collect()));
+    tasks.spawn(membership::begin(handle.clone(), Arc::clone(&members)));
+    tasks.spawn(membership::learn_cluster(handle.clone(), Arc::clone(&members)));
+    let dialler = Dialler { id: site.id, place: config.place, members };
+    tasks.spawn(membership::follow(dialler.clone(), tasks.clone()));
+    let api = Arc::new(RaftApi::new(handle.clone(), info, &subscribers, first_request(), halted.clone()));
+    let (machine, compacting) = (handle.clone(), Arc::clone(&api));
+    let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
+    tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
+    if let Some(at) = config.join {
+        let joiner = membership::Joiner { at, dialler, program: site.program, names: site.names };
+        tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
+    }
+
+    let (routes, watchers) = (routes(Arc::clone(&api), &subscribers), subscribers.clone());
+    let on_stop = async move {
+        watchers.dismiss_watchers();
+        api.transfer_leadership(*config.raft.election_timeout.end()).await;
+        if let Some(why) = disk.stall_reason() {
+            tracing::warn!("{why}. Stopping without waiting for the disk");
+            watchers.give_up();
+        }
+    };
+    let halt = move |error: &disk::Error| {
+        tracing::error!("{error}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
+        drop(halted.set(error.to_string()));
+        subscribers.give_up();
+    };
+    Ok((Box::pin(site.launch((tasks, dir), routes.clone(), driver, on_stop, halt)), routes))
+}

@@ -1,0 +1,49 @@
+//! The configuration of a node of the leader-replicated store.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replica;
+
+use crate::http::roster::{CHANGES, Settings};
+
+#[derive(Clone, Debug)]
+pub struct Config {
+    pub machine: replica::Config,
+    /// The peers whose ids are known.
+    pub named: BTreeMap<NodeId, String>,
+    /// The addresses of the other peers.
+    pub unnamed: BTreeSet<String>,
+    pub advertise: Option<String>,
+    /// Accept peers with other settings.
+    pub change_settings: bool,
+    /// Delay of outgoing messages, for experiments.
+    pub delay: Duration,
+    /// The web origins that may write.
+    pub allow_origin: Vec<String>,
+}
+
+impl Config {
+    pub(super) fn with_unnamed(&self, unnamed: usize) -> replica::Config {
+        replica::Config { unnamed, ..self.machine.clone() }
+    }
+
+    /// Returns the settings that must be the same on every node. The number of nodes must match too, but `Roster` adds that setting.
+    pub(super) fn settings(&self) -> Settings {
+        let (machine, time) = (&self.machine, Settings::time);
+        let (start, end) = (*machine.election_timeout.start(), *machine.election_timeout.end());
+        let changes = self.change_settings.then(|| (CHANGES, "yes".to_owned()));
+        let settings = vec![
+            ("rule", machine.rule.as_str().to_owned()),
+            ("take-over", Settings::switch(!machine.sticky)),
+            ("replication", machine.replication.as_str().to_owned()),
+            ("min-replicas", machine.min_replicas.to_string()),
+            ("lag-timeout", machine.lag_timeout.map_or("none".to_owned(), time)),
+            ("heartbeat", time(machine.heartbeat)),
+            ("election-timeout", format!("{}..{}", time(start), time(end))),
+            ("hash-every", machine.hash_every.to_string()),
+        ];
+        Settings(settings.into_iter().chain(changes).collect())
+    }
+}

@@ -1,0 +1,119 @@
+//! Starts a node of the leader-replicated store.
+
+mod cluster_id;
+mod config;
+mod names;
+mod recovery;
+mod report;
+mod saver;
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Mutex};
+
+use cluster_id::ClusterIdTask;
+pub use config::Config;
+use names::NameDiscovery;
+use netbelt_protocols::defaults::DRAIN;
+use netbelt_protocols::replica::{Event, Record};
+use recovery::RecoveredNode;
+use report::Reporter;
+pub use report::{Print, Report};
+use saver::Saver;
+use tokio::sync::{Notify, mpsc, watch};
+
+use super::error::{Error, entropy};
+use super::reach::{guess_advertised_addr, warn_if_unreachable};
+use super::site::{Node, Site};
+use super::storage::{first_request, reserve, start_writer};
+use crate::http::machine::Halted;
+use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers};
+use crate::net::advertise::ServerAddress;
+use crate::net::driver::Driver;
+use crate::net::fault_injection::FaultyTransport;
+use crate::net::identity::random_id::RandomId;
+use crate::net::links::Links;
+use crate::net::writer::RecordKind;
+use crate::net::{disk, full_disk};
+
+/// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
+const RECORDS: RecordKind<Record> =
+    RecordKind { entries: Record::entries, begins: Record::begins, completes: Record::completes };
+
+pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
+    let own = config.advertise.clone().unwrap_or_else(|| guess_advertised_addr(site.addr).to_string());
+    let place = config.advertise.clone().map_or(ServerAddress::Listening(site.addr), ServerAddress::Said);
+    let RecoveredNode { dir, mut log, machine, known, cluster, stored_names, has_begun, rejected } =
+        recovery::recover(&site, &config, &own)?;
+    let (dir, known, cluster) = (Arc::new(Mutex::new(dir)), known.map(Arc::new), Arc::new(cluster));
+    let reserve = reserve(&mut log, machine.state().snapshot_bytes());
+    let (writer, disk) = start_writer(log, known.as_deref(), RECORDS)?;
+    let (links, first, halted, tasks) = (Links::default(), first_request(), Halted::default(), site.tasks());
+    let roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
+    let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)));
+
+    let subscribers = Subscribers::new(first / 1000); // keeps event ids small enough for JavaScript numbers
+    let reporter = Reporter::new(print, subscribers.feed.clone(), config.machine.rule, Arc::clone(&roster));
+    let ((to_saver, events), role_changed) = (mpsc::unbounded_channel(), Arc::new(Notify::new()));
+    let on_event = {
+        let (subscribers, reporter, role_changed) = (subscribers.clone(), reporter.clone(), Arc::clone(&role_changed));
+        move |event| match event {
+            Event::Answered { id, answer } => subscribers.answer(id, answer),
+            event => {
+                reporter.event(&event);
+                if matches!(event, Event::RoleChanged { .. }) {
+                    role_changed.notify_one();
+                }
+                let _ = to_saver.send(event); // fails only if the saver has stopped
+            }
+        }
+    };
+    let transport = FaultyTransport::new(links, config.delay, 0.0, entropy()?);
+    let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
+
+    tasks.spawn(warn_if_unreachable(place.clone(), config.named.values().chain(&config.unnamed).cloned().collect()));
+    {
+        let (roster, handle, place, new_id) =
+            (Arc::clone(&roster), handle.clone(), place.clone(), RandomId(entropy()?));
+        tasks.spawn(ClusterIdTask { cluster, roster, handle, place, new_id, is_first: !has_begun, role_changed }.run());
+    }
+    let (save_error, not_saved) = watch::channel(None);
+    tasks.spawn(Saver { files: rejected.clone(), handle: handle.clone(), reporter, save_error }.run(events));
+    let info = NodeInfo {
+        id: site.id,
+        addr: own.clone(),
+        names: site.host_names(),
+        roster: Arc::clone(&roster),
+        may_cut: site.may_cut,
+        allow_origin: config.allow_origin.clone(),
+        epoch: driver.epoch(),
+        disk: disk.clone(),
+        reserve: reserve.clone(),
+        rejected,
+        not_saved,
+    };
+    let api = Api::new(handle.clone(), info, subscribers.clone(), first, halted.clone());
+    let (machine, compacting) = (handle.clone(), api.clone());
+    let snapshot_bytes = async move || machine.inspect(|machine| machine.state().snapshot_bytes()).await;
+    tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
+
+    let handover_timeout = DRAIN.min(*config.machine.election_timeout.end());
+    let (names, names_by_addr, held) = (site.names, BTreeMap::new(), Arc::clone(&dir));
+    let discovery =
+        NameDiscovery { config, own, names, roster, handle, place, stored_names, dir, has_begun, names_by_addr };
+    tasks.spawn(discovery.run(tasks.clone()));
+    let (leader, watchers) = (api.clone(), subscribers.clone());
+    let on_stop = async move {
+        watchers.feed.end();
+        leader.hand_over(handover_timeout).await;
+        if let Some(why) = disk.stall_reason() {
+            tracing::warn!("{why}: stopping without the requests that wait for the disk");
+            watchers.give_up();
+        }
+    };
+    let halt = move |error: &disk::Error| {
+        tracing::error!("{error}. This node rejects all requests until it is restarted"); // the other nodes continue without this node
+        drop(halted.set(error.to_string()));
+        subscribers.give_up();
+    };
+    Ok(Box::pin(site.launch((tasks, held), api, driver, on_stop, halt)))
+}

@@ -1,0 +1,88 @@
+//! Restores a node from its data directory.
+
+use std::path::Path;
+
+use netbelt_protocols::kv::command::SessionRequest;
+use netbelt_protocols::replica::{self, PROTOCOL, Payload, Promise, Record, Recovery, Replica, Rule, StartError};
+
+use super::config::Config;
+use crate::http::replica::rejected::RejectedFiles;
+use crate::net::disk::Log;
+use crate::net::identity::cluster::Cluster;
+use crate::net::identity::data_dir::DataDir;
+use crate::net::identity::known_peers::{KnownPeers, Membership};
+use crate::net::identity::peer_names::PeerNames;
+use crate::node::error::{Error, entropy};
+use crate::node::site::Site;
+use crate::node::storage::{open_log, replay};
+
+pub(super) struct RecoveredNode {
+    pub(super) dir: DataDir,
+    pub(super) log: Log,
+    pub(super) machine: Replica,
+    /// The ids of the peers' data directories, which reveal a peer that was wiped and has forgotten its votes. Only with [`Rule::Vote`].
+    pub(super) known: Option<KnownPeers>,
+    pub(super) cluster: Cluster,
+    pub(super) stored_names: PeerNames,
+    /// True if the node has already taken part in the cluster. It may then have votes or writes that must not be lost.
+    pub(super) has_begun: bool,
+    pub(super) rejected: RejectedFiles,
+}
+
+/// `own` is the address at which clients reach the node.
+pub(super) fn recover(site: &Site, config: &Config, own: &str) -> Result<RecoveredNode, Error> {
+    // A peer's address serves as its name until the peer reports the real name.
+    let named = config.named.iter().map(|(id, addr)| (id.to_string(), addr.clone()));
+    let unnamed = config.unnamed.iter().map(|addr| (addr.clone(), addr.clone()));
+    let members = named.chain(unnamed).chain([(site.id.to_string(), own.to_owned())]).collect();
+    let dir = site.open_data_dir(PROTOCOL, &members)?;
+    let path = dir.log();
+    let (mut log, mut recovery, mut has_writes) = (open_log(&path)?, Recovery::default(), false);
+    replay(&path, log.by_ref(), |record: Record| {
+        has_writes |= check_writes(&record, &path)?;
+        recovery.push(record);
+        Ok(())
+    })?;
+    let (log, _) = log.finish()?;
+    let machine = Replica::recovered(replica::Config { seed: entropy()?, ..config.machine.clone() }, recovery);
+    let machine = machine.map_err(|error| match error {
+        StartError::Config(error) => Error::config(error),
+        StartError::Records(error) => Error::Inconsistent { doing: "start from", dir: path, source: error.into() },
+    })?;
+    let machine = if site.peers_have_no_data { machine } else { machine.without_memory() };
+    let rejected = RejectedFiles::of(dir.path());
+    let doing = format!("recover the files of rejected writes in {}", dir.path().display());
+    rejected.settle(|position| machine.log().had(position)).map_err(|source| Error::Io { doing, source })?;
+    let stored_names = PeerNames::open(dir.path())?;
+    let cluster = Cluster::open(dir.path(), has_writes || !machine.store().is_empty())?;
+    let (mut has_begun, mut known) =
+        (machine.promise() != Promise::default() || machine.log().last().offset.0 > 0, None);
+    if config.machine.rule == Rule::Vote {
+        let peers = site.known_peers(&dir)?.with_membership(Membership::Replicated);
+        has_begun |= peers.has_waited();
+        known = Some(if has_begun || members.len() == 1 {
+            site.log_needless_founding();
+            peers
+        } else {
+            let named = config.named.keys().map(ToString::to_string).collect();
+            peers.waiting_for(named, site.peers_have_no_data).waiting_for_unnamed(config.unnamed.clone())
+        });
+    } else if site.peers_have_no_data {
+        tracing::info!("{} has no effect without {}", site.names.peers_have_no_data, site.names.vote);
+    }
+    Ok(RecoveredNode { dir, log, machine, known, cluster, stored_names, has_begun, rejected })
+}
+
+/// Returns true if `record` contains writes. Decodes each write, so that a write from a newer netbelt version fails at start-up.
+fn check_writes(record: &Record, dir: &Path) -> Result<bool, Error> {
+    let (Record::Append(entries) | Record::SnapshotTail(entries)) = record else { return Ok(false) };
+    let mut has_writes = false;
+    for entry in entries {
+        if let Payload::Write(request) = &entry.payload {
+            has_writes = true;
+            let known = SessionRequest::decode(request.clone());
+            known.map_err(|error| Error::undecodable(dir, format!("entry {}", entry.position.offset.0), error))?;
+        }
+    }
+    Ok(has_writes)
+}

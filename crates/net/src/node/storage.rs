@@ -1,0 +1,74 @@
+//! Replays and writes the log of a node.
+
+use std::collections::BTreeMap;
+use std::path::Path;
+
+use bytes::Bytes;
+use netbelt_protocols::wire::Wire;
+
+use super::error::{Error, entropy};
+use crate::net::disk::{self, Log, Options, Reserve};
+use crate::net::identity::data_dir::DataDir;
+use crate::net::identity::known_peers::KnownPeers;
+use crate::net::writer::{DiskMetrics, RecordKind, Writer};
+
+pub(super) fn open_log(dir: &Path) -> Result<disk::Recovery, Error> {
+    Ok(Log::open(dir, Options::new(entropy()?))?)
+}
+
+/// Decodes the records of the log in `dir`, and passes them to `take`, oldest first.
+pub(super) fn replay<R: Wire>(
+    dir: &Path,
+    records: impl Iterator<Item = Result<Bytes, disk::Error>>,
+    mut take: impl FnMut(R) -> Result<(), Error>,
+) -> Result<(), Error> {
+    for (number, record) in records.enumerate() {
+        take(R::decode(record?).map_err(|error| Error::undecodable(dir, format!("record {number}"), error))?)?;
+    }
+    Ok(())
+}
+
+/// Lets `log` keep the space for one snapshot, in case the disk fills up.
+pub(super) fn reserve(log: &mut Log, snapshot_bytes: u64) -> Reserve {
+    let reserve = Reserve::default();
+    reserve.set_snapshot_bytes(snapshot_bytes);
+    log.keep(reserve.clone());
+    reserve
+}
+
+/// Starts the thread that writes `log`. `known` gets the metrics too, so that it does not save itself while the disk is stalled.
+pub(super) fn start_writer<R: Wire + Send + 'static>(
+    log: Log,
+    known: Option<&KnownPeers>,
+    kind: RecordKind<R>,
+) -> Result<(Writer<R>, DiskMetrics), Error> {
+    let metrics = DiskMetrics::default();
+    if let Some(known) = known {
+        known.watch(metrics.clone());
+    }
+    let writer = Writer::start(log, metrics.clone(), kind);
+    Ok((writer.map_err(|source| Error::Io { doing: "start the disk thread".to_owned(), source })?, metrics))
+}
+
+/// Stores a changed list of members. Fails if the node may have voted (`is_fixed`), because an old and a new majority might not overlap.
+pub(super) fn set_members(
+    dir: &mut DataDir,
+    members: &BTreeMap<String, String>,
+    is_fixed: bool,
+    term: u64,
+) -> Result<(), Error> {
+    let (stored, given): (Vec<_>, Vec<_>) =
+        (dir.first_members().keys().cloned().collect(), members.keys().cloned().collect());
+    match (stored == given, is_fixed) {
+        (true, _) => Ok(()),
+        (false, false) => Ok(dir.begin_with(members)?),
+        (false, true) => Err(Error::OtherMembers { dir: dir.path().to_owned(), stored, given, term }),
+    }
+}
+
+/// Returns the first request id for this process: the current time in nanoseconds. This exceeds all ids from before a restart, because a
+/// node uses less than one id per nanosecond. If the clock was set back, ids can repeat. At worst, a write that was forwarded to the leader
+/// then gets no response.
+pub(super) fn first_request() -> u64 {
+    std::time::UNIX_EPOCH.elapsed().map_or(0, |since| since.as_nanos() as u64)
+}

@@ -1,0 +1,195 @@
+//! Runs a user's state machine in the Raft scenario.
+
+use std::collections::BTreeMap;
+use std::marker::PhantomData;
+use std::ops::Range;
+use std::time::Duration;
+
+use bytes::Bytes;
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::protocol::Time;
+use netbelt_protocols::raft::{Entry, Payload};
+use netbelt_protocols::replicated::json::{InJson, json_in};
+use netbelt_protocols::replicated::{Answer, Application, Ask, Command, RequestError, RequestId};
+use netbelt_protocols::state_machine::{JsonMachine, StateMachine};
+use rand_chacha::rand_core::Rng;
+use serde::Serialize;
+use serde_json::Value;
+
+use super::clients::CLIENT_TIMEOUT;
+use super::cluster::{Figures, Replicas};
+use super::load::{Load, Node};
+use crate::faults::{draw_within, pick};
+use crate::scenario::{Plan, run};
+use crate::trace::Keep;
+use crate::world::World;
+
+/// The requests that simulated clients send to a state machine.
+pub trait Workload: JsonMachine {
+    /// Returns a command for a random number. Draw keys from a small set, so that commands meet.
+    fn any_command(random: u64) -> Self::Command;
+
+    /// Returns a query for a random number.
+    fn any_query(random: u64) -> Self::Query;
+}
+
+/// A seed for which [`simulate`] found a fault.
+#[derive(Debug, thiserror::Error)]
+#[error("seed {seed}: {what}")]
+#[non_exhaustive]
+pub struct Failed {
+    /// The seed, which always repeats this run.
+    pub seed: u64,
+    /// The violated property.
+    pub what: String,
+}
+
+/// Runs five nodes of `W` for each seed, in the scenario of `netsim raft`: 30 virtual seconds of lost, repeated and late messages,
+/// partitions, crashes, snapshots and changes of the members. Returns the counts of all runs.
+///
+/// # Errors
+/// Fails unless every output, reply and final snapshot equals that of one machine that applies the committed commands without ever being
+/// restored. This finds an incomplete `snapshot` or `restore`, a nondeterministic method and a panic, but not a wrong rule in `apply`.
+pub fn simulate<W: Workload>(seeds: Range<u64>) -> Result<Figures, Failed> {
+    let (plan, mut sum) = (Plan { keep: Keep::Nothing, ..Plan::default() }, Figures::default());
+    for seed in seeds {
+        sum +=
+            run::<Replicas<Users<W>>>(seed, &plan).map_err(|violation| Failed { seed, what: violation.what })?.figures;
+    }
+    Ok(sum)
+}
+
+/// Sends a request at random intervals, whether or not earlier ones are answered.
+#[derive(Default)]
+struct Users<W> {
+    next_at: Time,
+    is_stopped: bool,
+    calls: BTreeMap<RequestId, Call>,
+    workload: PhantomData<W>,
+}
+
+struct Call {
+    ask: Ask,
+    called: Time,
+    returned: Option<(Time, Value)>,
+}
+
+fn json(value: &impl Serialize) -> Vec<u8> {
+    serde_json::to_vec(value).expect("commands, queries and snapshots have a form in JSON")
+}
+
+fn value_in(answer: Answer) -> Result<Value, String> {
+    let value = json_in(answer).and_then(|json| serde_json::from_slice(&json).ok());
+    value.ok_or_else(|| "an output or a reply is too large, or has no form in JSON".to_owned())
+}
+
+/// Appends the bits of `id` as white space, so that equal commands differ in the log.
+fn write<W: Workload>(random: u64, id: u64) -> Ask {
+    let bits = (0..u64::BITS - id.leading_zeros()).map(|bit| b" \t"[(id >> bit) as usize & 1]);
+    let command: Vec<_> = json(&W::any_command(random)).into_iter().chain(bits).collect();
+    InJson::<W>::write(&command).expect("a command survives JSON")
+}
+
+impl<W: Workload> Load for Users<W> {
+    type State = InJson<W>;
+
+    fn probe(_: NodeId) -> Ask {
+        write::<W>(0, 0)
+    }
+
+    fn next_at(&self) -> Option<Time> {
+        (!self.is_stopped).then_some(self.next_at)
+    }
+
+    fn send_requests(&mut self, world: &mut World<Node<Self>>, next_request: &mut u64) {
+        let called = world.now();
+        if self.next_at().is_none_or(|at| at > called) {
+            return;
+        }
+        self.next_at = called + draw_within(world.rng(), &(Duration::from_millis(1)..=Duration::from_millis(40)));
+        let (id, peers, random) = (RequestId(*next_request), world.peers().to_vec(), world.rng().next_u64());
+        *next_request += 1;
+        let ask = match world.rng().next_u64() % 2 {
+            0 => write::<W>(random, *next_request),
+            _ => InJson::<W>::read(json(&W::any_query(random)).into()).expect("a query survives JSON"),
+        };
+        let node = pick(world.rng(), &peers);
+        if world.request(node, Command { id, ask: ask.clone(), timeout: CLIENT_TIMEOUT }) {
+            self.calls.insert(id, Call { ask, called, returned: None });
+        }
+    }
+
+    fn on_answer(
+        &mut self,
+        world: &World<Node<Self>>,
+        id: RequestId,
+        answer: Result<Answer, RequestError>,
+    ) -> Result<(), String> {
+        if let (Some(call), Ok(answer)) = (self.calls.get_mut(&id), answer) {
+            call.returned = Some((world.now(), value_in(answer)?));
+        }
+        Ok(())
+    }
+
+    fn on_crash(&mut self, _: &World<Node<Self>>, _: NodeId) {}
+
+    fn abandon(&mut self, _: &World<Node<Self>>) {
+        self.is_stopped = true;
+    }
+
+    /// The log orders the commands. A query may see each state that follows all commands which had returned when it was called.
+    fn check_end(&self, world: &World<Node<Self>>, log: impl FnOnce() -> Vec<Entry>) -> Result<(), String> {
+        let (mut commands, mut queries) = (BTreeMap::<Bytes, _>::new(), Vec::new());
+        for call in self.calls.values() {
+            match (&call.ask, &call.returned) {
+                (Ask::Write(request), _) => drop(commands.insert(request.clone().into_bytes(), call)),
+                (Ask::Read(query), Some((returned, reply))) => queries.push((query, call.called, *returned, reply)),
+                _ => {}
+            }
+        }
+        let mut model = InJson::<W>::default();
+        let state = |state: &InJson<W>| serde_json::to_value(state.machine().snapshot()).unwrap_or_default();
+        for entry in log() {
+            let index = entry.position.index;
+            if let Payload::Command(bytes) = entry.payload {
+                let call = commands.remove(&bytes);
+                if let Some(Call { called, returned, .. }) = call {
+                    // No later state can explain a query that returned before this command was called.
+                    let is_seen = |query, reply: &Value| value_in(model.query(query)).is_ok_and(|own| own == *reply);
+                    let is_too_early = |asked: Time| returned.as_ref().is_some_and(|(at, _)| *at < asked);
+                    queries.retain(|(query, asked, _, reply)| is_too_early(*asked) || !is_seen(query, reply));
+                    if let Some((.., reply)) = queries.iter().find(|(_, _, answered, _)| answered < called) {
+                        return Err(format!("a query returned {reply}, which no state at its time explains"));
+                    }
+                }
+                let text = String::from_utf8_lossy(&bytes[3..]).trim_end().to_owned();
+                let output = model.apply(InJson::<W>::decode(bytes).map_err(|error| error.to_string())?);
+                if let Some((_, seen)) = call.and_then(|call| call.returned.as_ref())
+                    && let expected = value_in(Answer::Written(output))?
+                    && expected != *seen
+                {
+                    return Err(format!("{text} returned {seen}, but {expected} on a machine that was never restored"));
+                }
+            }
+            for node in world.machines().filter(|node| node.raft().last_applied() == index) {
+                let (id, own, expected) = (node.raft().config().id, state(node.application()), state(&model));
+                if own != expected {
+                    return Err(format!(
+                        "the snapshot of {id} is {own}, but {expected} on a machine that was never restored"
+                    ));
+                }
+            }
+        }
+        if commands.values().any(|call| call.returned.is_some()) {
+            return Err("an answered command is not in the log".to_owned());
+        }
+        let unexplained = queries.iter().find(|(query, .., reply)| value_in(model.query(query)).as_ref() != Ok(reply));
+        unexplained
+            .map_or(Ok(()), |(.., reply)| Err(format!("a query returned {reply}, which no state at its time explains")))
+    }
+
+    fn counts(&self) -> (usize, usize, usize) {
+        let answered = self.calls.values().filter(|call| call.returned.is_some()).count();
+        (answered, self.calls.len() - answered, 0)
+    }
+}
