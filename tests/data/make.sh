@@ -1,7 +1,7 @@
 #!/bin/sh
 # Writes a sample of a stored format into a directory next to this file: make.sh KIND BINARIES NAME
 #
-# KIND is one of the functions below. BINARIES is a directory with a build of the release. tests/cli/kept.rs opens the samples. Never replace
+# KIND is one of the functions below. BINARIES is a directory with a build of the release. tests/cli/all_tools/stored_formats.rs opens the samples. Never replace
 # a sample: add one when a format changes.
 #
 #   NAME               KIND     build

@@ -23,6 +23,7 @@ pub(crate) mod cluster;
 pub(crate) mod electors;
 pub(crate) mod fault_injector;
 pub(crate) mod http;
+pub(crate) mod mount;
 pub(crate) mod net;
 pub(crate) mod replicas;
 mod skip;

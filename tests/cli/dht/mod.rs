@@ -8,10 +8,10 @@ use tempfile::TempDir;
 
 use crate::common::{ProcessResult, Server, dht_get, dht_node, dht_put, run};
 
+mod availability;
 mod exit_codes;
 mod fake;
 mod large;
-mod lasting;
 mod names;
 mod node;
 mod usage;

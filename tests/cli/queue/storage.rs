@@ -7,8 +7,8 @@ use std::process::Command;
 use serde_json::{Value, json};
 
 use super::server::{Nats, numbers};
+use crate::common::mount::Mount;
 use crate::common::{eventually, run, run_with};
-use crate::disk::Mount;
 
 const JOBS: &str = "store/jetstream/$G/streams/worker-pool_q_jobs/msgs";
 

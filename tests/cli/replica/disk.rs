@@ -6,8 +6,8 @@ use serde_json::json as object;
 
 use super::{command_in, get, json, put, send_request, wait_leader};
 use crate::common::http::Http;
+use crate::common::mount::Mount;
 use crate::common::{Server, eventually};
-use crate::disk::Mount;
 
 #[test]
 fn node_halts_without_data_loss_when_disk_is_full() {

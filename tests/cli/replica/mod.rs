@@ -1,10 +1,13 @@
-//! Tests of the command line of `replica-node`, and of the HTTP API of a single node.
+//! Tests of `replica-node`.
 
 mod commands;
 mod cors;
 mod disk;
+mod failover;
 mod keys;
+mod peers;
 mod reports;
+mod rollback;
 mod usage;
 
 use std::path::Path;

@@ -11,8 +11,8 @@ use rustix::process::{Pid, Resource, Rlimit, getrlimit, prlimit};
 use serde_json::{Value, json};
 
 use super::{Folder, save, sync};
+use crate::common::mount::Mount;
 use crate::common::{Process, Server, copy_program, inside, run, skip, sync_peer};
-use crate::disk::Mount;
 
 fn status(dir: &Path) -> Value {
     sync(&["status", dir.to_str().unwrap(), "--json"]).expect(0).json()

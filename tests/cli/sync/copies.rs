@@ -6,8 +6,8 @@ use std::process::Command;
 use serde_json::Value;
 
 use super::{Folder, save, sync, tree};
+use crate::common::mount::Mount;
 use crate::common::{Server, eventually};
-use crate::disk::Mount;
 
 /// Changes files in a directory that has no peers, and asserts that `sync-peer checkout` restores the old versions of these files.
 fn check_old_versions(folder: &Folder, options: &[&str]) {

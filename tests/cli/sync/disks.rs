@@ -7,8 +7,8 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use super::{Folder, save, sync, texts, tree};
+use crate::common::mount::Mount;
 use crate::common::{Server, copy_program, eventually, sync_peer};
-use crate::disk::Mount;
 
 impl Folder {
     /// Moves the directory of `peer` to `mount` and leaves a symlink in its place.

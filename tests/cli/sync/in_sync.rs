@@ -6,8 +6,8 @@ use std::os::unix::fs::PermissionsExt;
 use std::process::Command;
 
 use super::{Folder, save, sync, tree};
+use crate::common::mount::Mount;
 use crate::common::{Server, eventually, run, skip};
-use crate::disk::Mount;
 
 /// Waits until the status of `peer` says "in sync", and returns the status. Unlike `wait`, this forces no scan.
 fn status_in_sync(folder: &Folder, peer: usize) -> String {

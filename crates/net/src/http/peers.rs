@@ -270,7 +270,7 @@ mod tests {
             assert_eq!(received, Some((from, Word(9))));
         }
         let own_addr = ServerAddress::Said("n3.example:1".to_owned());
-        let n3 = (NodeId::numbered(3), &own_addr);
+        let n3 = (NodeId::numbered(3), &own_addr, None);
         let other = dial(&addrs[0].to_string(), TEST_PROTOCOL, n3, n2, Plain).await.unwrap_err();
         assert!(matches!(&other, DialError::Refused { status: StatusCode::MISDIRECTED_REQUEST, .. }), "{other}");
         let newer = PeerProtocol { number: 8, ..TEST_PROTOCOL };

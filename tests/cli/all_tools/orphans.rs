@@ -18,7 +18,7 @@ fn child_outside_its_group_is_started() {
 #[test]
 fn killed_test_program_leaves_no_process() {
     let mut command = Command::new(std::env::current_exe().unwrap());
-    command.args(["--ignored", "--exact", "children::child_outside_its_group_is_started", "--nocapture"]);
+    command.args(["--ignored", "--exact", "all_tools::orphans::child_outside_its_group_is_started", "--nocapture"]);
     let mut program = Process::start(command);
     let line = program.err.line_with("child ");
     let pid = line.rsplit(' ').next().unwrap().to_owned();

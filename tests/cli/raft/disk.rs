@@ -2,8 +2,7 @@
 
 use std::fs::{self, File};
 use std::io::Write;
-use std::path::{Path, PathBuf};
-use std::process::Command;
+use std::path::Path;
 use std::time::{Duration, Instant};
 
 use netbelt::defaults::REQUEST_TIMEOUT;
@@ -14,6 +13,7 @@ use serde_json::json;
 
 use crate::common::fault_injector::FaultInjector;
 use crate::common::http::{Http, Response, listing, set_body};
+use crate::common::mount::Mount;
 use crate::common::{TestNode, eventually, node_in};
 
 /// Writes keys until a write fails. Returns the number of acknowledged writes.
@@ -129,74 +129,6 @@ fn acknowledged_with_failing_disk(call: &str, error: &str, at: usize) -> Option<
         assert_eq!(node.value(&format!("key/{number}")), Some(format!("value {number}")));
     }
     Some(acknowledged)
-}
-
-/// A mounted file system, which is unmounted on drop.
-pub(crate) struct Mount(pub(crate) PathBuf);
-
-impl Mount {
-    pub(crate) fn tmpfs(path: &Path, size: &str) -> Option<Self> {
-        fs::create_dir_all(path).unwrap();
-        Self::run_mount(path, Command::new("mount").args(["-t", "tmpfs", "-o", &format!("size={size}"), "tmpfs"]))
-    }
-
-    /// Bind-mounts the directory `from` at `path`.
-    pub(crate) fn bind(from: &Path, path: &Path) -> Option<Self> {
-        Self::run_mount(path, Command::new("mount").arg("--bind").arg(from))
-    }
-
-    /// Mounts an exFAT file system, which is case-insensitive.
-    pub(crate) fn exfat(path: &Path) -> Option<Self> {
-        Self::image(path, 32 << 20, "mkfs.exfat", "exfat-fuse")
-    }
-
-    /// Mounts an XFS file system, on which files can share blocks.
-    pub(crate) fn xfs(path: &Path) -> Option<Self> {
-        Self::image(path, 320 << 20, "mkfs.xfs", "xfs")
-    }
-
-    /// Creates a file system in the image file `<path>.img` and mounts it at `path`.
-    fn image(path: &Path, bytes: u64, mkfs: &str, kind: &str) -> Option<Self> {
-        fs::create_dir_all(path).unwrap();
-        let image = path.with_extension("img");
-        File::create(&image).unwrap().set_len(bytes).unwrap();
-        match Command::new(mkfs).arg(&image).output() {
-            Ok(output) if output.status.success() => {}
-            Ok(_) | Err(_) => {
-                crate::common::skip(mkfs);
-                return None;
-            }
-        }
-        Self::run_mount(path, Command::new("mount").args(["-t", kind, "-o", "loop"]).arg(&image))
-    }
-
-    fn run_mount(path: &Path, mount: &mut Command) -> Option<Self> {
-        match mount.arg(path).output() {
-            Ok(output) if output.status.success() => Some(Self(path.to_owned())),
-            Ok(output) => {
-                crate::common::skip(format!(
-                    "permission to mount ({})",
-                    String::from_utf8_lossy(&output.stderr).trim()
-                ));
-                None
-            }
-            Err(error) => {
-                crate::common::skip(format!("{} ({error})", mount.get_program().display()));
-                None
-            }
-        }
-    }
-
-    pub(crate) fn grow(&self, size: &str) {
-        let status = Command::new("mount").args(["-o", &format!("remount,size={size}")]).arg(&self.0).status();
-        assert!(status.expect("mount is there").success());
-    }
-}
-
-impl Drop for Mount {
-    fn drop(&mut self) {
-        let _ = Command::new("umount").arg("-l").arg(&self.0).status();
-    }
 }
 
 #[test]

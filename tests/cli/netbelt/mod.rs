@@ -8,8 +8,8 @@ use std::process::Command;
 use serde_json::json;
 use tempfile::TempDir;
 
+use crate::all_tools::tutorials::free_ports;
 use crate::common::{ProcessResult, Server, eventually, netbelt, run, skip, write_script};
-use crate::lesson::free_ports;
 
 const NETBELT: &str = env!("CARGO_BIN_EXE_netbelt");
 const VERSION: &str = env!("CARGO_PKG_VERSION");

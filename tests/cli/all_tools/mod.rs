@@ -1,0 +1,12 @@
+//! Tests of what several tools share.
+
+mod host_names;
+mod install;
+mod old_kernel;
+mod orphans;
+mod sighup;
+mod stdio;
+mod stored_formats;
+mod systemd_units;
+pub(crate) mod tutorials;
+mod usage;

@@ -1,0 +1,5 @@
+//! Tests of `bully-elect`.
+
+mod command;
+mod elections;
+mod single_node;

@@ -1,0 +1,3 @@
+//! Tests of the documented library, together with the tools.
+
+mod service;

@@ -1,0 +1,177 @@
+//! A user's state machine as a replicated service, with all nodes in this process.
+
+use std::collections::BTreeMap;
+use std::net::SocketAddr;
+use std::path::Path;
+use std::time::Duration;
+
+use netbelt::service::{CallError, Config, Error, NodeId, Service, StateMachine};
+use serde_json::json;
+use tokio::task::spawn_blocking;
+
+use crate::common::cluster::reserve_port;
+use crate::common::http::send_request;
+use crate::common::{ProcessResult, raft_ctl, raft_node, run};
+
+/// A list of texts. The output of a command is the new length.
+#[derive(Default)]
+struct List(Vec<String>);
+
+impl StateMachine for List {
+    type Command = String;
+    type Output = usize;
+    /// Asks for the first entries, joined.
+    type Query = usize;
+    type Reply = String;
+    type Snapshot = Vec<String>;
+
+    fn apply(&mut self, text: String) -> usize {
+        self.0.push(text);
+        self.0.len()
+    }
+
+    fn query(&self, count: &usize) -> String {
+        self.0.iter().take(*count).map(String::as_str).collect()
+    }
+
+    fn snapshot(&self) -> Vec<String> {
+        self.0.clone()
+    }
+
+    fn restore(&mut self, texts: Vec<String>) {
+        self.0 = texts;
+    }
+}
+
+fn id(number: usize) -> NodeId {
+    NodeId::numbered(number)
+}
+
+fn config(dir: &Path, number: usize) -> Config {
+    let mut config =
+        Config::new("list", id(number), format!("127.0.0.1:{}", reserve_port()), dir.join(format!("n{number}")));
+    config.election_timeout = Duration::from_secs(1)..=Duration::from_secs(2);
+    config.request_timeout = Duration::from_secs(30);
+    config
+}
+
+async fn start(config: &Config) -> Service<List> {
+    Service::start(config.clone()).await.unwrap()
+}
+
+/// Retries a query, because it has no effect.
+async fn first(service: &Service<List>, count: usize) -> String {
+    for _ in 0..10 {
+        if let Ok(text) = service.query(&count).await {
+            return text;
+        }
+    }
+    panic!("no query succeeded");
+}
+
+async fn ctl(addr: SocketAddr, arguments: &[&str]) -> ProcessResult {
+    let mut command = raft_ctl();
+    command.args(["--nodes", &addr.to_string()]).args(arguments);
+    spawn_blocking(|| run(command)).await.unwrap()
+}
+
+#[tokio::test]
+async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut configs: Vec<_> = (1..=4).map(|number| config(dir.path(), number)).collect();
+    let peers: BTreeMap<_, _> = configs[..3].iter().map(|config| (config.id, config.listen.clone())).collect();
+    let mut nodes = Vec::new();
+    for config in &mut configs[..3] {
+        (config.peers, config.snapshot_every) = (peers.clone(), 4096);
+        nodes.push(start(config).await);
+    }
+    assert_eq!(first(&nodes[0], 1).await, "");
+    // More than a leader retains after a snapshot, so the new node needs a snapshot of many chunks.
+    let texts = ["a", "b"].map(str::to_owned).into_iter().chain((0..10).map(|_| "x".repeat(600_000)));
+    for (number, text) in texts.enumerate() {
+        assert_eq!(nodes[number % 3].apply(&text).await.unwrap(), number + 1);
+    }
+    configs[3].join = Some(nodes[1].addr().to_string());
+    let joined = start(&configs[3]).await;
+    assert_eq!(first(&joined, 2).await, "ab");
+    let status = ctl(joined.addr(), &["status", "--json"]).await.expect(0).stdout;
+    assert!(status.contains("\"version\":12") && !status.contains("\"snapshotIndex\":0"), "{status}");
+
+    while let Err(error) = joined.remove_member(id(3)).await {
+        assert!(matches!(error, CallError::NotDone { .. }), "{error}"); // the promotion of n4 is pending
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    nodes.push(joined);
+    for node in nodes {
+        node.stop().await.unwrap();
+    }
+    let (one, _two) = (start(&configs[0]).await, start(&configs[1]).await);
+    assert_eq!(first(&one, 2).await, "ab");
+    assert_eq!(one.apply(&"c".to_owned()).await.unwrap(), 13, "n1 and n2 are a majority without n3");
+}
+
+#[tokio::test]
+async fn bad_requests_are_rejected_without_effect() {
+    let dir = tempfile::tempdir().unwrap();
+    let service = start(&config(dir.path(), 1)).await;
+    let addr = service.addr();
+    let post = async |path: &'static str, body: &'static str| {
+        spawn_blocking(move || send_request(addr, "POST", path, body).unwrap()).await.unwrap()
+    };
+    assert_eq!(post("/command", r#""a""#).await.expect(200).json(), json!(1));
+    assert!(post("/command", "7").await.expect(400).error().contains("expected a string"));
+    assert!(post("/query", "").await.expect(400).error().contains("EOF"));
+    post("/kv", "{}").await.expect(404);
+    assert!(matches!(service.apply(&"x".repeat(1 << 20)).await, Err(CallError::Invalid(_))));
+    assert_eq!(post("/query", "9").await.expect(200).json(), json!("a"));
+
+    for length in 2..=3 {
+        assert_eq!(service.apply(&"x".repeat(600_000)).await.unwrap(), length);
+    }
+    assert!(matches!(service.query(&3).await, Err(CallError::BadResult)));
+    post("/query", "3").await.expect(500);
+}
+
+#[tokio::test]
+async fn command_without_majority_is_not_done() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut config = config(dir.path(), 1);
+    config.peers.insert(id(2), format!("127.0.0.1:{}", reserve_port()));
+    config.request_timeout = Duration::from_millis(300);
+    let error = start(&config).await.query(&1).await.unwrap_err();
+    assert!(matches!(error, CallError::NotDone { .. }) && error.to_string().contains("n2"), "{error}");
+}
+
+#[tokio::test]
+async fn unsafe_or_foreign_start_is_rejected() {
+    let dir = tempfile::tempdir().unwrap();
+    let config = config(dir.path(), 1);
+    let error = async |change: fn(&mut Config)| {
+        let mut config = config.clone();
+        change(&mut config);
+        Service::<List>::start(config).await.err().expect("the start fails")
+    };
+    assert!(error(|config| config.listen = "0.0.0.0:0".to_owned()).await.to_string().contains("key_file"));
+    assert!(matches!(error(|config| config.name = "a list").await, Error::Config(_)));
+    assert!(matches!(error(|config| config.join = Some("n2".to_owned())).await, Error::Config(_)));
+    start(&config).await.stop().await.unwrap();
+    assert!(error(|config| config.name = "other").await.to_string().ends_with("belongs to list n1, not to other n1"));
+}
+
+#[tokio::test]
+async fn nodes_of_one_process_use_their_own_keys() {
+    let dir = tempfile::tempdir().unwrap();
+    let key = dir.path().join("key").display().to_string();
+    let mut keygen = raft_node();
+    keygen.args(["keygen", "--out", &key]);
+    run(keygen).expect(0);
+    let [mut one, mut two, plain] = [1, 2, 3].map(|number| config(dir.path(), number));
+    (one.key_file, two.key_file, two.join) =
+        (Some(key.clone().into()), Some(key.clone().into()), Some(one.listen.clone()));
+    let (one, two, plain) = (start(&one).await, start(&two).await, start(&plain).await);
+    assert_eq!(one.apply(&"a".to_owned()).await.unwrap(), 1);
+    assert_eq!(first(&two, 1).await, "a");
+    ctl(two.addr(), &["members", "--key-file", &key]).await.expect(0);
+    ctl(two.addr(), &["members"]).await.expect(5);
+    ctl(plain.addr(), &["members"]).await.expect(0);
+}

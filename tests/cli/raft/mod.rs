@@ -1,0 +1,21 @@
+//! Tests of `raft-node` and `raft-ctl`.
+
+mod addresses;
+mod api;
+mod backup;
+mod ctl;
+mod disk;
+mod durability;
+mod failover;
+mod founding;
+mod healthy_cluster;
+mod hostile;
+mod identity;
+mod life_cycle;
+mod linearizability;
+mod lost_majority;
+mod members;
+mod origin;
+mod partition;
+mod upgrades;
+mod watch;
