@@ -175,7 +175,7 @@ impl Log {
         // Preallocating a segment is slow, so a background thread prepares the next one early. In a new log, this starts only when the
         // first segment is half full. If the thread cannot be spawned, `rotate` preallocates the segment itself.
         if self.filling.is_none() && (self.segment.number > 1 || self.offset > self.segment.size / 2) {
-            self.filling = Filling::start(&self.dir, self.options.segment_bytes).ok();
+            self.filling = segment::start_filling(&self.dir, self.options.segment_bytes).ok();
         }
         // Reserve space for a snapshot only after old segments have been removed, because the disk may be full until then.
         if self.removing.is_finished() {

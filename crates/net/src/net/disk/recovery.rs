@@ -44,7 +44,8 @@ impl Log {
 
     /// Returns the records of the log in `dir`. Opens the files read-only, because they may be the only remaining copy.
     pub fn read(dir: &Path) -> Result<Records, Error> {
-        Records::begin(dir)
+        let unused = Options::new(0);
+        Recovery::begin(dir, unused, Access::Read).map(Records)
     }
 }
 
@@ -74,13 +75,6 @@ pub struct Recovery {
 /// Iterates over the records of a read-only log, oldest first, and ends after an error. A torn tail is skipped but not removed.
 #[derive(Debug)]
 pub struct Records(Recovery);
-
-impl Records {
-    pub(super) fn begin(dir: &Path) -> Result<Self, Error> {
-        let unused = Options::new(0);
-        Recovery::begin(dir, unused, Access::Read).map(Self)
-    }
-}
 
 impl Iterator for Records {
     type Item = Result<Bytes, Error>;
@@ -158,22 +152,20 @@ impl Recovery {
         let appender = Appender::new(&segment, offset)?;
         let mut removing = Removing::default();
         removing.start(&dir, self.unneeded);
-        Ok((
-            Log {
-                dir,
-                options: self.options,
-                segment,
-                appender,
-                offset,
-                chain: self.chain,
-                filling: None,
-                first: self.first,
-                removing,
-                reserve_file: None,
-                failed: false,
-            },
-            cut,
-        ))
+        let log = Log {
+            dir,
+            options: self.options,
+            segment,
+            appender,
+            offset,
+            chain: self.chain,
+            filling: None,
+            first: self.first,
+            removing,
+            reserve_file: None,
+            failed: false,
+        };
+        Ok((log, cut))
     }
 
     /// Returns the next record, or `None` at the end of the log.

@@ -16,8 +16,7 @@ use rustix::io::Errno;
 use tokio::sync::Notify;
 
 use super::background::{Background, Throttle};
-use super::segment::LOG_FILL_PAUSE;
-use super::segment::{HEADER_BYTES, write_zeros};
+use super::segment::{HEADER_BYTES, LOG_FILL_PAUSE, write_zeros};
 
 /// Name of the file that reserves disk space. Older netbelt versions ignore this file, because it is not named like a segment.
 const FILE: &str = "reserve";
@@ -86,7 +85,7 @@ impl ReserveFile {
     /// Resizes the reserve file in the background if its size is wrong. The size is checked only after a new segment or a compaction, so a
     /// failed resize is not retried until then.
     pub(super) fn resize_if_needed(&mut self) {
-        if !self.needs_size_check || self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished()) {
+        if !self.needs_size_check || self.is_resizing() {
             return;
         }
         self.needs_size_check = false;
@@ -115,7 +114,6 @@ impl ReserveFile {
         bytes.div_ceil(self.segment_bytes - HEADER_BYTES as u64) * self.segment_bytes
     }
 
-    #[cfg(test)]
     pub(super) fn is_resizing(&self) -> bool {
         self.resizing.as_ref().is_some_and(|resizing| !resizing.is_finished())
     }

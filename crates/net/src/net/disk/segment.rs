@@ -17,6 +17,7 @@ use super::background::{Background, Throttle};
 use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
+use crate::atomic_file::dir_of;
 
 /// Delay after each 256 KiB of zeros while a segment is preallocated. The delay keeps client writes from waiting long for the disk.
 /// Preallocation then takes 150 ms per segment, which is still much faster than a snapshot can fill a segment.
@@ -67,14 +68,8 @@ pub(super) struct Segment {
 
 impl Segment {
     /// Turns the preallocated file into the segment with this `number`. `chain` is the checksum of the previous segment's last frame.
-    pub(super) fn create(
-        dir: &Path,
-        filled: File,
-        number: u64,
-        options: Options,
-        chain: u32,
-    ) -> Result<Segment, Error> {
-        let (file, path, next) = (filled, path(dir, number), dir.join(NEXT));
+    pub(super) fn create(dir: &Path, file: File, number: u64, options: Options, chain: u32) -> Result<Segment, Error> {
+        let (path, next) = (path(dir, number), dir.join(NEXT));
         let (size, salt) = (options.segment_bytes, options.salt);
         file.write_all_at(&header(number, salt, size, chain), 0).map_err(Error::io("write to", &next))?;
         file.sync_data().map_err(Error::io("make durable", &next))?;
@@ -143,20 +138,12 @@ impl Segment {
 }
 
 /// A background thread that fills the next segment's file with zeros.
-#[derive(Debug)]
-pub(super) struct Filling(Background<Result<File, Error>>);
+pub(super) type Filling = Background<Result<File, Error>>;
 
-impl Filling {
-    /// Starts to preallocate the next segment in the background. Fails only if the thread cannot be spawned.
-    pub(super) fn start(dir: &Path, size: u64) -> io::Result<Filling> {
-        let dir = dir.to_path_buf();
-        Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE))).map(Filling)
-    }
-
-    /// Waits until the next segment's file is preallocated, and returns the file or the error of the background thread.
-    pub(super) fn finish(self) -> Result<File, Error> {
-        self.0.finish()
-    }
+/// Starts to preallocate the next segment in the background. Fails only if the thread cannot be spawned.
+pub(super) fn start_filling(dir: &Path, size: u64) -> io::Result<Filling> {
+    let dir = dir.to_path_buf();
+    Background::start("log-fill", move |throttle| fill(&dir, size, || throttle.pause(LOG_FILL_PAUSE)))
 }
 
 /// Background threads that remove obsolete segments.
@@ -249,11 +236,7 @@ pub(super) fn open_direct(path: &Path, size: u64) -> io::Result<Option<File>> {
 /// Creates `dir` if it is missing, and removes any half-created segment (`next.tmp`).
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), Error> {
     match fs::create_dir(dir) {
-        Ok(()) => {
-            // A relative path such as `log` has an empty parent, which means the current directory.
-            let parent = dir.parent().filter(|parent| !parent.as_os_str().is_empty());
-            sync_dir(parent.unwrap_or(Path::new(".")))?;
-        }
+        Ok(()) => sync_dir(dir_of(dir))?,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         Err(error) => return Err(Error::io("create", dir)(error)),
     }

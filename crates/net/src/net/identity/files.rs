@@ -111,9 +111,7 @@ pub(super) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<
 pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
     let above = path.parent().map(|above| if above.as_os_str().is_empty() { Path::new(".") } else { above });
     match (fs::create_dir(path), above) {
-        (Ok(()), Some(above)) => {
-            File::open(above).and_then(|above| above.sync_all()).map_err(io_error("make durable", above))
-        }
+        (Ok(()), Some(above)) => sync(above),
         (Err(error), _) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
         (Err(error), Some(above)) if error.kind() == ErrorKind::NotFound => {
             if above.is_dir() {
@@ -125,6 +123,10 @@ pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
         (Err(error), _) => Err(io_error("create", path)(error)),
         (Ok(()), None) => Ok(()),
     }
+}
+
+pub(super) fn sync(dir: &Path) -> Result<(), DataDirError> {
+    File::open(dir).and_then(|dir| dir.sync_all()).map_err(io_error("make durable", dir))
 }
 
 /// Writes a file atomically and durably. The callback `content` gets the metadata of the new file, and returns the bytes to write.

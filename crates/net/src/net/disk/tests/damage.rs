@@ -42,8 +42,8 @@ fn log_is_rejected_if_older_segment_is_truncated() {
 fn recovery_detects_every_flipped_bit() {
     let small = SmallLog::new();
     let last = small.last();
-    let all = flat(&small.batches);
-    let but_last = flat(&small.batches[..8]);
+    let all = small.batches.concat();
+    let but_last = small.batches[..8].concat();
     for (segment, bit) in (1..=3).flat_map(|segment| (0..384 * 8).map(move |bit| (segment, bit))) {
         let at = bit / 8;
         let damaged = small.damage(segment, |file| file[at] ^= 1 << (bit % 8));
@@ -100,7 +100,7 @@ fn recovery_discards_partly_written_last_batch() {
         }
         fs::write(&file, torn).unwrap();
         let (records, cut) = reopened(root.path(), options(4096));
-        assert_eq!(records, flat(&batches[..2]), "sectors {lost:b}");
+        assert_eq!(records, batches[..2].concat(), "sectors {lost:b}");
         assert_eq!(cut.is_some(), lost + 1 != 1 << sectors.len(), "sectors {lost:b}");
         let file = fs::read(&file).unwrap();
         assert!(file[..start] == whole[..start] && file[start..].iter().all(|byte| *byte == 0), "sectors {lost:b}");
@@ -146,7 +146,7 @@ fn recovery_does_not_mistake_record_content_for_frame() {
         torn[last.start..last.start + frame::HEADER_BYTES].fill(0);
         fs::write(segment::path(&dir, 1), torn).unwrap();
         let (records, cut) = reopened(&dir, options(4096));
-        assert_eq!((records, cut.is_some()), (flat(&first), true), "shifted by {shift}");
+        assert_eq!((records, cut.is_some()), (first.concat(), true), "shifted by {shift}");
     }
 }
 
@@ -168,7 +168,7 @@ fn forged_frame_is_ignored_if_its_salt_is_wrong() {
         fs::write(segment::path(&dir, 1), torn).unwrap();
         match forged {
             true => assert_eq!(error_position(&dir, options(1024)), Some((1, last.start as u64))),
-            false => assert_eq!(reopened(&dir, options(1024)).0, flat(&first)),
+            false => assert_eq!(reopened(&dir, options(1024)).0, first.concat()),
         }
     }
 }

@@ -50,6 +50,18 @@ fn open(dir: &Path, options: Options) -> Result<(Log, Recovered), Error> {
     recovery.finish().map(|(log, cut)| (log, Recovered { records, cut }))
 }
 
+fn new_log(segment_bytes: u64) -> (TempDir, Log) {
+    let root = tempfile::tempdir().unwrap();
+    let (log, _) = open(root.path(), options(segment_bytes)).unwrap();
+    (root, log)
+}
+
+fn batch_of(record: &[u8]) -> Batch {
+    let mut batch = Batch::new();
+    batch.push(record);
+    batch
+}
+
 fn append(log: &mut Log, records: &[Vec<u8>]) -> BatchPosition {
     let mut batch = Batch::new();
     records.iter().for_each(|record| batch.push(record));
@@ -79,8 +91,10 @@ fn restore(dir: &Path, files: &Files) {
     files.iter().for_each(|(path, bytes)| fs::write(path, bytes).unwrap());
 }
 
-fn flat(batches: &[Records]) -> Records {
-    batches.concat()
+fn without(files: &Files, file: &Path) -> Files {
+    let mut files = files.clone();
+    files.remove(file);
+    files
 }
 
 fn reopened(dir: &Path, options: Options) -> (Records, Option<Cut>) {
@@ -123,8 +137,7 @@ impl SmallLog {
         let batches = sample(9, 2, 30);
         let positions = write_log(&dir, options, &batches);
         assert_eq!(positions.iter().map(|place| place.segment).collect::<Vec<_>>(), [1, 1, 1, 2, 2, 2, 3, 3, 3]);
-        let mut files = snapshot(&dir);
-        files.remove(&dir.join("next.tmp"));
+        let files = without(&snapshot(&dir), &dir.join("next.tmp"));
         let small = SmallLog { _root: root, dir, options, batches, positions, files };
         assert!(small.last().end < 384, "there is room after the last batch");
         small
@@ -169,7 +182,7 @@ impl SmallLog {
     /// Checks that the damaged log recovers and accepts new writes. `whole` is the number of batches that must survive.
     fn expect_prefix(&self, whole: usize, cut: bool, context: &str) {
         let (mut log, recovered) = open(&self.dir, self.options).expect(context);
-        assert_eq!(recovered.records, flat(&self.batches[..whole]), "{context}");
+        assert_eq!(recovered.records, self.batches[..whole].concat(), "{context}");
         assert_eq!(recovered.cut.is_some(), cut, "{context}");
         let end = if whole == 6 { HEADER } else { self.positions[whole - 1].end };
         if let Some(found) = recovered.cut {
@@ -183,7 +196,7 @@ impl SmallLog {
         assert_eq!(file.len(), 384, "{context}");
         assert!(file[place.end..].iter().all(|byte| *byte == 0), "nothing old is left: {context}");
         let (records, cut) = reopened(&self.dir, self.options);
-        assert_eq!(records, [flat(&self.batches[..whole]), new].concat(), "{context}");
+        assert_eq!(records, [self.batches[..whole].concat(), new].concat(), "{context}");
         assert_eq!(cut, None, "{context}");
     }
 }
@@ -196,7 +209,7 @@ fn batches_are_read_back_in_order_across_segments() {
     batches[4] = vec![vec![], b"x".to_vec(), vec![], vec![]];
     let places = write_log(root.path(), options(4096), &batches);
     assert!(places[39].segment > 5);
-    assert_eq!(reopened(root.path(), options(4096)), (flat(&batches), None));
+    assert_eq!(reopened(root.path(), options(4096)), (batches.concat(), None));
 }
 
 #[test]
@@ -213,11 +226,9 @@ fn appending_empty_batch_writes_nothing() {
 
 #[test]
 fn batch_is_rejected_if_one_byte_too_large() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(1024)).unwrap();
+    let (root, mut log) = new_log(1024);
     let largest = vec![7; log.max_batch_bytes() - Batch::RECORD_OVERHEAD];
-    let mut batch = Batch::new();
-    batch.push(&[largest.clone(), vec![7]].concat());
+    let mut batch = batch_of(&[largest.clone(), vec![7]].concat());
     let error = log.append(&mut batch).unwrap_err();
     assert!(matches!(error, Error::BatchTooLarge { bytes: 945, max: 944 }), "{error}");
     assert_eq!(batch.bytes(), 945, "the caller still has the batch, to split it");
@@ -234,8 +245,7 @@ fn batch_can_be_reused_after_append() {
     pushed.push(b"abc");
     encoded.push_with(|buffer| buffer.put_slice(b"abc"));
     assert_eq!(pushed.frame, encoded.frame);
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(1024)).unwrap();
+    let (root, mut log) = new_log(1024);
     log.append(&mut pushed).unwrap();
     assert!(pushed.is_empty());
     pushed.push(b"de");
@@ -252,7 +262,7 @@ fn log_reopens_with_different_salt_and_segment_size() {
         let options = Options { segment_bytes: [512, 4096, 1024][i % 3], salt: i as u64 };
         write_log(root.path(), options, chunk);
     }
-    assert_eq!(reopened(root.path(), options(512)), (flat(&batches), None));
+    assert_eq!(reopened(root.path(), options(512)), (batches.concat(), None));
 }
 
 #[test]
@@ -260,20 +270,17 @@ fn log_survives_crash_during_segment_rotation() {
     let small = SmallLog::new();
     let header = small.files[&small.file(3)][..HEADER].to_vec();
     let blank = [header.clone(), vec![0; 384 - HEADER]].concat();
-    let six = |mut files: Files| {
-        files.remove(&small.file(3));
-        files
-    };
+    let six = without(&small.files, &small.file(3));
     let next = small.dir.join("next.tmp");
     for unfinished in [vec![], vec![0; 100], vec![0; 384], header[..30].to_vec(), vec![0xff; 384], blank.clone()] {
-        let mut files = six(small.files.clone());
+        let mut files = six.clone();
         files.insert(next.clone(), unfinished);
         restore(&small.dir, &files);
-        assert_eq!(reopened(&small.dir, small.options), (flat(&small.batches[..6]), None));
+        assert_eq!(reopened(&small.dir, small.options), (small.batches[..6].concat(), None));
         assert!(!next.exists());
     }
-    restore(&small.dir, &six(small.files.clone()));
-    assert_eq!(reopened(&small.dir, small.options), (flat(&small.batches[..6]), None));
+    restore(&small.dir, &six);
+    assert_eq!(reopened(&small.dir, small.options), (small.batches[..6].concat(), None));
     small.damage(3, |file| file.clone_from(&blank));
     small.expect_prefix(6, false, "renamed, no frame yet");
     small.damage(3, |file| *file = [&blank[..HEADER], &[0xa5; 100], &[0; 384 - HEADER - 100]].concat());
@@ -307,9 +314,7 @@ fn log_is_rejected_if_segment_has_newer_format() {
 fn missing_segment_is_named_in_error() {
     let small = SmallLog::new();
     for segment in [1, 2] {
-        let mut files = small.files.clone();
-        files.remove(&small.file(segment));
-        restore(&small.dir, &files);
+        restore(&small.dir, &without(&small.files, &small.file(segment)));
         assert_eq!(error_position(&small.dir, small.options), Some((segment, 0)));
     }
 }
@@ -332,7 +337,7 @@ fn log_is_rejected_if_segment_name_is_invalid() {
     for name in ["1.log", "00000000000000000001x.log", "+0000000000000000001.log", "old.log"] {
         let small = SmallLog::new();
         fs::write(small.dir.join("notes.txt"), "kept").unwrap();
-        assert_eq!(reopened(&small.dir, small.options).0, flat(&small.batches));
+        assert_eq!(reopened(&small.dir, small.options).0, small.batches.concat());
         assert!(small.dir.join("notes.txt").exists());
         fs::write(small.dir.join(name), "").unwrap();
         let error = open(&small.dir, small.options).unwrap_err();
@@ -365,7 +370,7 @@ fn read_only_access_does_not_repair_torn_write() {
         }
         fs::write(small.dir.join("next.tmp"), "unfinished").unwrap();
         let before = snapshot(&small.dir);
-        assert_eq!(read(&small.dir), flat(&small.batches[..9 - usize::from(torn)]));
+        assert_eq!(read(&small.dir), small.batches[..9 - usize::from(torn)].concat());
         assert_eq!(snapshot(&small.dir), before);
     }
     assert!(matches!(Log::read(&small.dir.join("nowhere")), Err(Error::Io { .. })));
@@ -373,8 +378,7 @@ fn read_only_access_does_not_repair_torn_write() {
 
 #[test]
 fn log_reserves_enough_disk_space_for_snapshot() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(4096)).unwrap();
+    let (root, mut log) = new_log(4096);
     let (reserve, file) = (Reserve::default(), root.path().join("reserve"));
     log.keep(reserve.clone());
     let mut keeper = log.reserve_file.take().unwrap();
@@ -423,13 +427,12 @@ fn log_rejects_appends_after_failed_write() {
     let small = SmallLog::new();
     let (mut log, _) = open(&small.dir, small.options).unwrap();
     log.segment.file = File::open(&log.segment.path).unwrap(); // Read-only: the next write fails.
-    let mut batch = Batch::new();
-    batch.push(b"lost");
+    let mut batch = batch_of(b"lost");
     assert!(matches!(log.append(&mut batch), Err(Error::Io { doing: "write to", path, .. }) if path == small.file(3)));
     let (mut other, _) = open(&small.dir, small.options).unwrap();
     std::mem::swap(&mut log.segment, &mut other.segment); // Appends must still fail with a writable file.
     assert!(matches!(log.append(&mut batch), Err(Error::Failed { dir }) if dir == small.dir));
-    assert_eq!(reopened(&small.dir, small.options), (flat(&small.batches), None));
+    assert_eq!(reopened(&small.dir, small.options), (small.batches.concat(), None));
 }
 
 #[test]
@@ -439,13 +442,12 @@ fn append_fails_if_next_segment_cannot_be_created() {
     fs::create_dir(small.dir.join("next.tmp")).unwrap(); // Cannot be opened for writing.
     append(&mut log, &[vec![1; 8]]);
     assert!(log.filling.is_some());
-    let mut batch = Batch::new();
-    batch.push(&[2; 200]);
+    let mut batch = batch_of(&[2; 200]);
     assert!(matches!(log.append(&mut batch), Err(Error::Io { doing: "fill", .. })));
     assert!(matches!(log.append(&mut batch), Err(Error::Failed { .. })));
     drop(log);
     fs::remove_dir(small.dir.join("next.tmp")).unwrap();
-    assert_eq!(reopened(&small.dir, small.options), ([flat(&small.batches), vec![vec![1; 8]]].concat(), None));
+    assert_eq!(reopened(&small.dir, small.options), ([small.batches.concat(), vec![vec![1; 8]]].concat(), None));
 }
 
 #[cfg(target_os = "linux")]
@@ -455,11 +457,9 @@ fn full_disk_is_reported_as_out_of_space() {
     assert!(matches!(error(28), Error::NoSpace { .. }));
     assert!(matches!(error(122), Error::NoSpace { .. }));
     assert!(matches!(error(5), Error::Io { .. }));
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(1024)).unwrap();
+    let (_root, mut log) = new_log(1024);
     log.segment.file = File::options().write(true).open("/dev/full").unwrap();
-    let mut batch = Batch::new();
-    batch.push(b"x");
+    let mut batch = batch_of(b"x");
     assert!(matches!(log.append(&mut batch), Err(Error::NoSpace { .. })));
     assert!(matches!(log.append(&mut batch), Err(Error::Failed { .. })));
 }
@@ -475,10 +475,8 @@ fn corruption_error_includes_path_and_offset() {
 
 #[test]
 fn log_is_rejected_if_record_length_is_wrong() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(1024)).unwrap();
-    let mut batch = Batch::new();
-    batch.push(b"abc");
+    let (root, mut log) = new_log(1024);
+    let mut batch = batch_of(b"abc");
     batch.frame[frame::HEADER_BYTES] = 4;
     log.append(&mut batch).unwrap();
     drop(log);
@@ -521,7 +519,7 @@ fn log_loses_only_last_batch_if_direct_io_is_interrupted() {
         let kept = if torn == whole { 7 } else { 6 }; // the last bytes of a frame may be padding
         fs::write(&file, torn).unwrap();
         let (records, found) = reopened(&dir, options);
-        assert!(records == flat(&batches[..kept]), "cut at {cut}: {} records", records.len());
+        assert!(records == batches[..kept].concat(), "cut at {cut}: {} records", records.len());
         assert_eq!(found.is_some(), kept == 6 && cut > last.start, "cut at {cut}");
     }
 }
@@ -571,7 +569,7 @@ proptest! {
                 // starts in those batches and reaches the header of the last batch.
                 let whole = small.intact_batches(&files[&small.file(3)]);
                 prop_assert_eq!(segment, 3);
-                prop_assert_eq!(recovered.records, flat(&small.batches[..whole]));
+                prop_assert_eq!(recovered.records, small.batches[..whole].concat());
                 prop_assert!(whole >= 8 || (at < small.last().start && end > small.last().start));
             }
             Err(Error::Corrupt { file, offset, .. }) => prop_assert!(file == small.file(segment) && offset < 384),

@@ -39,7 +39,7 @@ impl FiveSegments {
 
     /// Returns the records of this `batch` of `segment`, and all later records in the log.
     fn from(&self, segment: u64, batch: usize) -> Records {
-        flat(&self.batches[self.number(segment, batch)..])
+        self.batches[self.number(segment, batch)..].concat()
     }
 
     fn number(&self, segment: u64, batch: usize) -> usize {
@@ -126,18 +126,14 @@ fn lost_segment_is_not_mistaken_for_compaction() {
     let mut five = FiveSegments::new();
     let whole = snapshot(&five.dir);
     for lost in 1..=4 {
-        let mut files = whole.clone();
-        files.remove(&five.file(lost));
-        restore(&five.dir, &files);
+        restore(&five.dir, &without(&whole, &five.file(lost)));
         assert_eq!(error_position(&five.dir, five.options), Some((lost, 0)), "segment {lost} of a whole log");
     }
     restore(&five.dir, &whole);
     let place = five.compact_to(2, 2);
     let compacted = snapshot(&five.dir);
     for lost in 2..=4 {
-        let mut files = compacted.clone();
-        files.remove(&five.file(lost));
-        restore(&five.dir, &files);
+        restore(&five.dir, &without(&compacted, &five.file(lost)));
         assert_eq!(
             error_position(&five.dir, five.options),
             Some((lost, 0)),
@@ -147,9 +143,7 @@ fn lost_segment_is_not_mistaken_for_compaction() {
     restore(&five.dir, &BTreeMap::from([(five.mark(place), vec![])]));
     let error = open(&five.dir, five.options).unwrap_err().to_string();
     assert!(error.contains(five.file(2).to_str().unwrap()) && error.contains("restore"), "{error}");
-    let mut files = compacted.clone();
-    files.remove(&five.mark(place));
-    restore(&five.dir, &files);
+    restore(&five.dir, &without(&compacted, &five.mark(place)));
     assert_eq!(error_position(&five.dir, five.options), Some((1, 0)), "without its mark a log begins with segment 1");
     let mut files = compacted;
     files.insert(five.mark(LogOffset { offset: place.offset + 8, ..place }), vec![]);
@@ -161,8 +155,7 @@ fn lost_segment_is_not_mistaken_for_compaction() {
 fn compacted_log_is_rejected_if_damaged() {
     let mut five = FiveSegments::new();
     five.compact_to(4, 2);
-    let mut files = snapshot(&five.dir);
-    files.remove(&five.dir.join("next.tmp"));
+    let files = without(&snapshot(&five.dir), &five.dir.join("next.tmp"));
     for at in 0..HEADER + 900 {
         let mut damaged = files.clone();
         damaged.get_mut(&five.file(4)).unwrap()[at] ^= 1;
@@ -250,8 +243,7 @@ proptest! {
 /// Compaction frees disk space. The log must reserve space for the next snapshot at once, before new segments fill the disk again.
 #[test]
 fn disk_space_is_reserved_again_right_after_compaction() {
-    let root = tempfile::tempdir().unwrap();
-    let (mut log, _) = open(root.path(), options(4 << 20)).unwrap(); // large segments are removed in several steps
+    let (_root, mut log) = new_log(4 << 20); // large segments are removed in several steps
     let reserve = Reserve::default();
     log.keep(reserve.clone());
     let mut batches = (1..=4).map(|number| append(&mut log, &[vec![number; 3 << 20]]));

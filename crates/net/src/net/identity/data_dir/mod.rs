@@ -170,15 +170,16 @@ pub fn owner(path: &Path, tool: &str) -> Result<String, DataDirError> {
 mod tests {
     use super::*;
 
-    fn open_as(path: &Path, id: &str, moved: bool) -> Result<DataDir, DataDirError> {
-        let members = BTreeMap::from([("n1".to_owned(), "a:1".to_owned()), ("n2".to_owned(), "b:2".to_owned())]);
-        DataDir::open(
-            path,
-            &Claim { tool: "raft-node", protocol: 2, id, incarnation: RandomId(7), members: &members, moved },
-        )
+    fn claim(members: &BTreeMap<String, String>) -> Claim<'_> {
+        Claim { tool: "raft-node", protocol: 2, id: "n1", incarnation: RandomId(7), members, moved: false }
     }
 
-    fn open(path: &Path) -> Result<DataDir, DataDirError> {
+    fn open_as(path: &Path, id: &str, moved: bool) -> Result<DataDir, DataDirError> {
+        let members = BTreeMap::from([("n1".to_owned(), "a:1".to_owned()), ("n2".to_owned(), "b:2".to_owned())]);
+        DataDir::open(path, &Claim { id, moved, ..claim(&members) })
+    }
+
+    pub(super) fn open(path: &Path) -> Result<DataDir, DataDirError> {
         open_as(path, "n1", false)
     }
 
@@ -199,15 +200,7 @@ mod tests {
         let first = open(&path).unwrap();
         assert!(first.is_new() && first.incarnation() == RandomId(7));
         drop(first);
-        let claim = Claim {
-            tool: "raft-node",
-            protocol: 2,
-            id: "n1",
-            incarnation: RandomId(8),
-            members: &BTreeMap::new(),
-            moved: false,
-        };
-        let second = DataDir::open(&path, &claim).unwrap();
+        let second = DataDir::open(&path, &Claim { incarnation: RandomId(8), ..claim(&BTreeMap::new()) }).unwrap();
         assert!(!second.is_new() && second.incarnation() == RandomId(7));
         assert_eq!(second.first_members().keys().collect::<Vec<_>>(), ["n1", "n2"]);
     }

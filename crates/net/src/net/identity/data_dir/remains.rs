@@ -6,8 +6,8 @@ use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
 use super::identity::{Identity, lock};
-use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into, sync};
-use crate::net::identity::files::{DataDirError, IDENTITY, io_error, write_durably};
+use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
+use crate::net::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::net::identity::random_id::RandomId;
 
 /// The data directory of a stopped node. No node can open the directory while this value exists.
@@ -103,7 +103,7 @@ impl Remains {
 
 #[cfg(test)]
 mod tests {
-    use super::super::{Claim, DataDir};
+    use super::super::tests::open;
     use super::*;
 
     const NAMES: [&str; 4] = ["netbelt.json", "log", "peers.json", "starts.json"];
@@ -117,21 +117,6 @@ mod tests {
             fs::write(dir.path().join(name), "old").unwrap();
         }
         dir
-    }
-
-    fn open(path: &Path) -> Result<DataDir, DataDirError> {
-        let members = BTreeMap::from([("n1".to_owned(), "a:1".to_owned()), ("n2".to_owned(), "b:2".to_owned())]);
-        DataDir::open(
-            path,
-            &Claim {
-                tool: "raft-node",
-                protocol: 2,
-                id: "n1",
-                incarnation: RandomId(7),
-                members: &members,
-                moved: false,
-            },
-        )
     }
 
     fn take(path: &Path) -> Remains {

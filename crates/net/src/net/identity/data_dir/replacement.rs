@@ -9,10 +9,10 @@
 //! steps.
 
 use std::fs::{self, File};
-use std::io::{self, ErrorKind};
+use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error};
+use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error, sync};
 
 /// Subdirectory in which the replacement content of a data directory is prepared.
 pub(super) const STAGING: &str = "new-cluster.tmp";
@@ -59,9 +59,4 @@ pub(super) fn move_into(to: &Path, from: &Path, name: &str) -> Result<(), DataDi
         Err(error) if error.kind() != ErrorKind::NotFound => Err(io_error("move", &from.join(name))(error)),
         _ => Ok(()),
     }
-}
-
-pub(super) fn sync(dir: &Path) -> Result<(), DataDirError> {
-    let synced: io::Result<()> = File::open(dir).and_then(|dir| dir.sync_all());
-    synced.map_err(io_error("make durable", dir))
 }

@@ -65,6 +65,11 @@ impl Hello {
         self.proof.is_none() && self.starts.is_before_oldest(start)
     }
 
+    /// Returns the number of the last start that the sender has seen of the data directory `incarnation`.
+    pub(crate) fn last_boot_of(&self, incarnation: RandomId) -> Option<u64> {
+        self.knows.filter(|known| known.incarnation == incarnation)?.start
+    }
+
     pub(super) fn introduction(&self) -> Introduction {
         Introduction {
             incarnation: self.incarnation.0,

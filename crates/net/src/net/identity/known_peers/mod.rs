@@ -172,7 +172,7 @@ impl KnownPeers {
     /// The peer's `hello` names the last boot that the peer saw. Returns `None` if that boot is recent, because this node always sends the
     /// ids of recent boots. Also returns `None` if the id is not stored.
     pub fn boot_to_prove(&self, hello: &Hello) -> Option<u64> {
-        let number = hello.knows.filter(|known| known.incarnation == self.incarnation)?.start?;
+        let number = hello.last_boot_of(self.incarnation)?;
         let starts = lock(&self.starts);
         (starts.of(number).is_some() && starts.recent().of(number).is_none()).then_some(number)
     }
@@ -249,10 +249,7 @@ impl KnownPeers {
     fn record_known_boot(&self, peer: &str, hello: &Hello) {
         let mut remembered = lock(&self.known_boots);
         let Some(known_boot) = remembered.get_mut(peer) else { return };
-        *known_boot = match hello.knows {
-            Some(known) if known.incarnation == self.incarnation => known.start,
-            Some(_) | None => None,
-        };
+        *known_boot = hello.last_boot_of(self.incarnation);
         let oldest = remembered.values().copied().min().flatten(); // None is less than any number
         if let Some(oldest) = oldest
             && self.stall_reason().is_none()
@@ -489,16 +486,13 @@ impl KnownPeers {
         what: &str,
         change: impl FnOnce(&mut PeersFile),
     ) -> Result<(), PeerRejected> {
+        let forgetful = |why| PeerRejected::Forgetful { me: self.me.clone(), peer: what.to_owned(), why };
         if let Some(why) = self.stall_reason() {
-            return Err(PeerRejected::Forgetful { me: self.me.clone(), peer: what.to_owned(), why });
+            return Err(forgetful(why));
         }
         let mut changed = file.clone();
         change(&mut changed);
-        changed.write(&self.dir).map_err(|error| PeerRejected::Forgetful {
-            me: self.me.clone(),
-            peer: what.to_owned(),
-            why: error.to_string(),
-        })?;
+        changed.write(&self.dir).map_err(|error| forgetful(error.to_string()))?;
         *file = changed;
         Ok(())
     }

@@ -23,7 +23,7 @@ use crate::net::identity::random_id::RandomId;
 /// The newest format of the file.
 const FORMAT: u32 = 2;
 
-#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct PeersFile {
     pub(super) format: u32,
     pub(super) cluster: Option<RandomId>,
@@ -53,10 +53,7 @@ pub(super) struct Peer {
 impl PeersFile {
     /// Reads the file in `dir`. Returns an empty list of peers if the file is missing.
     pub(super) fn read(dir: &Path) -> Result<Self, DataDirError> {
-        let found = read_json(&dir.join(PEERS), FORMAT)?;
-        let empty =
-            || Self { format: FORMAT, cluster: None, begun: false, peers: BTreeMap::new(), awaited: BTreeSet::new() };
-        Ok(Self { format: FORMAT, ..found.unwrap_or_else(empty) })
+        Ok(Self { format: FORMAT, ..read_json(&dir.join(PEERS), FORMAT)?.unwrap_or_default() })
     }
 
     pub(super) fn write(&self, dir: &Path) -> Result<(), DataDirError> {

@@ -31,6 +31,12 @@ fn open(dir: &Path) -> KnownPeers {
     try_open(dir).unwrap()
 }
 
+fn new_node() -> (tempfile::TempDir, KnownPeers) {
+    let dir = tempfile::tempdir().unwrap();
+    let known = open(dir.path());
+    (dir, known)
+}
+
 const ANY: Option<&MemberAddr> = Some(&MemberAddr { addr: String::new(), incarnation: None });
 
 #[test]
@@ -89,8 +95,7 @@ fn old_peers_file_is_upgraded_when_peer_connects() {
 
 #[test]
 fn new_node_can_reuse_name_of_removed_node() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (dir, known) = new_node();
     known.set_cluster(RandomId(99)).unwrap();
     known.meet("n2", &hello(Some(99), 7), ANY).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n3", true)])).unwrap();
@@ -104,8 +109,7 @@ fn new_node_can_reuse_name_of_removed_node() {
 /// A node must remember a peer even before the peer appears in its configuration. Otherwise it would not notice if the peer lost its data.
 #[test]
 fn peer_identity_is_stored_at_first_contact() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (dir, known) = new_node();
     known.set_cluster(RandomId(99)).unwrap();
     known.meet("n2", &hello(Some(99), 7), None).unwrap();
     known.set_members(&BTreeMap::from([("n1", false), ("n3", true)])).unwrap();
@@ -120,8 +124,7 @@ fn peer_identity_is_stored_at_first_contact() {
 
 #[test]
 fn member_is_accepted_again_if_its_removal_is_rolled_back() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (_dir, known) = new_node();
     known.meet("n2", &hello(None, 7), ANY).unwrap();
     known.set_members(&BTreeMap::from([("n1", true)])).unwrap();
     known.set_members(&BTreeMap::from([("n1", true), ("n2", true)])).unwrap();
@@ -132,8 +135,7 @@ fn member_is_accepted_again_if_its_removal_is_rolled_back() {
 /// A member may be removed and added again with a new data directory while this node is down. This node sees only the final configuration.
 #[test]
 fn cluster_configuration_overrides_stored_peer_identity() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (_dir, known) = new_node();
     known.meet("n2", &hello(None, 7), ANY).unwrap();
     let member = MemberAddr::of("127.0.0.1:1#0000000000000008");
     assert_eq!((member.addr.as_str(), member.incarnation), ("127.0.0.1:1", Some(RandomId(8))));
@@ -147,8 +149,7 @@ fn cluster_configuration_overrides_stored_peer_identity() {
 
 #[test]
 fn unknown_node_is_accepted_only_with_matching_cluster_id() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (dir, known) = new_node();
     assert!(matches!(known.meet("n4", &hello(None, 7), None), Err(PeerRejected::NotAMember { .. })));
     assert!(matches!(known.meet("n4", &hello(Some(99), 7), None), Err(PeerRejected::NotAMember { .. })));
     known.set_cluster(RandomId(99)).unwrap();
@@ -161,8 +162,7 @@ fn unknown_node_is_accepted_only_with_matching_cluster_id() {
 
 #[test]
 fn peer_is_rejected_if_its_identity_cannot_be_stored() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (dir, known) = new_node();
     fs::create_dir(dir.path().join("peers.json.tmp")).unwrap(); // makes the write fail
     assert!(matches!(known.meet("n2", &hello(None, 7), ANY), Err(PeerRejected::Forgetful { .. })));
     fs::remove_dir(dir.path().join("peers.json.tmp")).unwrap();
@@ -183,8 +183,7 @@ fn newer_or_damaged_peers_file_is_rejected() {
 
 #[test]
 fn node_reports_rejection_until_peer_accepts_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (_dir, known) = new_node();
     assert_eq!(known.refusal(), None);
     known.refused_by("n2", Some("first"));
     known.refused_by("n2", Some("no"));
@@ -317,8 +316,7 @@ fn peer_is_accepted_after_hundreds_of_restarts() {
 
 #[test]
 fn copied_directory_is_accepted_if_operator_allows_it() {
-    let dir = tempfile::tempdir().unwrap();
-    let known = open(dir.path());
+    let (dir, known) = new_node();
     let of = |number, marks: &[u64]| Hello { starts: starts(number, marks), ..hello(None, 7) };
     known.meet("n2", &of(2, &[2, 1]), ANY).unwrap();
     assert!(known.meet("n2", &of(2, &[12, 1]), ANY).is_err());
