@@ -1,11 +1,8 @@
 //! Classifies the result of dialling a peer from a [fixed peer list](super::roster): whether the peer rejects this node, and why.
 
-use std::collections::BTreeMap;
-
 use hyper::StatusCode;
 
 use super::upgrade::{DialError, KEY_REFUSAL};
-use netbelt_protocols::node_id::NodeId;
 
 /// Error code: another node has the same name as the dialling node. The dialling node checks the JSON field `code`, not the message.
 pub(super) const DUPLICATE: &str = "duplicate-id";
@@ -48,11 +45,6 @@ impl DialOutcome {
             Self::NoConflict | Self::Misconfigured(_) => None,
         }
     }
-}
-
-/// Returns the error message of the first peer that reported that this node's name is already in use.
-pub(super) fn duplicate_in(outcomes: &BTreeMap<NodeId, DialOutcome>) -> Option<&str> {
-    outcomes.values().find_map(DialOutcome::duplicate)
 }
 
 /// Derives the error code from the error text, because older versions send no code. This matters during a rolling upgrade: an older peer

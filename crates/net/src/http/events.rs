@@ -2,13 +2,13 @@
 
 use std::sync::Arc;
 
-use hyper::body::Bytes;
-use hyper::header::{CACHE_CONTROL, CONNECTION, CONTENT_TYPE, HeaderMap, HeaderValue};
-use hyper::{Response, StatusCode};
+use bytes::{Bytes, BytesMut};
+use hyper::header::{CACHE_CONTROL, CONNECTION, HeaderMap, HeaderValue};
+use serde_json::Value;
 use tokio::sync::mpsc;
 
 use super::hangup::StreamSlot;
-use super::reply::{Body, BrokenOff, Refusal, Reply};
+use super::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use netbelt_protocols::wire::sse;
 
 /// Returns true if this request resumes a stream that the server ended with `event: gone`. Browsers send such requests automatically.
@@ -16,11 +16,20 @@ pub(super) fn is_reconnect_after_gone(headers: &HeaderMap) -> bool {
     headers.get(sse::LAST_EVENT_ID).is_some_and(|id| id == sse::GONE)
 }
 
-/// Returns a 204 response, which stops a browser from reconnecting.
-pub(super) fn stop_reconnecting() -> Reply {
-    let mut enough = Response::new(Body::from(Bytes::new()));
-    *enough.status_mut() = StatusCode::NO_CONTENT;
-    enough
+/// Encodes a keep-alive that contains only the stream's current position as the event id.
+pub(super) fn keep_alive(after: u64) -> Bytes {
+    let mut out = BytesMut::new();
+    sse::put_id(&mut out, after);
+    out.freeze()
+}
+
+/// Encodes the `gone` event, which ends a stream if the events that the client needs next were dropped. The event id is `gone` too. A
+/// browser sends this id when it reconnects automatically, so the server can make the browser stop reconnecting with a 204 response.
+pub(super) fn gone(why: &Value) -> Bytes {
+    let mut out = BytesMut::new();
+    sse::put(&mut out, None, sse::GONE, why);
+    sse::put_id(&mut out, sse::GONE);
+    out.freeze()
 }
 
 /// Returns the version after which to resume the stream. The `Last-Event-ID` header overrides the `after` parameter.
@@ -30,15 +39,15 @@ pub(super) fn resume_after(headers: &HeaderMap, after: Option<&str>) -> Result<O
         (Some(Err(_)), _) => Some("invalid text"),
         (None, after) => after,
     };
-    resume.map(str::parse).transpose().map_err(|_| {
-        Refusal::new(StatusCode::BAD_REQUEST, "after and Last-Event-ID must be a version or an event id, such as 42")
-    })
+    resume
+        .map(str::parse)
+        .transpose()
+        .map_err(|_| Refusal::bad_request("after and Last-Event-ID must be a version or an event id, such as 42"))
 }
 
 /// Returns a response that streams `events`. The permit `slot` limits the number of streams and is held until the connection closes.
 pub(super) fn reply(events: mpsc::Receiver<Result<Bytes, BrokenOff>>, slot: StreamSlot) -> Reply {
-    let mut reply = Response::new(Body::Events(events));
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("text/event-stream"));
+    let mut reply = of_type("text/event-stream", Body::Events(events));
     reply.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     reply.extensions_mut().insert(Arc::new(slot));

@@ -15,9 +15,9 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{SystemTime, UNIX_EPOCH};
 
 use bytes::BytesMut;
+use hyper::Request;
 use hyper::body::{Bytes, Incoming};
-use hyper::{Request, StatusCode};
-use serde_json::Value;
+use serde_json::{Value, json};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio::time::timeout;
 use tokio_util::sync::CancellationToken;
@@ -26,7 +26,7 @@ use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
 use crate::http::kv::dispatcher::WATCH_KEEP_ALIVE;
 use crate::http::leadership::{Leadership, TimedStatus};
-use crate::http::reply::{BrokenOff, Refusal, Reply};
+use crate::http::reply::{BrokenOff, Refusal, Reply, no_content};
 use crate::http::request::Parameters;
 use crate::net::driver::Stopped;
 use crate::net::writer::DiskMetrics;
@@ -143,12 +143,10 @@ impl Feed {
             return Err(Stopped.into());
         }
         let slot = Arc::clone(&self.slots).try_acquire_owned();
-        let slot = slot.map_err(|_| {
-            Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many clients follow the events of this node")
-                .retry_after(5)
-        })?;
+        let slot =
+            slot.map_err(|_| Refusal::unavailable("too many clients follow the events of this node").retry_after(5))?;
         if events::is_reconnect_after_gone(request.headers()) {
-            return Ok(events::stop_reconnecting());
+            return Ok(no_content());
         }
         let after = events::resume_after(request.headers(), parameters.get("after"))?;
         Ok(self.stream(after.unwrap_or(default_after), slot))
@@ -177,7 +175,10 @@ impl Feed {
                     after = through;
                     (part, false)
                 }
-                Err(Gone) => (gone_event(), true),
+                Err(Gone) => {
+                    let why = "this node does not have all events after that one: read /status, then open a new stream";
+                    (events::gone(&json!({ "error": why })), true)
+                }
             };
             if !part.is_empty() {
                 match timeout(CLIENT_STALL, parts.send(Ok(part))).await {
@@ -190,9 +191,7 @@ impl Feed {
                 changed = last_id.changed() => if changed.is_err() { return StreamEnd::Closed },
                 () = parts.closed() => return StreamEnd::Closed,
                 () = tokio::time::sleep(WATCH_KEEP_ALIVE) => {
-                    let mut alive = BytesMut::new();
-                    sse::put_id(&mut alive, after);
-                    if timeout(CLIENT_STALL, parts.send(Ok(alive.freeze()))).await.is_err() {
+                    if timeout(CLIENT_STALL, parts.send(Ok(events::keep_alive(after)))).await.is_err() {
                         return StreamEnd::Stalled;
                     }
                 }
@@ -225,14 +224,6 @@ enum StreamEnd {
     Stalled,
 }
 
-fn gone_event() -> Bytes {
-    let mut out = BytesMut::new();
-    let why = serde_json::json!({ "error": "this node does not have all events after that one: read /status, then open a new stream" });
-    sse::put(&mut out, None, sse::GONE, &why);
-    sse::put_id(&mut out, sse::GONE);
-    out.freeze()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -249,7 +240,7 @@ mod tests {
         let feed = Feed::new(100);
         assert!(feed.after(99).is_ok_and(|(part, through)| part.is_empty() && through == 99));
         for number in 0..FEED_EVENTS + 2 {
-            feed.tell("role", &serde_json::json!({ "number": number }));
+            feed.tell("role", &json!({ "number": number }));
         }
         let last = 100 + FEED_EVENTS as u64 + 1;
         let (part, through) = feed.after(last - 1).ok().unwrap();

@@ -16,7 +16,7 @@ use super::hello::{hello_in, introduce};
 use super::peers::Verdict;
 use super::reply::{Reply, error};
 use super::upgrade::DialError;
-use crate::net::identity::known_peers::{Hello, Known, KnownPeers, PeerRejected};
+use crate::net::identity::known_peers::{Hello, KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
 use netbelt_protocols::node_id::NodeId;
 
@@ -148,7 +148,5 @@ fn error_with_identity(known: &KnownPeers, from: NodeId, hello: &Hello, status: 
 }
 
 fn introduce_to(known: &KnownPeers, from: NodeId, hello: &Hello, headers: &mut HeaderMap) {
-    let is_own_incarnation = |knows: &Known| knows.incarnation == known.incarnation();
-    let requested_boot = hello.knows.filter(is_own_incarnation).and_then(|knows| knows.start);
-    introduce(&known.hello(from.as_str(), requested_boot), headers);
+    introduce(&known.hello(from.as_str(), hello.last_boot_of(known.incarnation())), headers);
 }

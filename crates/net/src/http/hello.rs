@@ -15,7 +15,7 @@ use std::str::FromStr;
 
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 
-use super::upgrade::Version;
+use super::upgrade::{Version, parse_header};
 use crate::net::identity::known_peers::Hello;
 
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-cluster");
@@ -47,12 +47,9 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
 
 /// Parses a peer's identity. Returns `None` if a required header is missing or any header is invalid.
 pub(super) fn hello_in(headers: &HeaderMap) -> Option<Hello> {
-    fn read<T: FromStr>(value: &HeaderValue) -> Option<T> {
-        value.to_str().ok()?.parse().ok()
-    }
     /// Returns `Some(None)` if the header is absent, and `None` if it is invalid.
-    fn optional<T: FromStr>(headers: &HeaderMap, name: HeaderName) -> Option<Option<T>> {
-        headers.get(name).map_or(Some(None), |value| read(value).map(Some))
+    fn optional<T: FromStr>(headers: &HeaderMap, name: &HeaderName) -> Option<Option<T>> {
+        if headers.contains_key(name) { parse_header(headers, name).map(Some) } else { Some(None) }
     }
     let has_begun = match headers.get(STATE).map(HeaderValue::as_bytes) {
         None => None,
@@ -61,11 +58,11 @@ pub(super) fn hello_in(headers: &HeaderMap) -> Option<Hello> {
         Some(_) => return None,
     };
     Some(Hello {
-        cluster: optional(headers, CLUSTER)?,
-        incarnation: read(headers.get(INCARNATION)?)?,
-        starts: read(headers.get(STARTS)?)?,
-        proof: optional(headers, START)?,
+        cluster: optional(headers, &CLUSTER)?,
+        incarnation: parse_header(headers, &INCARNATION)?,
+        starts: parse_header(headers, &STARTS)?,
+        proof: optional(headers, &START)?,
         has_begun,
-        knows: optional(headers, KNOWS)?,
+        knows: optional(headers, &KNOWS)?,
     })
 }

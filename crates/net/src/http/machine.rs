@@ -60,7 +60,7 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         timeout: Duration,
     ) -> Result<A, Refusal> {
         if let Some(why) = self.halted.get() {
-            return Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(5));
+            return Err(Refusal::unavailable(why).retry_after(5));
         }
         let id = self.next_id.fetch_add(1, Ordering::Relaxed);
         // Wait a little longer, so that the state machine's own error arrives first. That error is more specific than a plain timeout.
@@ -75,19 +75,14 @@ impl<P: Protocol + 'static, A: Send + 'static> Machine<P, A> {
         if until <= Instant::now() {
             let why = self.disk.stall_reason().unwrap_or_else(|| "this node's disk is slow".to_owned());
             return match side_effect {
-                SideEffect::ReadOnly => {
-                    let message = format!("no answer in time: {why}");
-                    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &message).retry_after(1)
-                }
+                SideEffect::ReadOnly => Refusal::unavailable(&format!("no answer in time: {why}")).retry_after(1),
                 SideEffect::DiskWrite | SideEffect::StateChange => unknown(why),
             };
         }
         match (self.halted.get(), side_effect) {
             (Some(why), SideEffect::StateChange) => unknown(why.clone()),
             // The node halted because its disk rejects writes. This request only reads or only writes to that disk, so it had no effect.
-            (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => {
-                Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why)
-            }
+            (Some(why), SideEffect::ReadOnly | SideEffect::DiskWrite) => Refusal::unavailable(why),
             (None, SideEffect::DiskWrite | SideEffect::StateChange) => Refusal::outcome_unknown(),
             (None, SideEffect::ReadOnly) => Refusal::from(Stopped),
         }

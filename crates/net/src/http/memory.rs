@@ -211,8 +211,7 @@ impl Upload<'_> {
                 frame = body.frame() => frame,
             };
             let Some(frame) = frame else { return Ok(()) };
-            let frame = frame
-                .map_err(|error| Refusal::new(StatusCode::BAD_REQUEST, &format!("cannot read the body: {error}")))?;
+            let frame = frame.map_err(|error| Refusal::bad_request(&format!("cannot read the body: {error}")))?;
             let Ok(data) = frame.into_data() else { continue }; // trailers
             let size = self.bytes.len() + data.len();
             if size > MAX_BODY_BYTES {
@@ -247,7 +246,7 @@ async fn wait_for_eviction(token: Option<&CancellationToken>) {
 
 fn evicted() -> Refusal {
     let message = "overloaded: this large request arrived too slowly, and smaller ones needed its memory";
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, message).retry_after(1)
+    Refusal::unavailable(message).retry_after(1)
 }
 
 impl Bodies {

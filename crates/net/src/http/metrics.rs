@@ -2,7 +2,6 @@
 
 use std::sync::atomic::AtomicU64;
 
-use prometheus_client::encoding::EncodeLabelSet;
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::ConstCounter;
 use prometheus_client::metrics::gauge::{ConstGauge, Gauge};
@@ -24,16 +23,6 @@ pub(super) struct NodeMetrics {
     /// Names of all roles of the protocol.
     pub(super) roles: Vec<&'static str>,
     pub(super) role: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct RoleLabel {
-    role: &'static str,
-}
-
-#[derive(Clone, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
-struct PeerLabel {
-    peer: String,
 }
 
 /// Converts a count to a gauge value, saturating at `i64::MAX`.
@@ -72,12 +61,12 @@ impl Collector for NodeMetrics {
         let mut family = encoder.encode_descriptor("role", role, None, MetricType::Gauge)?;
         for role in &self.roles {
             let plays = ConstGauge::new(i64::from(*role == self.role));
-            plays.encode(family.encode_family(&RoleLabel { role })?)?;
+            plays.encode(family.encode_family(&[("role", *role)])?)?;
         }
         for (name, help, values) in self.peer_gauges.iter().filter(|(_, _, values)| !values.is_empty()) {
             let mut family = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
             for (peer, value) in values {
-                ConstGauge::new(*value).encode(family.encode_family(&PeerLabel { peer: peer.clone() })?)?;
+                ConstGauge::new(*value).encode(family.encode_family(&[("peer", peer.as_str())])?)?;
             }
         }
         Ok(())

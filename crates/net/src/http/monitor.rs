@@ -1,13 +1,15 @@
 //! The routes for monitoring, which the nodes of all protocols serve.
 
-use hyper::body::Incoming;
+use std::time::Duration;
+
+use hyper::body::{Bytes, Incoming};
 use hyper::{Method, Request, StatusCode};
 use netbelt_protocols::protocol::Protocol;
 use serde::Serialize;
 
 use super::feed::Feed;
 use super::machine::inspect_with_timeout;
-use super::reply::{Refusal, Reply, json, open_metrics};
+use super::reply::{Refusal, Reply, json, of_type};
 use crate::net::driver::Handle;
 use crate::net::writer::DiskMetrics;
 
@@ -21,6 +23,7 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
     fn status_of(&self, machine: &P, halted: Option<&str>) -> Self::Status;
     /// Returns [`HEALTHY`], or the reason why the node cannot serve requests.
     fn health_of(&self, machine: &P, halted: Option<&str>) -> String;
+    /// Returns the metrics in the OpenMetrics text format.
     fn metrics_of(&self, machine: &P) -> String;
     fn disk(&self) -> Option<&DiskMetrics>;
 }
@@ -40,7 +43,8 @@ pub(super) async fn get<P: Protocol>(
     let health = match request.uri().path() {
         "/events" => return feed.start(request),
         "/metrics" => {
-            return Ok(open_metrics(inspect_with_timeout(handle, move |machine| own.metrics_of(machine)).await?));
+            let text = inspect_with_timeout(handle, move |machine| own.metrics_of(machine)).await?;
+            return Ok(of_type("application/openmetrics-text; version=1.0.0; charset=utf-8", Bytes::from(text).into()));
         }
         "/status" => {
             let status = inspect_with_timeout(handle, move |machine| own.status_of(machine, halted.as_deref())).await?;
@@ -51,6 +55,10 @@ pub(super) async fn get<P: Protocol>(
         _ => inspect_with_timeout(handle, move |machine| own.health_of(machine, halted.as_deref())).await?,
     };
     Ok(json(health_status(health == HEALTHY), &serde_json::json!({ "status": health })))
+}
+
+pub(super) fn ms(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
 }
 
 pub(super) const fn health_status(is_healthy: bool) -> StatusCode {

@@ -129,14 +129,12 @@ impl<'a> Authority<'a> {
 
 /// Returns the target host of a request (RFC 9112 §3.2). Only HTTP/1.0 requests may omit the host.
 fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
-    let refuse = |message: &str| Err(Refusal::new(StatusCode::BAD_REQUEST, message));
+    let refuse = |message: &str| Err(Refusal::bad_request(message));
     let mut hosts = request.headers().get_all(HOST).iter();
     let named = match (hosts.next(), hosts.next()) {
         (None, _) if request.version() == Version::HTTP_10 => return Ok(None),
         (None, _) => return refuse("the header Host is missing"),
-        (Some(_), Some(_)) => {
-            return refuse("the header Host is there twice");
-        }
+        (Some(_), Some(_)) => return refuse("the header Host is there twice"),
         (Some(host), None) => host.to_str().ok(),
     };
     // An absolute URI, as sent to proxies, overrides the `Host` header.

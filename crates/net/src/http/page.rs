@@ -3,15 +3,15 @@
 use std::sync::Arc;
 
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, CONTENT_TYPE, HeaderValue, X_CONTENT_TYPE_OPTIONS};
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::header::{CACHE_CONTROL, CONTENT_SECURITY_POLICY, HeaderValue, X_CONTENT_TYPE_OPTIONS};
+use hyper::{Method, Request, StatusCode};
 use tokio::net::TcpListener;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::feed::Feed;
 use super::origin;
-use super::reply::{Body, Refusal, Reply};
+use super::reply::{Refusal, Reply, of_type};
 use super::server::{self, AsyncHandler};
 
 pub struct Page {
@@ -43,9 +43,8 @@ impl Page {
     }
 
     fn reply(&self) -> Reply {
-        let mut reply = Response::new(Body::from(Bytes::from((self.html)())));
+        let mut reply = of_type("text/html; charset=utf-8", Bytes::from((self.html)()).into());
         let headers = reply.headers_mut();
-        headers.insert(CONTENT_TYPE, HeaderValue::from_static("text/html; charset=utf-8"));
         headers.insert(CONTENT_SECURITY_POLICY, self.content_security_policy.clone());
         headers.insert(X_CONTENT_TYPE_OPTIONS, HeaderValue::from_static("nosniff"));
         headers.insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));

@@ -29,7 +29,7 @@ pub(super) async fn replace(
     let name = match &id {
         Value::String(name) => name.clone(),
         Value::Number(number) => number.to_string(),
-        _ => return Err(Refusal::new(StatusCode::BAD_REQUEST, "id must be the ID of a node")),
+        _ => return Err(Refusal::bad_request("id must be the ID of a node")),
     };
     let Some(known) = known else {
         let why = "no node votes here: start the node with an empty data directory";
@@ -44,6 +44,6 @@ pub(super) async fn replace(
             Ok(json(StatusCode::OK, &serde_json::json!({ "id": id, "replaced": true })))
         }
         Ok(false) => Err(Refusal::new(StatusCode::NOT_FOUND, &format!("this node has never met {name}"))),
-        Err(why) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &why.to_string())),
+        Err(why) => Err(Refusal::unavailable(&why.to_string())),
     }
 }

@@ -77,6 +77,14 @@ impl Refusal {
         Self(Box::new(error(code, message)))
     }
 
+    pub(super) fn bad_request(message: &str) -> Self {
+        Self::new(StatusCode::BAD_REQUEST, message)
+    }
+
+    pub(super) fn unavailable(message: &str) -> Self {
+        Self::new(StatusCode::SERVICE_UNAVAILABLE, message)
+    }
+
     /// Returns a 405 error that lists the `allowed` methods. `usage` is a hint for the error message.
     pub(super) fn method(allowed: &'static str, usage: &str) -> Self {
         let message = format!("method not allowed: {usage}");
@@ -92,7 +100,7 @@ impl Refusal {
 
     /// Returns a 503 error that asks the client to retry after one second.
     pub(super) fn overloaded() -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "overloaded").retry_after(1)
+        Self::unavailable("overloaded").retry_after(1)
     }
 
     /// Returns a 504 error for a request that may or may not have taken effect.
@@ -122,7 +130,7 @@ impl Refusal {
 
 impl From<Stopped> for Refusal {
     fn from(_: Stopped) -> Self {
-        Self::new(StatusCode::SERVICE_UNAVAILABLE, "the node is stopping").retry_after(1)
+        Self::unavailable("the node is stopping").retry_after(1)
     }
 }
 
@@ -144,9 +152,14 @@ pub(super) fn json(code: StatusCode, body: &impl Serialize) -> Reply {
     reply
 }
 
-pub(super) fn open_metrics(text: String) -> Reply {
-    let mut reply = Response::new(Body::from(Bytes::from(text)));
-    let kind = HeaderValue::from_static("application/openmetrics-text; version=1.0.0; charset=utf-8");
-    reply.headers_mut().insert(CONTENT_TYPE, kind);
+pub(super) fn of_type(content_type: &'static str, body: Body) -> Reply {
+    let mut reply = Response::new(body);
+    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static(content_type));
+    reply
+}
+
+pub(super) fn no_content() -> Reply {
+    let mut reply = Response::new(Body::from(Bytes::new()));
+    *reply.status_mut() = StatusCode::NO_CONTENT;
     reply
 }

@@ -4,7 +4,6 @@ use std::borrow::Cow;
 use std::fmt::Display;
 use std::time::Duration;
 
-use hyper::StatusCode;
 use percent_encoding::percent_decode_str;
 use serde::Deserialize;
 
@@ -28,11 +27,10 @@ impl<'a> Parameters<'a> {
             let (name, value) = pair.split_once('=').unwrap_or((pair, ""));
             let Some(name) = known.iter().find(|known| **known == name) else {
                 let message = format!("unknown parameter {name:?}: this request accepts {}", known.join(", "));
-                return Err(Refusal::new(StatusCode::BAD_REQUEST, &message));
+                return Err(Refusal::bad_request(&message));
             };
             if parameters.iter().any(|(given, _)| given == name) {
-                let message = format!("the parameter {name} is there twice");
-                return Err(Refusal::new(StatusCode::BAD_REQUEST, &message));
+                return Err(Refusal::bad_request(&format!("the parameter {name} is there twice")));
             }
             let value = percent_decode(name, &value.replace('+', " "))?.into_owned();
             parameters.push((*name, Cow::Owned(value)));
@@ -52,7 +50,7 @@ impl<'a> Parameters<'a> {
                 let message = format!(
                     "timeout must be a duration such as 500ms, at least {MIN_REQUEST_TIMEOUT:?} and at most {MAX_REQUEST_TIMEOUT:?}"
                 );
-                Err(Refusal::new(StatusCode::BAD_REQUEST, &message))
+                Err(Refusal::bad_request(&message))
             }
         }
     }
@@ -60,7 +58,7 @@ impl<'a> Parameters<'a> {
 
 /// Decodes percent-encoded text from a path or query. `what` names the text in error messages.
 pub(super) fn percent_decode<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a, str>, Refusal> {
-    let refuse = |why: &str| Refusal::new(StatusCode::BAD_REQUEST, &format!("{what} {why}"));
+    let refuse = |why: &str| Refusal::bad_request(&format!("{what} {why}"));
     let is_byte = |after: &str| after.len() >= 2 && after.bytes().take(2).all(|digit| digit.is_ascii_hexdigit());
     if let Some((at, _)) = encoded.match_indices('%').find(|(at, _)| !is_byte(&encoded[at + 1..])) {
         let wrong: String = encoded[at..].chars().take(3).collect();
@@ -72,12 +70,12 @@ pub(super) fn percent_decode<'a>(what: &str, encoded: &'a str) -> Result<Cow<'a,
 }
 
 pub(super) fn node_id(text: &str) -> Result<NodeId, Refusal> {
-    text.parse().map_err(|error: InvalidNodeId| Refusal::new(StatusCode::BAD_REQUEST, &error.to_string()))
+    text.parse().map_err(|error: InvalidNodeId| Refusal::bad_request(&error.to_string()))
 }
 
 /// Parses `body` as a JSON object.
 pub(super) fn from_json<'a, T: Deserialize<'a>>(body: &'a [u8]) -> Result<T, Refusal> {
-    let refuse = |why: &dyn Display| Refusal::new(StatusCode::BAD_REQUEST, &format!("bad JSON: {why}"));
+    let refuse = |why: &dyn Display| Refusal::bad_request(&format!("bad JSON: {why}"));
     // Reject arrays explicitly, because serde would accept an array as the fields of a struct.
     if body.trim_ascii_start().first() == Some(&b'[') {
         return Err(refuse(&"expected an object, but this is an array"));

@@ -9,10 +9,10 @@ use std::convert::Infallible;
 use std::sync::Arc;
 use std::time::Duration;
 
+use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
-use hyper::{Request, StatusCode};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -141,8 +141,7 @@ impl ConnectionLimits {
     const OVERFLOW: Self = Self { header_timeout: OVERFLOW_TIMEOUT, keep_alive: false, is_priority_only: true };
 
     fn refusal(self, path: &str) -> Option<Reply> {
-        let refuse =
-            || Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many connections").retry_after(1).into_reply();
+        let refuse = || Refusal::unavailable("too many connections").retry_after(1).into_reply();
         (self.is_priority_only && !PRIORITY_PATHS.contains(&path)).then(refuse)
     }
 }

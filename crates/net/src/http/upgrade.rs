@@ -21,6 +21,7 @@
 //! The number after the protocol name is the protocol version. A dialler that supports several versions lists them, separated by commas.
 //! The response names the selected version, or has status 426.
 
+use std::str::FromStr;
 use std::time::Duration;
 use std::{fmt, io};
 
@@ -161,9 +162,9 @@ impl Version {
 
     /// Parses a peer's version from `headers`, if present and valid.
     pub(super) fn in_headers(headers: &HeaderMap) -> Option<Self> {
-        let text = |header: &HeaderName| headers.get(header)?.to_str().ok();
-        let (netbelt, data_format) = (text(&NETBELT_VERSION)?, text(&DATA_FORMAT)?.parse().ok()?);
-        (netbelt.len() <= MAX_VERSION_BYTES).then(|| Self { netbelt: netbelt.to_owned(), data_format })
+        let netbelt =
+            parse_header(headers, &NETBELT_VERSION).filter(|text: &String| text.len() <= MAX_VERSION_BYTES)?;
+        Some(Self { netbelt, data_format: parse_header(headers, &DATA_FORMAT)? })
     }
 }
 
@@ -204,7 +205,7 @@ pub(super) async fn query_name(
 ) -> Result<(NodeId, HeaderMap), DialError> {
     let query = async {
         let (response, _) = send_request(addr, protocol, from, None, |_| {}).await?;
-        match name_in(response.headers(), &IS) {
+        match parse_header(response.headers(), &IS) {
             Some(name) if response.status() == StatusCode::OK => Ok((name, response.headers().clone())),
             Some(_) | None => Err(read_rejection(addr, response).await),
         }
@@ -252,7 +253,7 @@ pub(super) async fn send_request(
     }
     let response = sender.send_request(request).await.map_err(http)?;
     let stated =
-        if response.status() == StatusCode::SWITCHING_PROTOCOLS { to } else { name_in(response.headers(), &IS) };
+        if response.status() == StatusCode::SWITCHING_PROTOCOLS { to } else { parse_header(response.headers(), &IS) };
     match node.zip(stated) {
         Some((proved, stated)) if proved != stated => {
             Err(key_refusal(addr, format!("the certificate of {proved} cannot act as {stated}. Check --peer")))
@@ -271,13 +272,14 @@ fn key_refusal(addr: &str, reason: String) -> DialError {
     }
 }
 
-fn name_in(headers: &HeaderMap, header: &HeaderName) -> Option<NodeId> {
+/// Returns `None` if the header is absent or invalid.
+pub(super) fn parse_header<T: FromStr>(headers: &HeaderMap, header: &HeaderName) -> Option<T> {
     headers.get(header)?.to_str().ok()?.parse().ok()
 }
 
 /// Returns the id that the sender of an upgrade request states.
 pub(super) fn dialler<B>(request: &Request<B>) -> Option<NodeId> {
-    name_in(request.headers(), &FROM)
+    parse_header(request.headers(), &FROM)
 }
 
 /// Reads a peer's error response into a `DialError::Refused`.
@@ -350,7 +352,7 @@ where
         reply.headers_mut().insert(UPGRADE, protocol.header());
         return reply;
     }
-    let (from, to) = (dialler(&request), name_in(request.headers(), &TO));
+    let (from, to) = (dialler(&request), parse_header::<NodeId>(request.headers(), &TO));
     if let (Some(_), false, Some(own_headers)) =
         (from, request.headers().contains_key(TO), admission.name_query_headers())
     {

@@ -9,7 +9,7 @@ use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
 use crate::http::metrics::{self, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored};
+use crate::http::monitor::{HEALTHY, Monitored, ms};
 use crate::http::roster::Roster;
 use crate::net::identity::data_dir;
 use crate::net::writer::DiskMetrics;
@@ -91,26 +91,7 @@ impl Monitored<Bully> for NodeInfo {
     type Status = Status;
 
     fn status_of(&self, machine: &Bully, _: Option<&str>) -> Status {
-        self.status(machine)
-    }
-
-    fn health_of(&self, machine: &Bully, _: Option<&str>) -> String {
-        self.health(machine)
-    }
-
-    fn metrics_of(&self, machine: &Bully) -> String {
-        self.metrics(machine)
-    }
-
-    fn disk(&self) -> Option<&DiskMetrics> {
-        self.disk.as_ref()
-    }
-}
-
-impl NodeInfo {
-    pub(super) fn status(&self, machine: &Bully) -> Status {
         let config = machine.config();
-        let ms = |duration: std::time::Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let reports = self.roster.reports();
         let peer = |(id, alive): (Id, bool)| {
             let report = reports.get(&name_of(id));
@@ -137,19 +118,12 @@ impl NodeInfo {
             grace_ms: ms(config.grace),
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
-            health: self.health(machine),
+            health: self.health_of(machine, None),
             warnings: self.warnings(),
         }
     }
 
-    /// Returns true if this node is the leader and its lease, if any, is valid. A lease can expire while the process is paused.
-    pub(super) fn is_leader(&self, machine: &Bully) -> bool {
-        let now = Time::after_epoch(self.epoch.elapsed());
-        machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
-    }
-
-    /// Returns `ok`, or the reason why the node is unhealthy.
-    pub(super) fn health(&self, machine: &Bully) -> String {
+    fn health_of(&self, machine: &Bully, _: Option<&str>) -> String {
         let stands_still = self.disk.as_ref().and_then(DiskMetrics::stall_reason);
         match (machine.leader(), stands_still) {
             (_, Some(why)) => why,
@@ -158,17 +132,28 @@ impl NodeInfo {
         }
     }
 
-    fn warnings(&self) -> Vec<String> {
-        self.roster.reports().into_values().filter_map(|report| report.trouble).collect()
-    }
-
-    /// Returns the metrics in the OpenMetrics text format.
-    pub(super) fn metrics(&self, machine: &Bully) -> String {
+    fn metrics_of(&self, machine: &Bully) -> String {
         let mut registry = Registry::with_prefix("netbelt_bully");
         if let Some(disk) = &self.disk {
             metrics::register_disk(&mut registry, "promise", disk);
         }
         metrics::text(registry, collect_metrics(self, machine))
+    }
+
+    fn disk(&self) -> Option<&DiskMetrics> {
+        self.disk.as_ref()
+    }
+}
+
+impl NodeInfo {
+    /// Returns true if this node is the leader and its lease, if any, is valid. A lease can expire while the process is paused.
+    pub(super) fn is_leader(&self, machine: &Bully) -> bool {
+        let now = Time::after_epoch(self.epoch.elapsed());
+        machine.role() == RoleName::Leader && machine.leads_until().is_none_or(|until| now < until)
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        self.roster.reports().into_values().filter_map(|report| report.trouble).collect()
     }
 }
 

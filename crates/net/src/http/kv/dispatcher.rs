@@ -13,22 +13,21 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
-use serde::Serialize;
+use bytes::Bytes;
+use serde_json::json;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
-use super::pages::WATCH_SCAN_LIMIT;
-use super::pages::{Cursor, Pages};
+use super::pages::{Cursor, Pages, WATCH_SCAN_LIMIT};
+use crate::http::events;
 use crate::http::hangup::TimeSpent;
 use crate::http::reply::BrokenOff;
 use crate::net::driver::Handle;
 use netbelt_protocols::defaults::CLIENT_STALL;
-use netbelt_protocols::kv::changes::{Changes, Gone};
+use netbelt_protocols::kv::changes::Changes;
 use netbelt_protocols::protocol::Protocol;
-use netbelt_protocols::wire::sse;
 
 /// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.
 const WATCH_TURNS: usize = 32;
@@ -270,7 +269,7 @@ impl Dispatcher {
         let is_shared = self.groups.get(&watcher.prefix).is_some_and(|group| group.len() > 1);
         if last_send.is_none() {
             *last_send = Some(now);
-            permit.send(Ok(keep_alive(watcher.cursor)));
+            permit.send(Ok(events::keep_alive(watcher.cursor.after)));
             return Next::Turn;
         }
         let (bytes, next) =
@@ -288,9 +287,11 @@ impl Dispatcher {
                     if last_send.is_some_and(|last_send| now - last_send < WATCH_KEEP_ALIVE) {
                         return Next::Idle;
                     }
-                    (keep_alive(watcher.cursor), Next::Idle)
+                    (events::keep_alive(watcher.cursor.after), Next::Idle)
                 }
-                Err(gone) if watcher.cursor.value_offset == 0 => (gone_event(gone), Next::Remove),
+                Err(gone) if watcher.cursor.value_offset == 0 => {
+                    (events::gone(&json!({ "error": gone.to_string(), "oldest": gone.oldest })), Next::Remove)
+                }
                 Err(_) => {
                     watcher.abort.cancel(); // an event is only partly sent, so an error event cannot follow; abort the connection instead
                     return Next::Remove;
@@ -317,27 +318,6 @@ impl Drop for Dispatcher {
             watcher.abort.cancel();
         }
     }
-}
-
-/// Encodes a keep-alive that contains only the watcher's current version as the event id.
-fn keep_alive(at: Cursor) -> Bytes {
-    let mut out = BytesMut::new();
-    sse::put_id(&mut out, at.after);
-    out.freeze()
-}
-
-/// Encodes the `gone` event. This event ends a stream if the store has dropped the changes that the watcher needs next. The event id is
-/// `gone` too. A browser sends this id when it reconnects automatically, so the server can make the browser stop reconnecting.
-fn gone_event(gone: Gone) -> Bytes {
-    #[derive(Serialize)]
-    struct Data {
-        error: String,
-        oldest: u64,
-    }
-    let mut out = BytesMut::new();
-    sse::put(&mut out, None, "gone", &Data { error: gone.to_string(), oldest: gone.oldest });
-    sse::put_id(&mut out, sse::GONE);
-    out.freeze()
 }
 
 /// Measures the time available to this thread: the elapsed time minus the time spent waiting for a processor.

@@ -33,7 +33,7 @@ pub(in crate::http) fn parse_set_body(
 }
 
 fn two_conditions() -> Refusal {
-    Refusal::new(StatusCode::BAD_REQUEST, "a write can have one condition: if_value, If-Match or If-None-Match")
+    Refusal::bad_request("a write can have one condition: if_value, If-Match or If-None-Match")
 }
 
 #[derive(Deserialize)]
@@ -61,20 +61,14 @@ pub(in crate::http) fn limit_of(parameters: &Parameters<'_>) -> Result<usize, Re
     match parameters.get("limit").map(str::parse::<usize>) {
         None => Ok(LIST_LIMIT),
         Some(Ok(limit @ 1..=MAX_LIST_LIMIT)) => Ok(limit),
-        Some(_) => {
-            let message = format!("limit must be a number from 1 to {MAX_LIST_LIMIT}");
-            Err(Refusal::new(StatusCode::BAD_REQUEST, &message))
-        }
+        Some(_) => Err(Refusal::bad_request(&format!("limit must be a number from 1 to {MAX_LIST_LIMIT}"))),
     }
 }
 
 fn checked_key(key: &str) -> Result<Bytes, Refusal> {
     match key.len() {
         1..=MAX_KEY_BYTES => Ok(Bytes::from(key.to_owned())),
-        len => {
-            let message = format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one has {len}");
-            Err(Refusal::new(StatusCode::BAD_REQUEST, &message))
-        }
+        len => Err(Refusal::bad_request(&format!("a key has 1 to {MAX_KEY_BYTES} bytes, this one has {len}"))),
     }
 }
 
@@ -92,7 +86,7 @@ pub(in crate::http) fn key_in_path(encoded: &str) -> Result<Bytes, Refusal> {
 
 /// Parses the condition in `If-Match` or `If-None-Match` (RFC 9110 §13.1). A key's version serves as its strong entity tag (ETag).
 pub(in crate::http) fn condition_of(headers: &HeaderMap) -> Result<Option<Condition>, Refusal> {
-    let refuse = |message| Err(Refusal::new(StatusCode::BAD_REQUEST, message));
+    let refuse = |message| Err(Refusal::bad_request(message));
     let all = |name| headers.get_all(name).iter().map(move |value| (name, value));
     let mut conditions = all(&IF_MATCH).chain(all(&IF_NONE_MATCH));
     let (first, second) = (conditions.next(), conditions.next());
@@ -131,7 +125,7 @@ pub(in crate::http) fn session_of(headers: &HeaderMap) -> Result<Option<SessionI
                 "Idempotency-Key must be CLIENT:SEQ, such as shop-17:4. CLIENT has 1 to {MAX_CLIENT_BYTES} bytes, and SEQ is a \
                  number that grows with each request"
             );
-            Err(Refusal::new(StatusCode::BAD_REQUEST, &message))
+            Err(Refusal::bad_request(&message))
         }
     }
 }

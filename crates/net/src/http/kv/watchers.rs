@@ -2,7 +2,6 @@
 
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use hyper::body::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
@@ -57,7 +56,7 @@ impl Watchers {
             return Err(Stopped.into());
         }
         let slot = Arc::clone(&self.slots).try_acquire_owned();
-        slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many watchers").retry_after(5))
+        slot.map_err(|_| Refusal::unavailable("too many watchers").retry_after(5))
     }
 
     /// Returns a response that streams changes to keys with `prefix`, starting after version `after`.

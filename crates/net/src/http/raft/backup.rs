@@ -9,7 +9,7 @@ use std::sync::Arc;
 
 use hyper::body::{Bytes, Incoming};
 use hyper::header::{CONTENT_DISPOSITION, CONTENT_TYPE, HeaderName, HeaderValue};
-use hyper::{Request, Response, StatusCode};
+use hyper::{Request, Response};
 use tokio::sync::{OwnedSemaphorePermit, mpsc, oneshot};
 use tokio::time::timeout;
 
@@ -33,7 +33,7 @@ pub(super) async fn start(node: &Arc<StoreApi>, request: &Request<Incoming>) -> 
     let open_timeout = parameters.timeout()?;
     let ask = if is_stale(&parameters)? { Ask::OpenStaleView } else { Ask::OpenView };
     let slot = Arc::clone(&node.backups).try_acquire_owned();
-    let slot = slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many backups").retry_after(5))?;
+    let slot = slot.map_err(|_| Refusal::unavailable("too many backups").retry_after(5))?;
     let (opened, open_result) = oneshot::channel();
     let (parts, body) = mpsc::channel(1);
     let node = Arc::clone(node);

@@ -159,7 +159,7 @@ fn vouch(node: &RaftApi<impl Application>, id: &str) -> Result<Reply, Refusal> {
             let why = format!("{} knows no member {id}", node.info.id);
             Err(Refusal::new(StatusCode::NOT_FOUND, &why))
         }
-        Err(why) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &why.to_string())),
+        Err(why) => Err(Refusal::unavailable(&why.to_string())),
     }
 }
 
@@ -194,9 +194,7 @@ async fn barrier(node: &RaftApi<impl Application>, timeout: Duration) -> Result<
 /// Converts `error` into a response. A "no leader" error includes any known cause, for example that this node was removed.
 pub(super) fn refusal(node: &RaftApi<impl Application>, error: RequestError) -> Refusal {
     match (error, node.info.members.known_peers().refusal()) {
-        (RequestError::NoLeader, Some(why)) => {
-            Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &format!("no leader: {why}")).retry_after(1)
-        }
+        (RequestError::NoLeader, Some(why)) => Refusal::unavailable(&format!("no leader: {why}")).retry_after(1),
         (error, _) => error.into(),
     }
 }
@@ -205,7 +203,7 @@ pub(super) fn refusal(node: &RaftApi<impl Application>, error: RequestError) -> 
 async fn require_cluster(node: &RaftApi<impl Application>) -> Result<(), Refusal> {
     let info = node.info.clone();
     match node.machine.inspect(move |machine| info.outside(machine)).await? {
-        Some(why) => Err(Refusal::new(StatusCode::SERVICE_UNAVAILABLE, &why).retry_after(1)),
+        Some(why) => Err(Refusal::unavailable(&why).retry_after(1)),
         None => Ok(()),
     }
 }
@@ -277,5 +275,5 @@ fn checked_addr(addr: &str) -> Result<(), Refusal> {
         return Ok(());
     }
     let addr: String = addr.chars().take(80).collect();
-    Err(Refusal::new(StatusCode::BAD_REQUEST, &format!("{addr:?} is not an address: write HOST:PORT")))
+    Err(Refusal::bad_request(&format!("{addr:?} is not an address: write HOST:PORT")))
 }

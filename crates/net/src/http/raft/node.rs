@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use hyper::{Request, StatusCode};
+use hyper::Request;
 
 use super::answers::{RequestResult, unwrap_answer};
 use super::events;
@@ -104,6 +104,6 @@ pub(super) fn is_stale(parameters: &Parameters<'_>) -> Result<bool, Refusal> {
     match parameters.get("consistency") {
         None | Some("linearizable") => Ok(false),
         Some("stale") => Ok(true),
-        Some(_) => Err(Refusal::new(StatusCode::BAD_REQUEST, "consistency is linearizable or stale")),
+        Some(_) => Err(Refusal::bad_request("consistency is linearizable or stale")),
     }
 }

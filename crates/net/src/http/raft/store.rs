@@ -3,7 +3,6 @@
 use std::ops::Deref;
 use std::sync::Arc;
 
-use hyper::StatusCode;
 use netbelt_protocols::defaults::MAX_BACKUPS;
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
 use tokio::sync::Semaphore;
@@ -18,7 +17,7 @@ use crate::http::request::Parameters;
 /// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {
     let why = "this node has no data, because it has not joined its cluster: /health shows the reason";
-    Refusal::new(StatusCode::SERVICE_UNAVAILABLE, why).retry_after(1)
+    Refusal::unavailable(why).retry_after(1)
 }
 
 pub(super) struct StoreApi {

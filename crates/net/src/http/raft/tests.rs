@@ -19,8 +19,7 @@ use super::{Api, Dialler, Members, NodeInfo, Subscribers, dial};
 use crate::http::client::{Client, Response};
 use crate::http::kv::IDEMPOTENCY_KEY;
 use crate::http::machine::Halted;
-use crate::http::memory::MAX_ANSWER_MEMORY;
-use crate::http::memory::MAX_BODY_MEMORY;
+use crate::http::memory::{MAX_ANSWER_MEMORY, MAX_BODY_MEMORY};
 use crate::http::server;
 use crate::net::advertise::ServerAddress;
 use crate::net::disk::{Log, Options};
@@ -190,16 +189,13 @@ struct RequestLog {
 }
 
 /// The applied changes and the member list of a cluster, collected from all its nodes.
+#[derive(Default)]
 struct History {
     changes: BTreeMap<u64, Change>,
     members: BTreeSet<NodeId>,
 }
 
 impl History {
-    fn new() -> Self {
-        Self { changes: BTreeMap::new(), members: BTreeSet::new() }
-    }
-
     /// Adds the changes that `node` has applied to this history, and replaces the member list with that of `node`.
     async fn gather(&mut self, node: &TestNode) {
         let seen = node.handle.inspect(|machine| {
@@ -470,7 +466,7 @@ async fn rejected_writes_never_take_effect() {
     tokio::join!(chaos.send_batch(), stopping);
     chaos.send_batch().await;
 
-    let mut history = History::new();
+    let mut history = History::default();
     for node in &chaos.nodes[..2] {
         node.request_until_ok(Method::GET, "/status", "").await;
     }

@@ -28,12 +28,12 @@
 //! events plus the kernel's send buffer (`WATCH_SEND_BUFFER` in `http::hangup`). A watcher counts against the limit on watchers until its
 //! connection closes. The node notices immediately if the client closes or half-closes the connection.
 
+use hyper::Request;
 use hyper::body::{Bytes, Incoming};
-use hyper::{Request, StatusCode};
 
 use super::store::StoreApi;
 use crate::http::events;
-use crate::http::reply::{Refusal, Reply};
+use crate::http::reply::{Refusal, Reply, no_content};
 use crate::http::request::Parameters;
 use netbelt_protocols::raft_kv::Query;
 
@@ -42,7 +42,7 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
     let parameters = Parameters::parse(request.uri().query(), &["prefix", "after", "timeout"])?;
     let slot = node.watchers.reserve_slot()?;
     if events::is_reconnect_after_gone(request.headers()) {
-        return Ok(events::stop_reconnecting());
+        return Ok(no_content());
     }
     let after = match events::resume_after(request.headers(), parameters.get("after"))? {
         Some(version) => version,
@@ -53,9 +53,9 @@ pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Resul
     if after > node.watchers.published_version() {
         let latest: u64 = node.read(Query::Version, &parameters).await??;
         if after > latest {
-            let message =
-                format!("version {after} does not exist yet; the latest is {latest}. List the keys, then watch again");
-            return Err(Refusal::new(StatusCode::BAD_REQUEST, &message));
+            return Err(Refusal::bad_request(&format!(
+                "version {after} does not exist yet; the latest is {latest}. List the keys, then watch again"
+            )));
         }
     }
     let prefix = Bytes::from(parameters.get("prefix").unwrap_or_default().to_owned());

@@ -17,7 +17,7 @@ use serde::Deserialize;
 use serde_json::json as object;
 
 use super::node::ReplicaApi;
-use crate::http::monitor::health_status;
+use crate::http::monitor::{self, health_status};
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id};
 use netbelt_protocols::defaults::REPLICA_LAG;
@@ -35,10 +35,7 @@ pub(super) async fn leader(node: &ReplicaApi) -> Result<Reply, Refusal> {
 /// Handles `GET /replica?lag=SIZE`.
 pub(super) async fn replica(node: &ReplicaApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {
     let parameters = Parameters::parse(request.uri().query(), &["lag"])?;
-    let most = match parameters.get("lag") {
-        None => REPLICA_LAG,
-        Some(text) => size(text)?,
-    };
+    let most = parameters.get("lag").map_or(Ok(REPLICA_LAG), size)?;
     let (now, halted) = (node.info.clock(), node.machine.halted.get().cloned());
     let of = move |machine: &Replica| {
         let (behind, ms) = (machine.lag_bytes(), machine.lag(now.read()));
@@ -57,14 +54,13 @@ pub(super) async fn replica(node: &ReplicaApi, request: &Request<Incoming>) -> R
     };
     let (why, bytes, ms) = node.machine.inspect(of).await?;
     let why = halted.or(why);
-    let ms = ms.map(|ms| u64::try_from(ms.as_millis()).unwrap_or(u64::MAX));
+    let ms = ms.map(monitor::ms);
     Ok(json(health_status(why.is_none()), &object!({ "lagBytes": bytes, "lagMs": ms, "error": why })))
 }
 
 /// Parses a size such as `64KiB`.
 fn size(text: &str) -> Result<u64, Refusal> {
-    let refuse =
-        |_| Refusal::new(StatusCode::BAD_REQUEST, &format!("lag must be a size such as 64KiB or 1MiB, not {text:?}"));
+    let refuse = |_| Refusal::bad_request(&format!("lag must be a size such as 64KiB or 1MiB, not {text:?}"));
     parse_size::parse_size(text).map_err(refuse)
 }
 

@@ -6,9 +6,9 @@ use hyper::header::{
     ACCESS_CONTROL_EXPOSE_HEADERS, ACCESS_CONTROL_MAX_AGE, ACCESS_CONTROL_REQUEST_METHOD, ALLOW, HeaderMap,
     HeaderValue, ORIGIN, VARY,
 };
-use hyper::{Method, Request, Response, StatusCode};
+use hyper::{Method, Request, StatusCode};
 
-use crate::http::reply::{Body, Refusal, Reply};
+use crate::http::reply::{Refusal, Reply, no_content};
 
 /// The methods that any origin may use.
 const READ: [&str; 3] = ["GET", "HEAD", "OPTIONS"];
@@ -51,8 +51,7 @@ pub(super) fn options<B>(request: &Request<B>, allowed: &[String], methods: &'st
         return Err(Refusal::new(StatusCode::FORBIDDEN, &why));
     }
     let may = HeaderValue::try_from(may.join(", ")).expect("methods are a header's value");
-    let mut reply = Response::new(Body::from(hyper::body::Bytes::new()));
-    *reply.status_mut() = StatusCode::NO_CONTENT;
+    let mut reply = no_content();
     let headers = reply.headers_mut();
     headers.insert(ALLOW, HeaderValue::from_static(methods));
     headers.insert(ACCESS_CONTROL_ALLOW_METHODS, may);

@@ -2,9 +2,8 @@
 
 use std::sync::Arc;
 
+use hyper::Request;
 use hyper::body::{Bytes, Incoming};
-use hyper::header::{CONTENT_TYPE, HeaderValue};
-use hyper::{Request, Response, StatusCode};
 use serde::Serialize;
 use serde_json::value::RawValue;
 use tokio::sync::mpsc;
@@ -12,7 +11,7 @@ use tokio::time::timeout;
 
 use super::node::ReplicaApi;
 use super::values::{json_of, text};
-use crate::http::reply::{Body, BrokenOff, Refusal, Reply};
+use crate::http::reply::{Body, BrokenOff, Refusal, Reply, of_type};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::{CHUNK_BYTES, CLIENT_STALL};
 use netbelt_protocols::replica::{Replica, RequestError};
@@ -27,7 +26,7 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
     let parameters = Parameters::parse(request.uri().query(), &["prefix"])?;
     let prefix = parameters.get("prefix").unwrap_or_default().to_owned();
     let slot = Arc::clone(&node.dumps).try_acquire_owned();
-    let slot = slot.map_err(|_| Refusal::new(StatusCode::SERVICE_UNAVAILABLE, "too many dumps").retry_after(5))?;
+    let slot = slot.map_err(|_| Refusal::unavailable("too many dumps").retry_after(5))?;
     // Collect all items in one step. This is cheap, because the values are reference-counted and not copied.
     let items = node.machine.inspect(move |machine: &Replica| {
         let items = machine.store().with_prefix(prefix.as_bytes(), None);
@@ -39,9 +38,7 @@ pub(super) async fn start(node: &ReplicaApi, request: &Request<Incoming>) -> Res
         let _slot = slot;
         send(items, &parts).await;
     });
-    let mut reply = Response::new(Body::Stream(body));
-    reply.headers_mut().insert(CONTENT_TYPE, HeaderValue::from_static("application/jsonl"));
-    Ok(reply)
+    Ok(of_type("application/jsonl", Body::Stream(body)))
 }
 
 /// Sends all `items` as JSON lines. Aborts if the client stops reading.

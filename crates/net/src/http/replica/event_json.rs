@@ -10,7 +10,7 @@ use netbelt_protocols::replica::{Event, Position};
 /// Returns the name and the JSON of `event`. Returns `None` if `event` is a response or lists writes to roll back (see [`rejected`]).
 pub fn of(event: &Event) -> Option<(&'static str, Value)> {
     let name = |id: &NodeId| id.as_str().to_owned();
-    let (event, mut json) = match event {
+    let (event, json) = match event {
         Event::Answered { .. } | Event::Rejected(_) => return None,
         Event::RoleChanged { role, term, leader, reason } => {
             let leader = leader.as_ref().map(name);
@@ -28,8 +28,7 @@ pub fn of(event: &Event) -> Option<(&'static str, Value)> {
         Event::PeerDown { peer } => ("peer_down", json!({ "peer": name(peer) })),
         Event::PeerUp { peer } => ("peer_up", json!({ "peer": name(peer) })),
     };
-    put_name(&mut json, event);
-    Some((event, json))
+    Some((event, named(event, json)))
 }
 
 /// Builds the `rejected` event, which reports that the node has saved writes to `file`. The leader lacks them, so they get rolled back.
@@ -57,14 +56,10 @@ pub(super) fn history(position: Position) -> String {
     format!("{:016x}", position.epoch.history)
 }
 
-fn named(event: &str, mut json: Value) -> Value {
-    put_name(&mut json, event);
-    json
-}
-
 /// Inserts the event name as the first field of `json`.
-fn put_name(json: &mut Value, event: &str) {
+fn named(event: &str, mut json: Value) -> Value {
     if let Some(fields) = json.as_object_mut() {
         fields.shift_insert(0, "event".to_owned(), event.into());
     }
+    json
 }

@@ -11,6 +11,7 @@ use super::node::ReplicaApi;
 use super::values::{json_of, text};
 use crate::http::kv::items::with_tag;
 use crate::http::kv::keys::{condition_of, key_in_path};
+use crate::http::monitor::ms;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::MAX_VALUE_BYTES;
@@ -27,15 +28,8 @@ pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str
     let operation = Operation::Set { key: key.clone(), value: stored, condition };
     let Write { outcome, term, offset, acks } = write(node, operation, term, &parameters).await?;
     let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
-    let written = Written {
-        success: true,
-        key: text(&key),
-        value: Some(value),
-        leader_id: node.info.id.as_str(),
-        term,
-        offset,
-        acks,
-    };
+    let (key, leader_id) = (text(&key), node.info.id.as_str());
+    let written = Written { success: true, key, value: Some(value), leader_id, term, offset, acks };
     Ok(node.memory.reserve_or_reuse(reservation, with_tag(json(StatusCode::OK, &written), version)))
 }
 
@@ -67,7 +61,7 @@ pub(super) async fn get(node: &ReplicaApi, request: &Request<Incoming>, key: &st
         value: json_of(&value),
         node_role: role.as_str(),
         offset: offset.0,
-        lag_ms: lag.map(|lag| u64::try_from(lag.as_millis()).unwrap_or(u64::MAX)),
+        lag_ms: lag.map(ms),
     };
     Ok(with_tag(json(StatusCode::OK, &found), version))
 }
@@ -119,7 +113,7 @@ fn term_of(parameters: &Parameters<'_>) -> Result<Option<Term>, Refusal> {
 fn number(parameters: &Parameters<'_>, name: &str, what: &str) -> Result<Option<u64>, Refusal> {
     let Some(text) = parameters.get(name) else { return Ok(None) };
     let number = text.parse().map(Some);
-    number.map_err(|_| Refusal::new(StatusCode::BAD_REQUEST, &format!("{name} must be {what}, not {text:?}")))
+    number.map_err(|_| Refusal::bad_request(&format!("{name} must be {what}, not {text:?}")))
 }
 
 /// Builds the 412 response to a write whose condition failed. It omits the key's current value, because the node may be low on memory.

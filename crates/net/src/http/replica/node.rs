@@ -7,12 +7,10 @@ use tokio::sync::Semaphore;
 
 use super::status::NodeInfo;
 use super::subscribers::{RequestResult, Subscribers};
-use crate::http::machine::{Halted, Machine, SideEffect};
+use crate::http::machine::{Machine, SideEffect};
 use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
-use crate::net::driver::Handle;
-use netbelt_protocols::defaults::MAX_BACKUPS;
 use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestId};
 
 pub(super) struct ReplicaApi {
@@ -26,24 +24,6 @@ pub(super) struct ReplicaApi {
 }
 
 impl ReplicaApi {
-    pub(super) fn new(
-        handle: Handle<Replica>,
-        info: NodeInfo,
-        subscribers: Subscribers,
-        first_request: u64,
-        halted: Halted,
-    ) -> Self {
-        let requests = Arc::clone(&subscribers.requests);
-        Self {
-            machine: Machine::new(handle, requests, first_request, halted, info.disk.clone()),
-            info,
-            subscribers,
-            memory: Memory::default(),
-            streams: Arc::default(),
-            dumps: Arc::new(Semaphore::new(MAX_BACKUPS)),
-        }
-    }
-
     /// Sends a request to the state machine, and converts a failure into an error response.
     pub(super) async fn request(&self, ask: Ask, timeout: Duration) -> Result<Answer, Refusal> {
         let side_effect = match ask {

@@ -129,7 +129,7 @@ impl RejectedFiles {
         let first = rejected.writes.first().map(|write| write.position);
         let name = self.name_for(rejected.fork, first)?;
         let earlier = match File::open(self.dir.join(&name)) {
-            Ok(file) => lines(BufReader::new(file)).collect::<io::Result<Vec<_>>>()?,
+            Ok(file) => BufReader::new(file).lines().collect::<io::Result<Vec<_>>>()?,
             Err(error) if error.kind() == ErrorKind::NotFound => Vec::new(),
             Err(error) => return Err(error),
         };
@@ -208,7 +208,7 @@ impl RejectedFiles {
             let mut file = File::open(self.dir.join(&name))?;
             file.seek(SeekFrom::Start(start))?;
             let mut at = start;
-            for line in lines(BufReader::new(file)) {
+            for line in BufReader::new(file).lines() {
                 let line = line?;
                 if page.writes.len() >= limit || bytes >= REJECTED_PAGE_BYTES {
                     page.more = true;
@@ -259,13 +259,9 @@ fn key_of(name: &str) -> Option<(u64, u64)> {
     Some((parts.next()?.parse().ok()?, parts.next()?.parse().ok()?))
 }
 
-fn lines(file: impl BufRead) -> impl Iterator<Item = io::Result<String>> {
-    file.lines()
-}
-
 /// Returns the position of the first write in a file.
 fn first_of(path: &Path) -> io::Result<Option<Position>> {
-    for line in lines(BufReader::new(File::open(path)?)).take(2) {
+    for line in BufReader::new(File::open(path)?).lines().take(2) {
         if let Ok(which) = serde_json::from_str::<LineSummary>(&line?) {
             return Ok(which.position());
         }

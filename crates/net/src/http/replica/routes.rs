@@ -7,6 +7,7 @@ use hyper::body::Incoming;
 use hyper::header::ORIGIN;
 use hyper::{Method, Request, StatusCode};
 use tokio::net::TcpListener;
+use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
@@ -14,13 +15,14 @@ use super::node::ReplicaApi;
 use super::status::NodeInfo;
 use super::subscribers::Subscribers;
 use super::{ReplicaProtocol, admin, cors, dump, keys, pages};
-use crate::http::machine::Halted;
+use crate::http::machine::{Halted, Machine};
+use crate::http::memory::Memory;
 use crate::http::reply::{Refusal, Reply};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{monitor, origin, partition, peers, replace, upgrade};
 use crate::net::driver::{Handle, Stopped};
-use netbelt_protocols::defaults::REQUEST_TIMEOUT;
+use netbelt_protocols::defaults::{MAX_BACKUPS, REQUEST_TIMEOUT};
 use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
 
 /// The HTTP API of a replica node.
@@ -36,7 +38,9 @@ impl Api {
         first_request: u64,
         halted: Halted,
     ) -> Self {
-        Self(Arc::new(ReplicaApi::new(node, info, subscribers, first_request, halted)))
+        let machine = Machine::new(node, Arc::clone(&subscribers.requests), first_request, halted, info.disk.clone());
+        let (memory, dumps) = (Memory::default(), Arc::new(Semaphore::new(MAX_BACKUPS)));
+        Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }))
     }
 
     /// Transfers the leadership if this node is the leader and a peer is alive. Waits at most `timeout`.
@@ -82,11 +86,8 @@ impl AsyncHandler for Api {
         let allows_cross_origin = cors::permits(&request, &info.allow_origin);
         // Responses to `OPTIONS` get CORS headers even if the request has no `Origin`.
         let needs_cors_headers = request.headers().contains_key(ORIGIN) || *request.method() == Method::OPTIONS;
-        let checked = if allows_cross_origin {
-            origin::check_host(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
-        } else {
-            origin::check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL)
-        };
+        let check = if allows_cross_origin { origin::check_host } else { origin::check };
+        let checked = check(&request, on_loopback, &info.addr, &info.names, ReplicaProtocol::PROTOCOL);
         // If the response does not fit in the memory limit, a read is rejected. A write is not, because it has already taken effect.
         let may_refuse = matches!(*request.method(), Method::GET | Method::HEAD);
         let reply = match checked {

@@ -1,7 +1,6 @@
 //! Builds the responses to `/status`, `/health`, `/readyz` and `/metrics`.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use prometheus_client::registry::Registry;
 use serde::Serialize;
@@ -12,7 +11,7 @@ use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
-use crate::http::monitor::{HEALTHY, Monitored};
+use crate::http::monitor::{HEALTHY, Monitored, ms};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -138,10 +137,6 @@ struct PeerStatus {
     connected: bool,
 }
 
-fn ms(duration: Duration) -> u64 {
-    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
-}
-
 fn name(id: NodeId) -> String {
     id.as_str().to_owned()
 }
@@ -169,32 +164,6 @@ impl Monitored<Replica> for NodeInfo {
     type Status = Status;
 
     fn status_of(&self, machine: &Replica, halted: Option<&str>) -> Status {
-        self.status(machine, halted)
-    }
-
-    fn health_of(&self, machine: &Replica, halted: Option<&str>) -> String {
-        self.health(machine, halted)
-    }
-
-    fn metrics_of(&self, machine: &Replica) -> String {
-        self.metrics(machine)
-    }
-
-    fn disk(&self) -> Option<&DiskMetrics> {
-        Some(&self.disk)
-    }
-}
-
-impl NodeInfo {
-    pub(super) const fn clock(&self) -> Clock {
-        Clock(self.epoch)
-    }
-
-    pub(super) fn addr_of(&self, node: NodeId) -> Option<String> {
-        if node == self.id { Some(self.addr.clone()) } else { self.roster.peers().get(&node).cloned() }
-    }
-
-    pub(super) fn status(&self, machine: &Replica, halted: Option<&str>) -> Status {
         let (config, now) = (machine.config(), self.clock().read());
         let is_leader = machine.role() == RoleName::Leader;
         let (start, end) = (ms(*config.election_timeout.start()), ms(*config.election_timeout.end()));
@@ -239,10 +208,50 @@ impl NodeInfo {
                 .then(|| machine.in_sync().iter().copied().map(name).collect()),
             peers: self.peers(machine),
             rejected_writes: machine.counters().rejected,
-            health: self.health(machine, halted),
+            health: self.health_of(machine, halted),
             warning: self.minority_warning(machine),
             warnings: self.warnings(machine),
         }
+    }
+
+    fn health_of(&self, machine: &Replica, halted: Option<&str>) -> String {
+        let stands_still = self.disk.stall_reason();
+        if let Some(why) = halted.or(stands_still.as_deref()).or(self.not_saved.borrow().as_deref()) {
+            return why.to_owned();
+        }
+        match machine.leader() {
+            Some(_) if machine.differs() => {
+                "this node is receiving a full copy, because its data differs from that of its leader".to_owned()
+            }
+            Some(_) => HEALTHY.to_owned(),
+            None => {
+                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| "no leader".to_owned())
+            }
+        }
+    }
+
+    fn metrics_of(&self, machine: &Replica) -> String {
+        let mut registry = Registry::with_prefix("netbelt_replica");
+        let disk = self.disk.clone();
+        metrics::register_disk(&mut registry, "batch", &disk);
+        registry.register("fsync_entries", "Log entries that one fdatasync made durable", disk.batch_entries);
+        registry.register("log_segments", "Segment files of the log", disk.segments);
+        registry.register("snapshots", "Snapshots that this node has made durable", disk.snapshots);
+        metrics::text(registry, collect_metrics(self, machine))
+    }
+
+    fn disk(&self) -> Option<&DiskMetrics> {
+        Some(&self.disk)
+    }
+}
+
+impl NodeInfo {
+    pub(super) const fn clock(&self) -> Clock {
+        Clock(self.epoch)
+    }
+
+    pub(super) fn addr_of(&self, node: NodeId) -> Option<String> {
+        if node == self.id { Some(self.addr.clone()) } else { self.roster.peers().get(&node).cloned() }
     }
 
     fn peers(&self, machine: &Replica) -> Vec<PeerStatus> {
@@ -263,26 +272,6 @@ impl NodeInfo {
         let live_peers = machine.peers().filter(|(_, alive)| *alive).count();
         let config = machine.config();
         minority_leader_warning(config.rule, machine.role() == RoleName::Leader, live_peers, config.nodes())
-    }
-
-    /// Returns `ok`, or the reason why the node cannot serve requests.
-    pub(super) fn health(&self, machine: &Replica, halted: Option<&str>) -> String {
-        let stands_still = self.disk.stall_reason();
-        if let Some(why) = halted.or(stands_still.as_deref()) {
-            return why.to_owned();
-        }
-        if let Some(why) = &*self.not_saved.borrow() {
-            return why.clone();
-        }
-        match machine.leader() {
-            Some(_) if machine.differs() => {
-                "this node is receiving a full copy, because its data differs from that of its leader".to_owned()
-            }
-            Some(_) => HEALTHY.to_owned(),
-            None => {
-                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| "no leader".to_owned())
-            }
-        }
     }
 
     /// Returns a health message that lists the peers whose names are unknown, if there are any.
@@ -308,17 +297,6 @@ impl NodeInfo {
             warnings.push("this node has no disk space in reserve for a full disk: free some space".to_owned());
         }
         warnings
-    }
-
-    /// Returns the metrics in the OpenMetrics text format.
-    pub(super) fn metrics(&self, machine: &Replica) -> String {
-        let mut registry = Registry::with_prefix("netbelt_replica");
-        let disk = self.disk.clone();
-        metrics::register_disk(&mut registry, "batch", &disk);
-        registry.register("fsync_entries", "Log entries that one fdatasync made durable", disk.batch_entries);
-        registry.register("log_segments", "Segment files of the log", disk.segments);
-        registry.register("snapshots", "Snapshots that this node has made durable", disk.snapshots);
-        metrics::text(registry, collect_metrics(self, machine))
     }
 }
 

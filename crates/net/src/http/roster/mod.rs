@@ -34,12 +34,12 @@ pub use self::protocol::{RosterProtocol, Speech};
 pub use self::reports::{NameLookup, PeerReport, Told};
 use self::settings::NAMES;
 pub use self::settings::{CHANGES, Settings};
-use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, duplicate_in, rejection_in};
+use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, rejection_in};
 use super::handshake::{self, Handshake};
 use super::hello::hello_in;
 use super::peers::{self, Call, Verdict};
 use super::reply::{Reply, error, json};
-use super::upgrade::{self, Admission, DialError, PeerProtocol, Version};
+use super::upgrade::{self, Admission, DialError, PeerProtocol, Version, parse_header};
 use crate::net::advertise::ServerAddress;
 use crate::net::identity::cluster::{Cluster, ClusterInfo};
 use crate::net::identity::known_peers::{Hello, KnownPeers};
@@ -175,10 +175,9 @@ impl<S: RosterProtocol> Roster<S> {
     /// Queries the cluster id of `peer`. `own_addr` is this node's address.
     pub async fn cluster_of(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<ClusterInfo> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
-        upgrade::query_name(&addr, S::PROTOCOL, (self.id, own_addr, self.keyring.as_deref()))
-            .await
-            .ok()
-            .and_then(|(_, headers)| cluster_in(&headers))
+        let from = (self.id, own_addr, self.keyring.as_deref());
+        let (_, headers) = upgrade::query_name(&addr, S::PROTOCOL, from).await.ok()?;
+        parse_header(&headers, &CLUSTER)
     }
 
     /// Asks each peer that is known only by its address for its name. `own_addr` is this node's address. The caller must first report each
@@ -196,7 +195,9 @@ impl<S: RosterProtocol> Roster<S> {
         answers.sort_by(|(_, a), (_, b)| a.cmp(b));
         for (answer, addr) in answers {
             let lookup = match answer {
-                Ok((name, headers)) if name == self.id && boot_in(&headers) == Some(self.boot) => NameLookup::Own,
+                Ok((name, headers)) if name == self.id && parse_header(&headers, &BOOT) == Some(self.boot) => {
+                    NameLookup::Own
+                }
                 Ok((name, _)) if name == self.id => NameLookup::Duplicate,
                 Ok((name, _)) if !names.insert(name) => NameLookup::Again(name),
                 Ok((name, _)) => NameLookup::Name(name),
@@ -302,7 +303,7 @@ impl<S: RosterProtocol> Roster<S> {
                 None if view.peers.keys().all(|peer| outcomes.contains_key(peer)) => break,
                 None => {}
             }
-            if tokio::time::timeout_at(deadline, views.changed()).await.is_err() && duplicate_in(outcomes).is_none() {
+            if tokio::time::timeout_at(deadline, views.changed()).await.is_err() && duplicate.is_none() {
                 break;
             }
         }
@@ -434,10 +435,9 @@ impl<S: RosterProtocol> Roster<S> {
         refusal
     }
 
-    /// Builds the 503 response of a node that has not started yet. `own` holds extra response headers that identify this node.
-    fn not_started_error(&self, own: HeaderMap) -> Box<Reply> {
-        let why = format!("{} is about to start", self.id);
-        let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why));
+    /// Builds the 503 response of a node that accepts no peer yet. `own` holds extra response headers that identify this node.
+    fn not_ready(&self, why: &str, own: HeaderMap) -> Box<Reply> {
+        let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, why));
         refusal.headers_mut().extend(own);
         self.introduce(refusal.headers_mut());
         refusal
@@ -494,22 +494,17 @@ impl<S: RosterProtocol> Call for Caller<'_, S> {
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
         let Self { roster, to, handshake } = self;
-        let is_taken = status == StatusCode::SWITCHING_PROTOCOLS;
         let verdict = match handshake {
             Some(handshake) => handshake.judge(status, headers, roster.member(*to).as_ref()),
-            None if is_taken => Verdict::Accept,
-            None if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() => Verdict::Skip,
+            None if status == StatusCode::SWITCHING_PROTOCOLS => Verdict::Accept,
             None => Verdict::RejectedByPeer,
         };
-        // A 503 response with a `netbelt-boot` header means that the peer is still starting up.
-        if status == StatusCode::SERVICE_UNAVAILABLE && boot_in(headers).is_some() && verdict == Verdict::RejectedByPeer
-        {
-            return Verdict::Skip;
-        }
-        match (verdict, boot_in(headers)) {
+        match (verdict, parse_header(headers, &BOOT)) {
+            // A 503 response with a `netbelt-boot` header means that the peer is still starting up.
+            (Verdict::RejectedByPeer, Some(_)) if status == StatusCode::SERVICE_UNAVAILABLE => Verdict::Skip,
             (Verdict::Accept, Some(boot)) => {
                 roster.view.send_if_modified(|view| view.dialled_boots.insert(*to, boot) != Some(boot));
-                roster.adopt_cluster_id(cluster_in(headers));
+                roster.adopt_cluster_id(parse_header(headers, &CLUSTER));
                 Verdict::Accept
             }
             (Verdict::Accept, None) => {
@@ -518,14 +513,6 @@ impl<S: RosterProtocol> Call for Caller<'_, S> {
             (verdict, _) => verdict,
         }
     }
-}
-
-fn boot_in(headers: &HeaderMap) -> Option<RandomId> {
-    headers.get(BOOT)?.to_str().ok()?.parse().ok()
-}
-
-fn cluster_in(headers: &HeaderMap) -> Option<ClusterInfo> {
-    headers.get(CLUSTER)?.to_str().ok()?.parse().ok()
 }
 
 /// The identity that a dialling peer sends in its headers.
@@ -556,13 +543,12 @@ impl<S: RosterProtocol> Admission for Roster<S> {
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Introduction, &'static str> {
-        let settings = headers.get(SETTINGS).and_then(|settings| settings.to_str().ok()).map(str::to_owned);
-        let (Some(settings), Some(boot)) = (settings, boot_in(headers)) else {
+        let (Some(settings), Some(boot)) = (parse_header(headers, &SETTINGS), parse_header(headers, &BOOT)) else {
             return Err(
                 "a peer says what its settings are, and which of its starts it is: run the same version everywhere",
             );
         };
-        Ok(Introduction { settings, boot, cluster: cluster_in(headers), hello: hello_in(headers) })
+        Ok(Introduction { settings, boot, cluster: parse_header(headers, &CLUSTER), hello: hello_in(headers) })
     }
 
     fn admit(
@@ -573,18 +559,17 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         _version: Option<Version>,
     ) -> Result<HeaderMap, Box<Reply>> {
         let id = self.id;
+        let not_started = |own| self.not_ready(&format!("{id} is about to start"), own);
         if self.view.borrow().addrs.is_cut(from) {
             return Err(Box::new(error(StatusCode::FORBIDDEN, &format!("{id} ignores {from}, as POST /cut asked"))));
         }
         if !self.view.borrow().is_name_query_done {
-            return Err(self.not_started_error(HeaderMap::new()));
+            return Err(not_started(HeaderMap::new()));
         }
         let (peers, unnamed) = (self.peers(), self.unnamed());
         if !peers.contains_key(&from) && !unnamed.is_empty() {
             let why = format!("{id} does not know {from} yet: it asks its peers for their names");
-            let mut refusal = Box::new(error(StatusCode::SERVICE_UNAVAILABLE, &why));
-            self.introduce(refusal.headers_mut());
-            return Err(refusal);
+            return Err(self.not_ready(&why, HeaderMap::new()));
         }
         if !peers.contains_key(&from) {
             let names: Vec<_> = peers.keys().map(NodeId::as_str).collect();
@@ -621,7 +606,7 @@ impl<S: RosterProtocol> Admission for Roster<S> {
             }
         };
         if !self.view.borrow().has_started {
-            return Err(self.not_started_error(own));
+            return Err(not_started(own));
         }
         self.adopt_cluster_id(intro.cluster);
         self.introduce(&mut own);
