@@ -181,19 +181,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    /// Returns `len` pseudo-random bytes, with `words` as the seed.
-    fn bytes(words: &str, len: usize) -> Vec<u8> {
-        let mut bytes = vec![0; len];
-        blake3::Hasher::new().update(words.as_bytes()).finalize_xof().fill(&mut bytes);
-        bytes
-    }
-
-    fn manifest(bytes: &[u8]) -> Manifest {
-        let mut hasher = Hasher::new(bytes.len() as u64);
-        hasher.update(bytes);
-        hasher.finish().unwrap()
-    }
+    use crate::folder::testing::{manifest, random};
 
     /// A simple reference implementation of the chunking rules, for inputs of less than 64 MiB.
     fn reference_manifest(bytes: &[u8]) -> Manifest {
@@ -217,13 +205,13 @@ mod tests {
         for (content, id) in [
             (vec![], "af1349b9f5f9a1a6a0404dea36dcc9499bcb25c9adc112b7cc9a93cae41f3262"),
             (b"netbelt".to_vec(), "b01f354b025f8fe1341146b1887a68384cf2a497af2bb59fff0d1255e4f8dcbd"),
-            (bytes("netbelt", 64 << 10), "b31caf737633fcb113a6c79e17c15a83eec6cca4642f2ae083142b593fb64e23"),
-            (bytes("netbelt", 1 << 20), "4837b74ef901e8823c7d41669e6f56bb81051f71bc604a4444a016c3d0d57dc9"),
+            (random("netbelt", 64 << 10), "b31caf737633fcb113a6c79e17c15a83eec6cca4642f2ae083142b593fb64e23"),
+            (random("netbelt", 1 << 20), "4837b74ef901e8823c7d41669e6f56bb81051f71bc604a4444a016c3d0d57dc9"),
             (vec![0; 1 << 20], "d20357c70cd7e77743f339cb1a3a2fc52c725a79949d8bf542d459290fb42d10"),
         ] {
             assert_eq!(manifest(&content).content().to_string(), id, "{} bytes", content.len());
         }
-        let content = bytes("netbelt", 8 << 20);
+        let content = random("netbelt", 8 << 20);
         for (size, first) in [
             (0x3ff_ffff, [30708, 81929, 42605]),
             (64 << 20, [155242, 174218, 265895]),
@@ -247,7 +235,7 @@ mod tests {
             let size = parts.iter().map(|(_, len)| *len as u64).sum();
             let mut hasher = Hasher::new(size);
             for (is_hole, len) in parts {
-                let part = if is_hole { vec![0; 2 * len] } else { bytes("a", len) };
+                let part = if is_hole { vec![0; 2 * len] } else { random("a", len) };
                 let part = &part[..len];
                 all.extend_from_slice(part);
                 if is_hole { hasher.zeros(len as u64) } else { part.chunks(piece).for_each(|piece| hasher.update(piece)) }
@@ -257,9 +245,9 @@ mod tests {
 
         #[test]
         fn small_edit_changes_only_nearby_chunks(at in 0..2_000_000usize, removed in 0..10usize, added in 0..10usize) {
-            let old = bytes("a", 2 << 20);
+            let old = random("a", 2 << 20);
             let mut new = old.clone();
-            new.splice(at..at + removed, bytes("b", added));
+            new.splice(at..at + removed, random("b", added));
             let difference = manifest(&old).difference(&manifest(&new));
             prop_assert!(difference.between.chunks.len() <= 4, "{difference:?}");
         }
@@ -269,7 +257,7 @@ mod tests {
     fn hasher_fails_if_input_has_unexpected_size() {
         for (size, len) in [(10, 9), (10, 11), (100_000, 99_999), (0, 1)] {
             let mut hasher = Hasher::new(size);
-            hasher.update(&bytes("a", len));
+            hasher.update(&random("a", len));
             assert_eq!(hasher.finish(), None);
         }
     }

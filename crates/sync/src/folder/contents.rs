@@ -23,11 +23,8 @@ pub struct Contents<'a, F: FileSystem> {
 impl<'a, F: FileSystem> Contents<'a, F> {
     /// Indexes the files in `tree` and their copies in `.sync/copies`, and opens the store of old versions.
     pub fn new<'e>(disk: &'a F, tree: impl Iterator<Item = (&'e RelPath, &'e Entry)>) -> io::Result<Self> {
-        let file = |(path, entry): (&RelPath, &Entry)| match entry {
-            Entry::File { content, .. } => Some((*content, path.clone())),
-            Entry::Directory { .. } | Entry::Symlink { .. } => None,
-        };
-        let mut files: BTreeMap<_, _> = tree.filter_map(file).collect();
+        let mut files: BTreeMap<_, _> =
+            tree.filter_map(|(path, entry)| Some((entry.content()?, path.clone()))).collect();
         // Prefer the copy in `.sync/copies`, because the user may have changed the original file.
         files.extend(copied(disk)?.into_iter().map(|content| (content, copy_of(content))));
         Ok(Self { disk, store: Store::open(disk)?, files, chunks: OnceCell::new() })

@@ -110,6 +110,7 @@ mod tests {
 
     use super::*;
     use crate::folder::Disk;
+    use crate::folder::testing::{manifest, random};
     use crate::merge::RelPath;
 
     /// Hashes a file, and returns the number of steps and the manifest.
@@ -131,21 +132,16 @@ mod tests {
         ) {
             let place = TempDir::new().unwrap();
             let disk = Disk::open(place.path()).unwrap();
-            let mut bytes = vec![0; 1 << 20];
-            blake3::Hasher::new().finalize_xof().fill(&mut bytes);
-            let mut old = Hasher::new(bytes.len() as u64);
-            old.update(&bytes);
-            let old = old.finish().unwrap();
+            let mut bytes = random("", 1 << 20);
+            let old = manifest(&bytes);
             for (at, removed, added) in edits {
                 bytes.splice(at.min(bytes.len())..(at + removed).min(bytes.len()), vec![7; added]);
             }
             bytes.truncate(bytes.len() - cut);
-            let mut new = Hasher::new(bytes.len() as u64);
-            new.update(&bytes);
             let file = disk.create(&RelPath::new("file").unwrap()).unwrap();
             disk.write_at(&file, &bytes, 0).unwrap();
-            let (_, manifest) = hash_file(&disk, &file, bytes.len() as u64, &old);
-            prop_assert_eq!(manifest, new.finish());
+            let (_, hashed) = hash_file(&disk, &file, bytes.len() as u64, &old);
+            prop_assert_eq!(hashed, Some(manifest(&bytes)));
         }
     }
 

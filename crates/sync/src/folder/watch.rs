@@ -304,10 +304,7 @@ mod tests {
     use super::*;
     use crate::folder::Stat;
     use crate::sim::conformance::{Call, call, run_call};
-
-    fn path(text: &str) -> RelPath {
-        RelPath::new(text.as_bytes().to_vec()).unwrap()
-    }
+    use crate::sim::net::path;
 
     /// A model of the directory, which is built by one full scan and then updated only at the reported paths.
     type Model = BTreeMap<RelPath, (Kind, u32, u64, Option<(u64, i64)>)>;

@@ -34,6 +34,11 @@ impl Entry {
         matches!(self, Self::Directory { .. })
     }
 
+    /// Returns the content id if the entry is a regular file.
+    pub(crate) const fn content(&self) -> Option<ContentId> {
+        if let Self::File { content, .. } = self { Some(*content) } else { None }
+    }
+
     /// Returns true if the two entries are equal apart from their permissions and modification times.
     pub fn is_alike(&self, other: &Self) -> bool {
         match (self, other) {

@@ -50,6 +50,13 @@ pub struct Change {
     pub forgets: bool,
 }
 
+impl Change {
+    /// Creates a change that neither renames nor forgets.
+    pub(crate) const fn new(path: RelPath, entry: Option<Entry>, replaces: Vec<EventId>) -> Self {
+        Self { path, entry, replaces, moved_from: None, forgets: false }
+    }
+}
+
 /// A change of one path, with the device that made it (the author) and its position among that author's events.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Event {

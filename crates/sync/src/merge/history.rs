@@ -360,10 +360,7 @@ impl History {
 }
 
 fn content(record: &Record) -> Option<ContentId> {
-    match record.node.as_ref()?.entry {
-        Entry::File { content, .. } => Some(content),
-        Entry::Directory { .. } | Entry::Symlink { .. } => None,
-    }
+    record.node.as_ref()?.entry.content()
 }
 
 fn id_prefix(id: &EventId) -> u64 {

@@ -56,10 +56,7 @@ impl History {
 
     /// Returns the path and the content of each version of a file.
     pub(crate) fn file_versions(&self) -> impl Iterator<Item = (&RelPath, ContentId)> {
-        self.tree().records.iter().filter_map(|record| match record.node.as_ref()?.entry {
-            Entry::File { content, .. } => Some((&record.path, content)),
-            Entry::Directory { .. } | Entry::Symlink { .. } => None,
-        })
+        self.tree().records.iter().filter_map(|record| Some((&record.path, record.node.as_ref()?.entry.content()?)))
     }
 
     /// Returns true if any event describes a file with this content.

@@ -462,10 +462,7 @@ fn stat_of(inode: u64, node: &Inode) -> Stat {
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    fn path(text: &str) -> RelPath {
-        RelPath::new(text.as_bytes().to_vec()).unwrap()
-    }
+    use crate::sim::net::path;
 
     fn names(disk: &SimDisk, directory: &RelPath) -> Vec<String> {
         let all = disk.list(directory).unwrap();

@@ -264,12 +264,9 @@ mod tests {
     use crate::merge::RelPath;
     use crate::sim::conformance::{Call, call, run_call};
     use crate::sim::disk::{Quirks, SimDisk};
+    use crate::sim::net::path;
 
     use super::*;
-
-    fn path(text: &str) -> RelPath {
-        RelPath::new(text.as_bytes().to_vec()).unwrap()
-    }
 
     fn content(disk: &SimDisk, path: &RelPath) -> Option<Vec<u8>> {
         let file = disk.open(path).map_err(|error| assert!(is_absent(&error), "{error}")).ok()?;

@@ -73,14 +73,7 @@ pub(super) fn keep_originals<F: FileSystem>(shared: &Shared<F>, steps: &[Step]) 
             &Entry::File { content, size, mtime, .. } => Entry::File { content, size, mode, mtime },
             Entry::Directory { .. } | Entry::Symlink { .. } => Entry::Directory { mode },
         };
-        let replaces = heads.clone();
-        (original != *entry).then(|| Change {
-            path: path.clone(),
-            entry: Some(original),
-            replaces,
-            moved_from: None,
-            forgets: false,
-        })
+        (original != *entry).then(|| Change::new(path.clone(), Some(original), heads.clone()))
     };
     steps.iter().filter_map(change).collect()
 }

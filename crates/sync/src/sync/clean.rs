@@ -9,7 +9,7 @@ use super::shared::Keep;
 use super::space::Shortage;
 use super::{Engine, Notice, keep_copies};
 use crate::folder::{FileSystem, Inventory, Item};
-use crate::merge::{Entry, WallTime};
+use crate::merge::WallTime;
 
 /// Maximum number of old versions that are removed before other work can run.
 const REMOVALS_PER_STEP: usize = 100;
@@ -97,22 +97,17 @@ impl<F: FileSystem> Engine<F> {
     fn garbage(&self, inventory: Inventory, keep: Keep) -> io::Result<Vec<Item>> {
         let age = i64::try_from(keep.age.as_nanos()).unwrap_or(i64::MAX);
         let since = WallTime(self.shared.clock.wall.0.saturating_sub(age));
-        let content = |entry: &Entry| if let Entry::File { content, .. } = entry { Some(*content) } else { None };
         // Keep every stored file version that the engine still has to write to the synchronised directory.
         let lacks = |path| self.shared.index.get(path).map(|known| &known.on_disk.entry);
-        let tree = self
-            .shared
-            .history
-            .tree()
-            .iter()
-            .filter(|(path, node)| lacks(path).is_none_or(|is| !is.is_alike(&node.entry)));
+        let tree = self.shared.history.tree().iter();
+        let tree = tree.filter(|(path, node)| lacks(path).is_none_or(|is| !is.is_alike(&node.entry)));
         let restores = self.restorer.restores.values().filter_map(|restore| match restore {
-            Restore::Fetching(entry) | Restore::StoreOnly(entry) => content(entry),
+            Restore::Fetching(entry) | Restore::StoreOnly(entry) => entry.content(),
             Restore::Installing => None,
         });
-        let late = self.shared.late.changes.iter().filter_map(|change| content(change.entry.as_ref()?));
+        let late = self.shared.late.changes.iter().filter_map(|change| change.entry.as_ref()?.content());
         let written = self.shared.late.suspects.iter().copied().chain(late);
-        let tree = tree.filter_map(|(_, node)| content(&node.entry));
+        let tree = tree.filter_map(|(_, node)| node.entry.content());
         let needed: BTreeSet<_> = tree.chain(restores).chain(written).collect();
         let is_in_tree =
             |content| needed.contains(&content) || self.shared.index.with_content(content).next().is_some();

@@ -29,7 +29,7 @@ impl<F: FileSystem> Shared<F> {
         let moved: BTreeSet<_> = self.todo.unpublished.values().filter_map(|found| found.from.as_ref()).collect();
         let queued = self.todo.unpublished.iter().filter(|(path, found)| found.entry.is_none() && is_file(path));
         let queued = queued.filter(|(path, _)| !moved.contains(path) && git_dir_of_object(path).is_none()).count();
-        let arriving = self.todo.unpublished.values().filter_map(|found| content_of(found.entry.as_ref()?)).collect();
+        let arriving = self.todo.unpublished.values().filter_map(|found| found.entry.as_ref()?.content()).collect();
         let lost = self.lost_files(&missing, &arriving, |head| matches!(self.disk.find(head), Ok(Some(_))));
         let needs_judging = self.was_held(&lost) || !lost.is_empty() && self.is_emptied(&lost);
         if needs_judging && self.judge_deletion(&lost, self.index.user_files() - queued) == Verdict::Hold {
@@ -66,7 +66,7 @@ impl<F: FileSystem> Shared<F> {
                     removed.insert(path.clone());
                     bytes = bytes.saturating_add(if let Entry::File { size, .. } = was { *size } else { 0 });
                 }
-                Step::Install { entry, .. } | Step::Move { entry, .. } => arriving.extend(content_of(entry)),
+                Step::Install { entry, .. } | Step::Move { entry, .. } => arriving.extend(entry.content()),
                 Step::Know { .. } | Step::Touch { .. } => {}
             }
         }
@@ -153,8 +153,4 @@ impl<F: FileSystem> Shared<F> {
             self.todo.wanted.insert(path);
         }
     }
-}
-
-const fn content_of(entry: &Entry) -> Option<ContentId> {
-    if let Entry::File { content, .. } = entry { Some(*content) } else { None }
 }

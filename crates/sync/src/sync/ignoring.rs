@@ -195,7 +195,7 @@ impl<F: FileSystem> Engine<F> {
             let dormant = [path].into_iter().chain(&node.copy_of).find(is_it)?;
             let mut replaces = tree.heads(path);
             replaces.retain(|head| index.dormant(dormant).is_some_and(|known| known.on_disk.base.contains(head)));
-            let change = Change { path: path.clone(), entry: None, replaces, moved_from: None, forgets: false };
+            let change = Change::new(path.clone(), None, replaces);
             (!change.replaces.is_empty()).then(|| (dormant.clone(), change))
         };
         let (dormant, changes): (Vec<_>, Vec<_>) = self.fetches.unavailable.iter().filter_map(tombstone).unzip();

@@ -219,8 +219,7 @@ impl Installer {
         }
         self.record_installed(shared, path, entry, heads, ready)?;
         self.staged.remove(path);
-        let successor = if let Entry::File { content, .. } = entry { Some(*content) } else { None };
-        self.keep_old(shared, path, aside, before, successor);
+        self.keep_old(shared, path, aside, before, entry.content());
         Ok(StepOutcome::Applied)
     }
 

@@ -37,7 +37,7 @@ fn combine_at<F: FileSystem>(shared: &Shared<F>, path: &RelPath) -> Option<[Chan
     })?;
     let change = |path: &RelPath, entry| {
         let replaces = tree.heads(path);
-        Change { path: path.clone(), entry, replaces, moved_from: None, forgets: false }
+        Change::new(path.clone(), entry, replaces)
     };
     Some([change(path, Some(combined)), change(copy, None)])
 }

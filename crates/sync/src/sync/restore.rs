@@ -177,7 +177,7 @@ impl<F: FileSystem> Engine<F> {
         let (id, path) = origin.map(|origin| (origin.event, origin.path.clone())).or_else(by_content)?;
         let Stat { size, mode, mtime, .. } = *stat;
         let entry = Entry::File { content: manifest.content(), size, mode: mode & 0o777, mtime };
-        Some(Change { path, entry: Some(entry), replaces: vec![id], moved_from: None, forgets: false })
+        Some(Change::new(path, Some(entry), vec![id]))
     }
 
     /// Advances the pending restores. Returns true if it tried to publish events.
@@ -247,12 +247,8 @@ impl<F: FileSystem> Engine<F> {
         if found.is_empty() {
             return Ok(false);
         }
-        let change = |(path, entry): &(RelPath, Entry)| Change {
-            path: path.clone(),
-            entry: Some(entry.clone()),
-            replaces: self.shared.history.tree().heads(path),
-            moved_from: None,
-            forgets: false,
+        let change = |(path, entry): &(RelPath, Entry)| {
+            Change::new(path.clone(), Some(entry.clone()), self.shared.history.tree().heads(path))
         };
         match self.shared.publish_before_install(found.iter().map(change).collect())? {
             Ok(()) => {

@@ -28,13 +28,7 @@ fn merge_at<F: FileSystem>(shared: &mut Shared<F>, path: &RelPath) -> Option<Vec
     };
     let Entry::File { mode, mtime, .. } = tree.at(path).filter(|_| !copies.is_empty())?.entry else { return None };
     let merged = copies.iter().try_fold(text(path)?.to_vec(), |winner, copy| union(&winner, &text(copy)?))?;
-    let change = |path: &RelPath, entry| Change {
-        path: path.clone(),
-        entry,
-        replaces: tree.heads(path),
-        moved_from: None,
-        forgets: false,
-    };
+    let change = |path: &RelPath, entry| Change::new(path.clone(), entry, tree.heads(path));
     let mut hasher = Hasher::new(merged.len() as u64);
     hasher.update(&merged);
     let content = hasher.finish()?.content();

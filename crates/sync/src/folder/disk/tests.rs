@@ -6,10 +6,7 @@ use tempfile::TempDir;
 use super::*;
 use crate::folder::is_absent;
 use crate::folder::testing::run_unprivileged;
-
-fn path(text: &str) -> RelPath {
-    RelPath::new(text.as_bytes().to_vec()).unwrap()
-}
+use crate::sim::net::path;
 
 /// A temporary `root` directory, and a sibling directory `outside` that the code under test must never access.
 struct Fixture {

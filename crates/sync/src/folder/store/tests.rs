@@ -3,7 +3,8 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::SeedableRng;
 
 use super::*;
-use crate::folder::{Disk, Hasher, Inventory};
+use crate::folder::testing::{manifest, random};
+use crate::folder::{Disk, Inventory};
 use crate::merge::WallTime;
 use crate::sim::disk::{Quirks, SimDisk};
 
@@ -28,18 +29,6 @@ fn old() -> RelPath {
 fn old_size_and_mtime(disk: &impl FileSystem) -> (u64, WallTime) {
     let stat = disk.stat(&old()).unwrap();
     (stat.size, stat.mtime)
-}
-
-fn manifest(bytes: &[u8]) -> Manifest {
-    let mut hasher = Hasher::new(bytes.len() as u64);
-    hasher.update(bytes);
-    hasher.finish().unwrap()
-}
-
-fn random(words: &str, len: usize) -> Vec<u8> {
-    let mut bytes = vec![0; len];
-    blake3::Hasher::new().update(words.as_bytes()).finalize_xof().fill(&mut bytes);
-    bytes
 }
 
 impl Fixture {
@@ -100,10 +89,10 @@ impl Fixture {
         bytes.collect::<Option<Vec<_>>>().map(|chunks| chunks.concat())
     }
 
-    fn bytes(&self) -> u64 {
+    fn inventory(&self) -> Inventory {
         let mut inventory = Inventory::default();
         while inventory.work(&self.disk).unwrap() {}
-        inventory.bytes()
+        inventory
     }
 }
 
@@ -151,8 +140,7 @@ proptest! {
         for version in &versions {
             prop_assert!(place.restore(manifest(&version.0).content()).as_ref() == Some(&version.0));
         }
-        let mut inventory = Inventory::default();
-        while inventory.work(&place.disk).unwrap() {}
+        let inventory = place.inventory();
         let live = place.live.as_ref().map(|live| live.0);
         let most = inventory.bytes() * share / 100;
         let garbage = inventory
@@ -161,7 +149,7 @@ proptest! {
         for item in &garbage {
             place.store.remove(&place.disk, item).unwrap();
         }
-        prop_assert!(place.bytes() <= most + versions.len() as u64 * 3500);
+        prop_assert!(place.inventory().bytes() <= most + versions.len() as u64 * 3500);
         // `became_old` is the time at which a version was replaced. The clock advances by 1 per version, so the first such time is 2.
         let oldest_left = garbage.iter().map(|item| item.since.0).max().unwrap_or_default();
         for (became_old, version) in (2..).zip(&versions).filter(|(became_old, _)| *became_old > oldest_left) {
@@ -205,7 +193,7 @@ fn store_keeps_only_changed_chunks_after_small_edit() {
         bytes[number * 100_003] ^= 1;
         place.replace(&bytes);
     }
-    assert!(place.bytes() < 50 * 2 * (64 << 10) + 50 * 8000, "{}", place.bytes());
+    assert!(place.inventory().bytes() < 50 * 2 * (64 << 10) + 50 * 8000, "{}", place.inventory().bytes());
 }
 
 #[test]
@@ -295,8 +283,7 @@ fn garbage_collection_never_removes_needed_version() {
         place.replace(version);
     }
     let [needed_id, live_id] = [&needed, &live].map(|version| manifest(version).content());
-    let mut inventory = Inventory::default();
-    while inventory.work(&place.disk).unwrap() {}
+    let inventory = place.inventory();
     let needed_ids = BTreeSet::from([needed_id]);
     let is_live = |content| content == live_id;
     let garbage = inventory.garbage(&place.disk, &place.store, WallTime(i64::MAX), 0, &needed_ids, is_live).unwrap();

@@ -17,7 +17,7 @@ fn myself() -> Author {
 }
 
 fn change(path: RelPath, entry: Option<Entry>) -> Change {
-    Change { path, entry, replaces: Vec::new(), moved_from: None, forgets: false }
+    Change::new(path, entry, Vec::new())
 }
 
 /// Returns a log of three batches, with one, two and one events.
@@ -88,7 +88,7 @@ fn event_takes_less_than_600_bytes_on_average() {
     let time = 1_767_323_045_123_456_789;
     let edit = |number, content, replaces| {
         let path = path(&format!("{number:060}"));
-        Change { path, entry: Some(file(content, time)), replaces, moved_from: None, forgets: false }
+        Change::new(path, Some(file(content, time)), replaces)
     };
     let (mut after, mut bytes) = (None, 0);
     let mut write_batch = |changes| {

@@ -9,14 +9,11 @@ mod rules;
 mod steps;
 
 use super::*;
+use crate::sim::net::path;
 
 /// Returns true if the tests should run more cases, as with `NETBELT_LONG=1 cargo test --release`.
 fn is_long() -> bool {
     std::env::var_os("NETBELT_LONG").is_some()
-}
-
-fn path(text: &str) -> RelPath {
-    RelPath::new(text.as_bytes().to_vec()).unwrap()
 }
 
 /// Returns a file entry with the modification time `time`. Its content id is the byte `content`, repeated.

@@ -59,13 +59,7 @@ impl Scope {
 
     /// Returns the changes for a user action on a disk that matches `tree`, or `None` if the action is impossible.
     fn changes(&self, tree: &Tree, action: Action, file: Entry) -> Option<Vec<Change>> {
-        let change = |path: &RelPath, entry| Change {
-            path: path.clone(),
-            entry,
-            replaces: tree.heads(path),
-            moved_from: None,
-            forgets: false,
-        };
+        let change = |path: &RelPath, entry| Change::new(path.clone(), entry, tree.heads(path));
         let delete = |path: &RelPath| {
             let paths = tree.below(path).map(|(path, _)| path).chain([path]);
             paths.map(|path| change(path, None)).collect::<Vec<_>>()

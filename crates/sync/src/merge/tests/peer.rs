@@ -42,7 +42,7 @@ impl Peer {
                 None if tree.at(&path).is_none() => tree.heads(&path),
                 None => Vec::new(),
             };
-            Change { path, entry, replaces, moved_from: None, forgets: false }
+            Change::new(path, entry, replaces)
         });
         let batch = Batch::unsealed(self.author, self.history.tip(self.author), WallTime(time), changes.collect());
         for event in &batch.events {

@@ -13,6 +13,15 @@ fn peers(count: u8, name: &str) -> Vec<Peer> {
     peers
 }
 
+/// Returns two peers that have merged concurrent edits of `name`, in which content 3 wins over content 2.
+fn in_conflict(name: &str) -> Vec<Peer> {
+    let mut peers = peers(2, name);
+    edit(&mut peers[0], name, 2, 10);
+    edit(&mut peers[1], name, 3, 11);
+    converge(&mut peers);
+    peers
+}
+
 fn edit(peer: &mut Peer, name: &str, content: u8, time: i64) {
     peer.publish(time, vec![(path(name), Some(file(content, time)))]);
 }
@@ -68,10 +77,7 @@ fn edit_wins_over_concurrent_delete() {
 
 #[test]
 fn conflict_copy_is_kept_if_original_changes() {
-    let mut peers = peers(2, "a");
-    edit(&mut peers[0], "a", 2, 10);
-    edit(&mut peers[1], "a", 3, 11);
-    converge(&mut peers);
+    let mut peers = in_conflict("a");
     edit(&mut peers[0], "a", 4, 5); // the clock of peer 0 is behind
     let copy = "a.sync-conflict-02020202-0101010";
     all_have(&mut peers, &[("a", 4), (copy, 2)]);
@@ -98,10 +104,7 @@ fn conflict_copy_is_created_again_if_conflict_repeats() {
 
 #[test]
 fn file_name_never_gets_two_conflict_suffixes() {
-    let mut peers = peers(2, "a.txt");
-    edit(&mut peers[0], "a.txt", 2, 10);
-    edit(&mut peers[1], "a.txt", 3, 11);
-    converge(&mut peers);
+    let mut peers = in_conflict("a.txt");
     let copy = "a.sync-conflict-02020202-0101010.txt";
     edit(&mut peers[0], copy, 4, 12);
     edit(&mut peers[1], copy, 5, 13);
@@ -209,10 +212,7 @@ fn conflict_copy_keeps_file_extension() {
             "a.sync-conflict-20240101-123456-ABCDEFG.sync-conflict-02020202-0101010.txt".into(),
         ),
     ] {
-        let mut peers = peers(2, name);
-        edit(&mut peers[0], name, 2, 10);
-        edit(&mut peers[1], name, 3, 11);
-        converge(&mut peers);
+        let peers = in_conflict(name);
         let copies: Vec<_> = peers[0].history.tree().conflicts().map(|(copy, _)| copy.to_string()).collect();
         assert_eq!(copies, [copy]);
     }
@@ -239,12 +239,7 @@ fn event_with_missing_dependency_is_rejected() {
         assert_eq!(c.add(batch.clone()), Ok(Added { new: 0, forked: false }));
         assert_eq!(c.get(&batch.events[0].id).as_ref(), batch.events.first());
     }
-    let stolen = Batch::unsealed(
-        author(3),
-        c.tip(author(1)),
-        WallTime(4),
-        vec![Change { path: path("c"), entry: None, replaces: vec![], moved_from: None, forgets: false }],
-    );
+    let stolen = Batch::unsealed(author(3), c.tip(author(1)), WallTime(4), vec![Change::new(path("c"), None, vec![])]);
     assert_eq!(c.add(stolen.clone()), Err(NotAdded::NotNext { event: stolen.events[0].id }));
 }
 

@@ -11,13 +11,7 @@ use super::{DIRECTORY, author, file, is_long, path};
 
 /// Returns a history whose tree has exactly these entries.
 fn tree(entries: &BTreeMap<RelPath, Entry>) -> History {
-    let changes = entries.iter().map(|(path, entry)| Change {
-        path: path.clone(),
-        entry: Some(entry.clone()),
-        replaces: Vec::new(),
-        moved_from: None,
-        forgets: false,
-    });
+    let changes = entries.iter().map(|(path, entry)| Change::new(path.clone(), Some(entry.clone()), Vec::new()));
     let mut history = History::new();
     if !entries.is_empty() {
         history.add(Batch::unsealed(author(1), None, WallTime(9), changes.collect())).unwrap();

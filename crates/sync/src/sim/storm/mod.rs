@@ -541,11 +541,7 @@ impl Storm {
         if self.is_mounted {
             self.mount(true);
         }
-        for peer in 0..self.net.peers.len() {
-            if self.net.peers[peer].engine.is_none() {
-                self.net.start(peer);
-            }
-        }
+        (0..self.net.peers.len()).for_each(|peer| self.net.start(peer));
         self.net.connect_all();
     }
 

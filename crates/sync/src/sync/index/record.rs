@@ -77,10 +77,7 @@ pub(in crate::sync) struct IndexEntry {
 impl IndexEntry {
     /// Returns the content id if the entry is a regular file.
     pub(in crate::sync) const fn content(&self) -> Option<ContentId> {
-        match self.on_disk.entry {
-            Entry::File { content, .. } => Some(content),
-            _ => None,
-        }
+        self.on_disk.entry.content()
     }
 }
 

@@ -6,14 +6,9 @@ use super::{LONG, SHORT, files};
 use crate::folder::FileSystem;
 use crate::merge::RelPath;
 use crate::sim::net::{Net, id, path};
-use crate::sync::Engine;
 
 /// Enough time for a removed rule to end on all peers, and for lost versions to be dropped.
 const AGES: Duration = Duration::from_secs(60);
-
-fn engine(net: &mut Net, peer: usize) -> &mut Engine<crate::sim::disk::SimDisk> {
-    net.peers[peer].engine.as_mut().unwrap()
-}
 
 /// Returns true if the peer has the text in any file, also in `.sync`.
 fn has_text(net: &Net, peer: usize, text: &str) -> bool {
@@ -32,10 +27,7 @@ fn has_text(net: &Net, peer: usize, text: &str) -> bool {
 }
 
 fn net_with(pairs: &[(&str, &str)]) -> Net {
-    let mut net = Net::new(2);
-    pairs.iter().for_each(|(at, text)| net.save(0, at, text));
-    net.run(LONG);
-    net
+    Net::with_files(2, pairs, LONG)
 }
 
 #[test]
@@ -49,7 +41,7 @@ fn concurrent_rules_are_merged() {
     net.connect(0, 1);
     net.run(AGES);
     assert_eq!(net.tree(1), files(&[(".syncignore", "*.o\nbuild/\n.env\n")]));
-    assert!(engine(&mut net, 0).is_in_step(id(1)));
+    assert!(net.engine(0).is_in_step(id(1)));
 }
 
 #[test]
@@ -75,9 +67,7 @@ fn rules_that_are_missing_for_a_moment_apply_on_both_peers_and_across_restart() 
             net.stop(0, false);
         }
         net.remove(0, ".syncignore");
-        net.start(0);
-        net.connect(0, 1);
-        net.run(Duration::from_secs(9));
+        net.start_and_sync(0, Duration::from_secs(9));
         net.cut(0, 1);
         net.save(0, ".syncignore", ".env\n");
         net.run(AGES);
@@ -85,7 +75,7 @@ fn rules_that_are_missing_for_a_moment_apply_on_both_peers_and_across_restart() 
         net.run(AGES);
         let is_rule =
             |event: crate::merge::Event| event.change.entry.is_some() && event.change.path == path(".syncignore");
-        assert!(engine(&mut net, 1).history().events().all(is_rule), "restarted: {is_restarted}");
+        assert!(net.engine(1).history().events().all(is_rule), "restarted: {is_restarted}");
     }
 }
 
@@ -94,7 +84,7 @@ fn removed_rule_ends_and_peers_are_not_in_step_before() {
     let mut net = net_with(&[(".syncignore", "a\nb\n"), ("a", "1"), ("b", "2")]);
     net.save(0, ".syncignore", "b\nc\n");
     net.run(Duration::from_secs(9));
-    assert!(!engine(&mut net, 0).is_in_step(id(1)) && !engine(&mut net, 1).is_in_step(id(0)));
+    assert!(!net.engine(0).is_in_step(id(1)) && !net.engine(1).is_in_step(id(0)));
     net.run(SHORT);
     assert_eq!(net.tree(1), files(&[(".syncignore", "b\nc\n"), ("a", "1")]));
 }
@@ -107,11 +97,9 @@ fn file_that_was_published_before_the_rule_arrived_is_not_sent() {
         net.save(1, "d/.env", &"secret".repeat(size));
         net.run(SHORT);
         net.save(0, file, ".env");
-        net.start(0);
-        net.connect(0, 1);
-        net.run(AGES);
+        net.start_and_sync(0, AGES);
         assert_eq!(net.bytes, ".env".len(), "{file}");
-        assert!(engine(&mut net, 0).is_in_step(id(1)));
+        assert!(net.engine(0).is_in_step(id(1)));
     }
 }
 
@@ -122,26 +110,22 @@ fn new_peer_publishes_no_name_before_it_has_the_rules() {
     net.save(1, ".env", "secret");
     net.save(1, "a", "1");
     net.start(1);
-    engine(&mut net, 1).expect_peer();
+    net.engine_mut(1).expect_peer();
     net.save(0, ".syncignore", ".env");
     net.run(Duration::from_secs(1));
     net.connect(0, 1);
     net.run(SHORT);
-    assert_eq!(engine(&mut net, 0).history().paths(), [path(".syncignore"), path("a")].into());
+    assert_eq!(net.engine(0).history().paths(), [path(".syncignore"), path("a")].into());
 }
 
 #[test]
 fn conflict_copy_of_ignored_file_is_not_sent() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, ".env", "secret");
-    net.save(1, ".env", "other secret");
-    net.run(SHORT);
+    let mut net = Net::diverged([(".env", "secret"), (".env", "other secret")]);
     net.save(0, ".syncignore", ".env");
     net.connect(0, 1);
     net.run(AGES);
     assert_eq!(net.tree(1), files(&[(".env", "other secret"), (".syncignore", ".env")]));
-    assert!(net.bytes == ".env".len() && engine(&mut net, 0).is_in_step(id(1)));
+    assert!(net.bytes == ".env".len() && net.engine(0).is_in_step(id(1)));
 }
 
 #[test]
@@ -151,9 +135,7 @@ fn rules_of_directory_that_a_peer_renames_stay_with_the_ignored_files() {
     net.rename(0, "p", "q");
     net.run(AGES);
     net.stop(1, true);
-    net.start(1);
-    net.connect(0, 1);
-    net.run(AGES);
+    net.start_and_sync(1, AGES);
     assert_eq!(net.tree(0), files(&[("q", "/"), ("q/.syncignore", ".env\n"), ("q/a", "1")]));
     net.save(1, "p/.syncignore", "");
     net.run(AGES);
@@ -166,12 +148,12 @@ fn unreadable_rules_pause_their_directory_on_all_peers() {
     net.save(1, "d/c", "3");
     net.run(AGES);
     assert_eq!(net.tree(1).into_keys().collect::<Vec<_>>(), ["b", "d", "d/.syncignore", "d/c"]);
-    assert!(!net.tree(0).contains_key("d/c") && engine(&mut net, 0).is_lacking(id(1)));
+    assert!(!net.tree(0).contains_key("d/c") && net.engine(0).is_lacking(id(1)));
     assert_eq!(net.troubles().iter().filter(|(why, at)| at == "d/.syncignore" && why.contains("not text")).count(), 2);
     net.save(1, "d/.syncignore", ".env");
     net.run(SHORT);
     assert_eq!(net.tree(1).into_keys().collect::<Vec<_>>(), ["b", "d", "d/.syncignore", "d/a", "d/c"]);
-    assert!(engine(&mut net, 0).is_in_step(id(1)));
+    assert!(net.engine(0).is_in_step(id(1)));
 }
 
 #[test]
@@ -201,7 +183,7 @@ fn peers_converge_after_any_changes_to_a_file_while_it_was_ignored() {
         let mut texts: Vec<_> = net.agreed().into_values().collect();
         texts.sort();
         assert_eq!(texts, expected, "{ours:?} and {theirs:?}");
-        assert!(engine(&mut net, 0).is_in_step(id(1)), "{ours:?} and {theirs:?}: {:?}", net.state());
+        assert!(net.engine(0).is_in_step(id(1)), "{ours:?} and {theirs:?}: {:?}", net.state());
     }
 }
 
@@ -213,10 +195,8 @@ fn forget_of_ignored_file_erases_it_on_peers_and_keeps_it_here() {
     net.save(0, ".syncignore", "keys/");
     net.run(SHORT);
     net.stop(1, true);
-    engine(&mut net, 0).forget(&path("keys")).unwrap().unwrap();
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.engine_mut(0).forget(&path("keys")).unwrap().unwrap();
+    net.start_and_sync(1, SHORT);
     assert_eq!(net.tree(1), files(&[(".syncignore", "keys/")]));
     assert!(!has_text(&net, 1, "secret") && !has_text(&net, 1, "old secret"));
     assert_eq!(net.tree(0)["keys/a"], "secret");
@@ -252,9 +232,7 @@ fn deleted_negation_protects_its_file_on_both_peers() {
             net.save(0, ".syncignore", "*.env\n!prod.env\n*.o\n");
         }
         net.run(SHORT);
-        net.start(1);
-        net.connect(0, 1);
-        net.run(AGES);
+        net.start_and_sync(1, AGES);
         assert!(!has_text(&net, 1, "secret 0") && !has_text(&net, 0, "secret 1"), "conflict: {has_conflict}");
     }
 }
@@ -267,7 +245,7 @@ fn rules_are_held_with_a_mass_deletion_and_come_back_with_it() {
         net.run(SHORT);
         ["d", ".syncignore"].into_iter().for_each(|at| net.remove(1, at));
         net.run(pause);
-        let engine = engine(&mut net, 1);
+        let engine = net.engine_mut(1);
         engine.held_back(&RelPath::root()).into_iter().for_each(|(at, entry)| engine.restore(at, entry).unwrap());
         net.run(AGES);
         assert_eq!((net.tree(1).len(), has_text(&net, 1, "secret")), (22, false), "{pause:?}");

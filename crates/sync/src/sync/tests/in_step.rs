@@ -10,13 +10,11 @@ use crate::merge::RelPath;
 use crate::sim::net::{Net, id, path};
 
 fn in_step(net: &Net) -> [bool; 2] {
-    [0, 1].map(|peer| net.peers[peer].engine.as_ref().unwrap().is_in_step(id(1 - peer)))
+    [0, 1].map(|peer| net.engine(peer).is_in_step(id(1 - peer)))
 }
 
 fn net_with(text: &str) -> Net {
-    let mut net = Net::new(2);
-    net.save(0, "d/a", text);
-    net.run(LONG);
+    let net = Net::with_files(2, &[("d/a", text)], LONG);
     assert_eq!(in_step(&net), [true; 2]);
     net
 }
@@ -57,7 +55,7 @@ fn log_that_grows_during_every_step_arrives() {
 fn peer_that_is_asked_finds_unreported_change() {
     let mut net = net_with("old");
     write_unreported(&net, "new");
-    net.peers[1].engine.as_mut().unwrap().ask_to_scan(id(0));
+    net.engine_mut(1).ask_to_scan(id(0));
     assert!(net.run_until(LONG, |net| in_step(net)[1]));
     assert_eq!(net.agreed()["d/a"], "new");
 }
@@ -65,13 +63,13 @@ fn peer_that_is_asked_finds_unreported_change() {
 #[test]
 fn unwatched_directory_is_polled_and_is_scanned_for_a_status() {
     let mut net = net_with("old");
-    net.peers[0].engine.as_mut().unwrap().set_unwatched([RelPath::root()].into());
+    net.engine_mut(0).set_unwatched([RelPath::root()].into());
     net.run(SHORT);
     write_unreported(&net, "new");
     net.run(Duration::from_secs(10));
     assert_eq!(net.agreed()["d/a"], "new");
     write_unreported(&net, "now");
-    net.peers[1].engine.as_mut().unwrap().verify_steps();
+    net.engine_mut(1).verify_steps();
     assert!(net.run_until(LONG, |net| in_step(net)[1]));
     assert_eq!(net.agreed()["d/a"], "now");
 }
@@ -83,7 +81,7 @@ fn unreadable_file_ends_the_agreement_on_both_sides() {
     net.save(0, "d/a", "new");
     net.run(LONG);
     assert_eq!(in_step(&net), [false; 2]);
-    assert!(net.peers[1].engine.as_ref().unwrap().is_lacking(id(0)));
+    assert!(net.engine(1).is_lacking(id(0)));
     net.peers[0].disk.heal();
     net.run(3 * LONG);
     assert_eq!((in_step(&net), &*net.agreed()["d/a"]), ([true; 2], "new"));

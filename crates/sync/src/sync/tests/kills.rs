@@ -13,9 +13,7 @@ use super::{LONG, SHORT, files};
 
 /// Creates a conflict that peer 0 loses. Returns after peer 0 has written the winning version, but before it saves its index.
 fn lost_a_conflict() -> Net {
-    let mut net = Net::new(2);
-    net.save(0, "a", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "old")], SHORT);
     net.cut(0, 1);
     net.save(0, "a", "zero");
     net.save(1, "a", "one");
@@ -40,25 +38,19 @@ fn crashed_peer_can_restart_even_if_it_missed_events() {
         net.peers[1].disk.stop_after(calls);
         net.run(SHORT);
         net.stop(1, false);
-        net.start(1);
-        net.connect(0, 1);
-        net.run(SHORT);
+        net.start_and_sync(1, SHORT);
         assert_eq!(net.agreed(), files(&[("a", "text"), ("b", "text")]), "{calls}");
     }
 }
 
 #[test]
 fn file_is_downloaded_again_if_power_failure_empties_it() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "text");
-    net.run(Duration::from_secs(5));
+    let mut net = Net::with_files(2, &[("a", "text")], Duration::from_secs(5));
     net.stop(1, false);
     let disk = net.peers[1].disk.editor();
     disk.set_len(&disk.open(&path("a")).unwrap(), 0).unwrap();
     net.peers[1].lost_power = true;
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(1, SHORT);
     assert_eq!(net.agreed(), files(&[("a", "text")]));
 }
 
@@ -66,9 +58,7 @@ fn file_is_downloaded_again_if_power_failure_empties_it() {
 fn stale_file_does_not_replace_directory_after_power_failure() {
     let mut undone = 0;
     for seed in 0..20 {
-        let mut net = Net::new(2);
-        net.save(0, "d", "old");
-        net.run(Duration::from_secs(10));
+        let mut net = Net::with_files(2, &[("d", "old")], Duration::from_secs(10));
         net.remove(0, "d");
         net.save(0, "d/x", "1");
         net.run(SHORT);
@@ -78,9 +68,7 @@ fn stale_file_does_not_replace_directory_after_power_failure() {
         if net.tree(1).get("d").is_some_and(|text| text != "/") {
             undone += 1;
             net.save(1, "d", "new");
-            net.start(1);
-            net.connect(0, 1);
-            net.run(Duration::from_secs(10));
+            net.start_and_sync(1, Duration::from_secs(10));
             let all = net.agreed();
             assert!(all["d/x"] == "1" && all.values().any(|text| text == "new"), "seed {seed}: {all:?}");
         }
@@ -94,9 +82,7 @@ fn conflict_copy_survives_if_file_is_edited_after_crash() {
     let mut net = lost_a_conflict();
     net.stop(0, false);
     net.save(0, "a", "two");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     let all = net.agreed();
     assert!(["zero", "two"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
 }
@@ -150,9 +136,7 @@ fn crash_does_not_undo_deletion_by_another_peer() {
     for (calls, is_large, kills) in (0..40).flat_map(|calls| [(calls, false, 1), (calls, false, 2), (calls, true, 1)]) {
         let numbers = (0..60_000).map(|number: u32| number.to_string()).collect::<String>();
         let text = |what: &str| if is_large { format!("{numbers}{what}") } else { what.to_owned() };
-        let mut net = Net::new(3);
-        net.save(0, "a", &text("old"));
-        net.run(LONG);
+        let mut net = Net::with_files(3, &[("a", &text("old"))], LONG);
         (1..3).for_each(|other| net.cut(0, other));
         net.save(1, "a", &text("new"));
         net.run(SHORT);
@@ -180,18 +164,14 @@ fn crash_does_not_undo_deletion_by_another_peer() {
 /// own work. It therefore did not publish the deletion of the directory's files.
 #[test]
 fn peer_detects_directory_deletion_after_crash() {
-    let mut net = Net::new(2);
-    net.save(0, "d/a", "text");
-    net.run(LONG);
+    let mut net = Net::with_files(2, &[("d/a", "text")], LONG);
     net.set_mode(1, &path("d"), 0o700).unwrap();
     let is_private = |net: &Net| net.peers[0].disk.editor().stat(&path("d")).unwrap().mode & 0o777 == 0o700;
     assert!(net.run_until(LONG, is_private));
     net.stop(0, false);
     net.remove(0, "d/a");
     net.remove(0, "d");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     // The directory itself may survive, because the deletion can conflict with the permission change.
     assert!(!net.agreed().contains_key("d/a"));
 }
@@ -208,9 +188,7 @@ fn user_can_revert_file_while_peer_is_stopped() {
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == "new"));
     net.stop(0, false);
     net.save(0, "a", "old");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     let all = net.agreed();
     assert!(all.values().any(|text| text == "old"), "{all:?}");
 }
@@ -230,9 +208,7 @@ fn peer_publishes_deletion_after_repeated_crashes() {
         }
         net.stop(0, false);
         net.remove(0, "a");
-        net.start(0);
-        net.connect(0, 1);
-        net.run(LONG);
+        net.start_and_sync(0, LONG);
         net.agreed();
         assert_eq!(net.waiting(), Vec::<String>::new(), "{number}");
     }
@@ -255,9 +231,7 @@ fn conflict_copy_of_large_file_survives_crash() {
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == net.tree(1)["a"]));
     net.stop(0, false);
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     assert_eq!(net.tree(1).len(), 2);
 }
 
@@ -265,16 +239,10 @@ fn conflict_copy_of_large_file_survives_crash() {
 /// peer missed the deletion, so the deleted version became a conflict copy that no peer could download.
 #[test]
 fn peer_detects_deletion_of_large_file_after_crash() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, "a", &"zero".repeat(50_000));
-    net.save(1, "a", &"one".repeat(50_000));
-    net.run(SHORT);
+    let mut net = Net::diverged([("a", &"zero".repeat(50_000)), ("a", &"one".repeat(50_000))]);
     net.stop(0, false);
     net.remove(0, "a");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     assert_eq!(net.waiting(), Vec::<String>::new());
     assert_eq!(net.agreed().into_keys().collect::<Vec<_>>(), ["a"]);
 }
@@ -283,11 +251,7 @@ fn peer_detects_deletion_of_large_file_after_crash() {
 /// its index. The user then saves the conflict copy again.
 #[test]
 fn user_can_save_conflict_copy_again_after_crash() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, "a", "mine");
-    net.save(1, "a/b", "yours");
-    net.run(SHORT);
+    let mut net = Net::diverged([("a", "mine"), ("a/b", "yours")]);
     net.connect(0, 1);
     assert!(net.run_until(LONG, |net| net.tree(0)["a"] == "/"));
     net.stop(0, false);
@@ -311,7 +275,7 @@ fn deleted_file_stays_deleted_after_crash() {
         assert!(net.run_until(LONG, |net| net.tree(0).contains_key("a")));
         net.peers[0].sleeps_until = net.now + SHORT;
         if forgets {
-            net.peers[1].engine.as_mut().unwrap().forget(&path("a")).unwrap().unwrap();
+            net.engine_mut(1).forget(&path("a")).unwrap().unwrap();
         } else {
             net.remove(1, "a");
         }
@@ -319,9 +283,7 @@ fn deleted_file_stays_deleted_after_crash() {
         net.peers[0].disk.stop_after(calls);
         net.run(SHORT);
         net.stop(0, false);
-        net.start(0);
-        net.connect(0, 1);
-        net.run(LONG);
+        net.start_and_sync(0, LONG);
         assert_eq!(net.agreed(), files(&[]), "{calls} {forgets}");
     }
 }
@@ -331,25 +293,19 @@ fn deleted_file_stays_deleted_after_crash() {
 #[test]
 fn file_restore_completes_after_crash() {
     for (calls, is_there) in (0..40).flat_map(|calls| [(calls, false), (calls, true)]) {
-        let mut net = Net::new(2);
-        net.save(0, "a", "text");
-        net.run(LONG);
+        let mut net = Net::with_files(2, &[("a", "text")], LONG);
         if is_there {
             net.save(0, "a", "other");
         } else {
             net.remove(0, "a");
         }
         net.run(LONG);
-        let engine = net.peers[0].engine.as_mut().unwrap();
-        let past = engine.history().past(engine.history().before_last_change(&path("a")).unwrap()).unwrap();
-        engine.restore(path("a"), past.at(&path("a")).unwrap().entry.clone()).unwrap();
+        net.restore_previous(0, "a");
         net.peers[0].disk.stop_after(calls);
         net.run(SHORT);
-        let is_published = net.peers[1].engine.as_ref().unwrap().history().events().count() == 3;
+        let is_published = net.engine(1).history().events().count() == 3;
         net.stop(0, false);
-        net.start(0);
-        net.connect(0, 1);
-        net.run(LONG);
+        net.start_and_sync(0, LONG);
         if is_published {
             assert_eq!(net.agreed(), files(&[("a", "text")]), "{calls} {is_there}");
         }
@@ -361,9 +317,7 @@ fn file_restore_completes_after_crash() {
 #[test]
 fn user_can_recreate_deleted_file_while_peer_is_stopped() {
     for is_noted in [true, false] {
-        let mut net = Net::new(2);
-        net.save(0, "a", "text");
-        net.run(SHORT);
+        let mut net = Net::with_files(2, &[("a", "text")], SHORT);
         net.peers[0].told.clear();
         net.remove(0, "a");
         assert!(net.run_until(LONG, |net| net.has_published(0)));
@@ -372,9 +326,7 @@ fn user_can_recreate_deleted_file_while_peer_is_stopped() {
         }
         net.stop(0, false);
         net.save(0, "a", "text");
-        net.start(0);
-        net.connect(0, 1);
-        net.run(LONG);
+        net.start_and_sync(0, LONG);
         assert_eq!(net.agreed(), files(&[("a", "text")]), "{is_noted}");
     }
 }
@@ -390,7 +342,7 @@ fn published_change_survives_power_failure() {
         net.peers[0].disk.cut_power(&mut ChaCha8Rng::seed_from_u64(seed));
         net.peers[0].lost_power = true;
         net.start(0);
-        let history = net.peers[0].engine.as_ref().unwrap().history();
+        let history = net.engine(0).history();
         assert!(history.tree().at(&path("a")).is_some(), "seed {seed}");
     }
 }
@@ -422,17 +374,13 @@ fn peers_do_not_loop_if_chunk_list_is_lost() {
 /// files as deleted by the user.
 #[test]
 fn power_failure_recovery_resumes_after_restart() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "text");
-    net.run(SHORT); // the file is not flushed yet
+    let mut net = Net::with_files(2, &[("a", "text")], SHORT); // the file is not flushed yet
     net.stop(1, false);
     net.peers[1].disk.editor().remove_file(&path("a")).unwrap();
     net.peers[1].lost_power = true;
     net.start(1);
     net.stop(1, false);
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(1, SHORT);
     assert_eq!(net.agreed(), files(&[("a", "text")]));
     assert!(!net.peers[1].lost_power);
 }
@@ -441,20 +389,14 @@ fn power_failure_recovery_resumes_after_restart() {
 /// that the directory came from another peer. It never published the file's deletion, so all peers kept waiting for the file's content.
 #[test]
 fn user_can_replace_file_with_directory_after_crash() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, "a", "text");
-    net.save(1, "a/b", "yours");
-    net.run(SHORT);
+    let mut net = Net::diverged([("a", "text"), ("a/b", "yours")]);
     net.remove(0, "a");
     net.connect(0, 1);
-    let has_received = |net: &Net| net.peers[0].engine.as_ref().unwrap().history().tree().at(&path("a/b")).is_some();
+    let has_received = |net: &Net| net.engine(0).history().tree().at(&path("a/b")).is_some();
     assert!(net.run_until(LONG, has_received));
     net.stop(0, false);
     net.save(0, "a/c", "mine");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     assert_eq!(net.agreed(), files(&[("a", "/"), ("a/b", "yours"), ("a/c", "mine")]));
     assert_eq!(net.waiting(), Vec::<String>::new());
 }
@@ -463,17 +405,11 @@ fn user_can_replace_file_with_directory_after_crash() {
 /// directory's files. Otherwise the other peer waits forever for the contents of these files.
 #[test]
 fn user_can_replace_directory_with_file_after_crash() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, "a/b", "text");
-    net.save(1, "a/b", "yours");
-    net.run(SHORT);
+    let mut net = Net::diverged([("a/b", "text"), ("a/b", "yours")]);
     net.stop(0, false);
     net.remove(0, "a");
     net.save(0, "a", "mine");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(0, LONG);
     let all = net.agreed();
     assert!(["mine", "yours"].iter().all(|text| all.values().any(|other| other == text)), "{all:?}");
     assert_eq!(net.waiting(), Vec::<String>::new());

@@ -2,8 +2,9 @@
 
 use std::time::Duration;
 
-use super::{LONG, SHORT};
+use super::{KEEP_NOTHING, LONG, SHORT};
 use crate::folder::FileSystem;
+use crate::folder::testing::random;
 use crate::merge::WallTime;
 use crate::sim::net::{Net, path};
 use crate::sync::Keep;
@@ -27,7 +28,7 @@ fn deleted_build_directory_needs_no_confirmation() {
 #[test]
 fn moved_content_needs_no_confirmation_even_without_old_versions() {
     let mut net = net_with_files("src", &[]);
-    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: 0 });
+    net.engine_mut(1).keep_old_versions(KEEP_NOTHING);
     (0..300).for_each(|number| net.save(0, &format!("lib/{number}"), &format!("text {number}")));
     net.run(SHORT);
     net.remove(0, "src");
@@ -40,7 +41,7 @@ fn directory_with_only_hidden_files_left_is_held_unless_guard_is_off() {
     for is_off in [false, true] {
         let mut net = net_with_files("d", &[".git/HEAD", "d/.keep"]);
         if is_off {
-            net.peers[0].engine.as_mut().unwrap().turn_guard_off();
+            net.engine_mut(0).turn_guard_off();
         }
         (0..300).for_each(|number| net.remove(0, &format!("d/{number}")));
         net.run(SHORT);
@@ -51,33 +52,26 @@ fn directory_with_only_hidden_files_left_is_held_unless_guard_is_off() {
 #[test]
 fn rename_of_large_file_that_was_saved_here_is_one_change() {
     for (from, to, new) in [("d/big", "d/film", "d/film"), ("d", "e", "e/big")] {
-        let mut net = Net::new(2);
-        net.save(0, "d/big", &"0123456789".repeat(600_000));
-        net.run(LONG);
+        let mut net = Net::with_files(2, &[("d/big", &"0123456789".repeat(600_000))], LONG);
         net.rename(0, from, to);
         net.run(LONG);
-        let history = net.peers[1].engine.as_ref().unwrap().history();
+        let history = net.engine(1).history();
         assert_eq!(history.events_of(&path(new)).next().unwrap().change.moved_from, Some(path("d/big")));
     }
 }
 
 #[test]
 fn old_versions_make_room_for_large_file_only_if_it_then_fits() {
-    let noise = |seed: &str, len: usize| {
-        let mut bytes = vec![0; len];
-        blake3::Hasher::new().update(seed.as_bytes()).finalize_xof().fill(&mut bytes);
-        bytes
-    };
     for (size, fits) in [(2_000_000, true), (6_000_000, false)] {
         let mut net = Net::new(2);
         for name in ["a", "b", "c", "d"] {
-            net.save_bytes(0, &path(name), &noise(name, 1_000_000)).unwrap();
+            net.save_bytes(0, &path(name), &random(name, 1_000_000)).unwrap();
             net.run(SHORT);
             net.remove(0, name);
             net.run(SHORT);
         }
         net.peers[1].disk.set_space(1_200_000);
-        net.save_bytes(0, &path("new"), &noise("new", size)).unwrap();
+        net.save_bytes(0, &path("new"), &random("new", size)).unwrap();
         net.run(SHORT);
         assert_eq!(net.tree(1).contains_key("new"), fits);
         net.run(3 * LONG);
@@ -123,7 +117,7 @@ fn equal_trees_keep_original_dates_and_modes_at_first_meeting() {
 #[test]
 fn repeated_builds_are_not_held_by_peer_that_can_keep_each_of_them() {
     let mut net = net_with_files("target", &["Makefile"]);
-    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::MAX, bytes: 4000 });
+    net.engine_mut(1).keep_old_versions(Keep { age: Duration::MAX, bytes: 4000 });
     for build in 0..3 {
         net.remove(0, "target");
         net.run(SHORT);

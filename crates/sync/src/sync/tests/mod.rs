@@ -15,11 +15,61 @@ mod storm;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use super::{Engine, Keep};
+use crate::sim::disk::SimDisk;
+use crate::sim::net::{Net, path};
+
 /// Enough time for a change to reach all peers.
 const SHORT: Duration = Duration::from_secs(2);
 /// Enough time for a change to reach all peers, even if the engine first waits because a program may still be writing the file.
 const LONG: Duration = Duration::from_secs(20);
+const KEEP_NOTHING: Keep = Keep { age: Duration::ZERO, bytes: 0 };
 
 fn files(pairs: &[(&str, &str)]) -> BTreeMap<String, String> {
     pairs.iter().map(|(path, text)| ((*path).to_owned(), (*text).to_owned())).collect()
+}
+
+impl Net {
+    /// Creates `count` connected peers, saves `files` on peer 0, and runs for `time`.
+    fn with_files(count: usize, files: &[(&str, &str)], time: Duration) -> Self {
+        let mut net = Self::new(count);
+        files.iter().for_each(|(at, text)| net.save(0, at, text));
+        net.run(time);
+        net
+    }
+
+    /// Creates two disconnected peers, each of which has published one of `files`.
+    fn diverged(files: [(&str, &str); 2]) -> Self {
+        let mut net = Self::new(2);
+        net.cut(0, 1);
+        (0..).zip(files).for_each(|(peer, (at, text))| net.save(peer, at, text));
+        net.run(SHORT);
+        net
+    }
+
+    fn engine(&self, peer: usize) -> &Engine<SimDisk> {
+        self.peers[peer].engine.as_ref().unwrap()
+    }
+
+    fn engine_mut(&mut self, peer: usize) -> &mut Engine<SimDisk> {
+        self.peers[peer].engine.as_mut().unwrap()
+    }
+
+    /// Starts `peer`, connects peers 0 and 1, and runs for `time`.
+    fn start_and_sync(&mut self, peer: usize, time: Duration) {
+        self.start(peer);
+        self.connect(0, 1);
+        self.run(time);
+    }
+
+    fn isolate(&mut self, peer: usize) {
+        (0..self.peers.len()).for_each(|other| self.cut(other, peer));
+    }
+
+    /// Asks `peer` to restore the version that `name` had before its last change.
+    fn restore_previous(&mut self, peer: usize, name: &str) {
+        let (engine, at) = (self.engine_mut(peer), path(name));
+        let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
+        engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
+    }
 }

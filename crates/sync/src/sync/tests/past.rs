@@ -4,28 +4,22 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use crate::folder::{FileSystem, Kind};
-use crate::merge::{ContentId, Entry, PRIVATE, RelPath};
+use crate::merge::{Entry, PRIVATE, RelPath};
 use crate::sim::net::{Net, path};
-use crate::sync::{Keep, Notice};
+use crate::sync::Notice;
 
-use super::{LONG, SHORT, files};
+use super::{KEEP_NOTHING, LONG, SHORT, files};
 
 #[test]
 fn old_file_version_can_be_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
-    let mut net = Net::new(2);
-    net.save(0, "a", "old");
-    net.save(0, "d/large", &large);
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "old"), ("d/large", &large)], SHORT);
     net.save(0, "a", "new");
     net.remove(0, "d/large");
     net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("a", "new"), ("d", "/")]));
     for name in ["a", "d/large"] {
-        let engine = net.peers[0].engine.as_mut().unwrap();
-        let at = path(name);
-        let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
-        engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
+        net.restore_previous(0, name);
     }
     net.run(SHORT);
     let all = net.agreed();
@@ -44,9 +38,7 @@ fn peer_downloads_files_that_its_restored_backup_lacks() {
     (0..6).for_each(|number| disk.editor().remove_file(&path(&format!("{number}"))).unwrap());
     net.start(1);
     net.stop(1, true); // stop before the first scan completes
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(1, SHORT);
     assert_eq!(net.agreed().len(), 20);
 }
 
@@ -55,14 +47,12 @@ fn peer_downloads_files_that_its_restored_backup_lacks() {
 fn corrupt_file_is_restored_from_a_peer() {
     let large = (0..60_000).map(|number| format!("{number},")).collect::<String>();
     for text in ["text", &large] {
-        let mut net = Net::new(2);
-        net.save(0, "a", text);
-        net.run(SHORT);
+        let mut net = Net::with_files(2, &[("a", text)], SHORT);
         let whole = net.agreed();
         net.peers[0].disk.damage(&path("a"));
         net.cut(0, 1);
         let restore = |net: &mut Net| {
-            let engine = net.peers[0].engine.as_mut().unwrap();
+            let engine = net.engine_mut(0);
             let entry = engine.find_damage(&path("a")).unwrap();
             entry.is_some_and(|entry| engine.restore(path("a"), entry).is_ok())
         };
@@ -74,16 +64,14 @@ fn corrupt_file_is_restored_from_a_peer() {
         net.run(SHORT);
         assert_eq!(net.agreed(), whole);
         assert!(!restore(&mut net), "nothing is damaged any more");
-        assert_eq!(net.peers[0].engine.as_ref().unwrap().history().events().count(), 1);
+        assert_eq!(net.engine(0).history().events().count(), 1);
     }
 }
 
 /// Regression: a listing of the files at an earlier time omitted the files that other peers had written.
 #[test]
 fn historical_listing_shows_files_from_all_peers() {
-    let mut net = Net::new(2);
-    net.save(0, "report", "draft");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("report", "draft")], SHORT);
     net.save(1, "report", "final");
     net.save(1, "other", "of the second");
     net.run(SHORT);
@@ -91,7 +79,7 @@ fn historical_listing_shows_files_from_all_peers() {
     net.run(SHORT);
     net.save(1, "later", "text");
     net.run(SHORT);
-    let history = net.peers[0].engine.as_ref().unwrap().history();
+    let history = net.engine(0).history();
     let note = history.tree().heads(&path("note"))[0];
     let past = history.past(crate::merge::Moment::After(note)).unwrap();
     let names: Vec<_> = past.iter().map(|(path, _)| path.to_string()).collect();
@@ -102,9 +90,7 @@ fn historical_listing_shows_files_from_all_peers() {
 /// Regression: after two failures to store an old version, the engine stopped retrying and lost that version.
 #[test]
 fn storing_old_version_is_retried_after_disk_error() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "old")], SHORT);
     net.peers[1].disk.set_error(RelPath::private("chunks"), Some(rustix::io::Errno::IO));
     net.save(0, "a", "new");
     net.run(Duration::from_secs(10));
@@ -117,20 +103,14 @@ fn storing_old_version_is_retried_after_disk_error() {
 
 #[test]
 fn restore_fails_if_no_peer_has_the_version() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "old")], SHORT);
     net.remove(0, "a");
     net.run(SHORT);
-    let keep = Keep { age: Duration::ZERO, bytes: 0 };
-    (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
+    (0..2).for_each(|peer| net.engine_mut(peer).clean(KEEP_NOTHING, false));
     net.run(SHORT);
     let cleaned = |notice: &Notice| matches!(notice, Notice::Cleaned { contents: 1, bytes: 3, left: 0, .. });
     assert!(net.peers[1].told.iter().any(cleaned), "{:?}", net.peers[1].told);
-    let engine = net.peers[0].engine.as_mut().unwrap();
-    let at = path("a");
-    let past = engine.history().past(engine.history().before_last_change(&at).unwrap()).unwrap();
-    engine.restore(at.clone(), past.at(&at).unwrap().entry.clone()).unwrap();
+    net.restore_previous(0, "a");
     net.run(SHORT);
     assert!(net.peers[0].told.iter().any(|notice| matches!(notice, Notice::NotRestored { .. })));
     assert_eq!(net.agreed(), files(&[]));
@@ -139,14 +119,11 @@ fn restore_fails_if_no_peer_has_the_version() {
 #[test]
 fn cleanup_keeps_chunk_lists_of_current_files() {
     let large = |first: u32| (first..first + 60_000).map(|number| format!("{number},")).collect::<String>();
-    let mut net = Net::new(2);
-    net.save(0, "large", &large(0));
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("large", &large(0))], SHORT);
     net.save(0, "large", &(large(0) + "more"));
     net.save(0, "a", "1");
     net.run(SHORT);
-    let keep = Keep { age: Duration::ZERO, bytes: 0 };
-    (0..2).for_each(|peer| net.peers[peer].engine.as_mut().unwrap().clean(keep, false));
+    (0..2).for_each(|peer| net.engine_mut(peer).clean(KEEP_NOTHING, false));
     net.run(SHORT);
     net.agreed();
     // A later edit must still transfer only the changed chunks.
@@ -171,7 +148,7 @@ fn forget_command_erases_file_on_all_peers() {
     net.remove(1, "d/large");
     net.run(SHORT);
     assert!(!files_with(&net, 0, "first secret").is_empty(), "it is in the history");
-    let paths = net.peers[0].engine.as_mut().unwrap().forget(&path("d")).unwrap().unwrap();
+    let paths = net.engine_mut(0).forget(&path("d")).unwrap().unwrap();
     assert_eq!(paths.len(), 3, "{paths:?}");
     net.run(SHORT);
     net.start(2);
@@ -198,14 +175,10 @@ fn write_is_not_lost_if_open_file_was_replaced() {
     for (old, new, late) in
         [("old", Some("new"), "late"), ("old", None, "late"), (&long("old"), Some("new"), &long("late"))]
     {
-        let mut net = Net::new(2);
-        net.save(0, "a", old);
-        net.run(SHORT);
+        let mut net = Net::with_files(2, &[("a", old)], SHORT);
         let disk = net.peers[0].disk.editor();
         let open = disk.open(&path("a")).unwrap();
-        let Entry::File { content, .. } =
-            net.peers[0].engine.as_ref().unwrap().history().tree().at(&path("a")).unwrap().entry
-        else {
+        let Entry::File { content, .. } = net.engine(0).history().tree().at(&path("a")).unwrap().entry else {
             unreachable!()
         };
         match new {
@@ -216,7 +189,7 @@ fn write_is_not_lost_if_open_file_was_replaced() {
         disk.write_at(&open, late.as_bytes(), 0).unwrap();
         // A write to the replaced file must not be lost, even if the disk is full for a while.
         net.peers[0].disk.set_space(0);
-        net.peers[0].engine.as_mut().unwrap().touch_old(content);
+        net.engine_mut(0).touch_old(content);
         net.run(SHORT);
         net.peers[0].disk.set_space(1 << 30);
         net.run(SHORT);
@@ -245,9 +218,7 @@ fn no_write_is_lost_if_identical_open_files_are_replaced() {
             disk.editor().write_at(file, text.as_bytes(), 0).unwrap();
             disk.close_edited(file);
         }
-        let content = content_of(&net, "template");
-        net.peers[1].engine.as_mut().unwrap().touch_old(content);
-        net.run(SHORT);
+        report_late_write(&mut net, "template");
         let texts = BTreeSet::from_iter(net.agreed().into_values());
         assert!(["template, late a", "template, late b"].iter().all(|late| texts.contains(*late)), "{texts:?}");
     }
@@ -267,17 +238,13 @@ fn write_to_deleted_file_changes_no_other_file() {
     net.run(SHORT);
     disk.editor().write_at(&open, b"template, late", 0).unwrap();
     disk.close_edited(&open);
-    let content = content_of(&net, "template");
-    net.peers[1].engine.as_mut().unwrap().touch_old(content);
-    net.run(SHORT);
+    report_late_write(&mut net, "template");
     assert_eq!(net.agreed(), files(&[("one", "template, late"), ("two", "my own text")]));
 }
 
 #[test]
 fn peer_detects_write_to_replaced_file_after_restart() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "old")], SHORT);
     let disk = net.peers[1].disk.peer();
     let open = disk.open_to_edit(&path("a")).unwrap();
     net.save(0, "a", "new");
@@ -296,11 +263,7 @@ fn peer_detects_write_to_replaced_file_after_restart() {
 /// Regression: a write to a deleted but still open conflict copy overwrote the original file.
 #[test]
 fn write_to_deleted_conflict_copy_does_not_change_original() {
-    let mut net = Net::new(2);
-    net.cut(0, 1);
-    net.save(0, "a", "one");
-    net.save(1, "a", "two");
-    net.run(SHORT);
+    let mut net = Net::diverged([("a", "one"), ("a", "two")]);
     net.connect(0, 1);
     net.run(SHORT);
     let copy = net.agreed().into_keys().find(|name| name != "a").unwrap();
@@ -310,9 +273,7 @@ fn write_to_deleted_conflict_copy_does_not_change_original() {
     net.run(SHORT);
     disk.editor().write_at(&open, b"late", 0).unwrap();
     disk.close_edited(&open);
-    let content = content_of(&net, "one");
-    net.peers[1].engine.as_mut().unwrap().touch_old(content);
-    net.run(SHORT);
+    report_late_write(&mut net, "one");
     assert_eq!(net.agreed(), files(&[("a", "two"), (&copy, "late")]));
 }
 
@@ -355,15 +316,17 @@ fn write_to_deleted_file_is_recovered_after_restart() {
     }
 }
 
-/// Returns the content id of the first published file that has the same length as `text`.
-fn content_of(net: &Net, text: &str) -> ContentId {
+/// Reports to peer 1 a write to the old version of the first published file that has the same length as `text`, and lets it sync.
+fn report_late_write(net: &mut Net, text: &str) {
     let size = text.len() as u64;
-    let entries = net.peers[0].engine.as_ref().unwrap().history().events().filter_map(|event| event.change.entry);
+    let entries = net.engine(0).history().events().filter_map(|event| event.change.entry);
     let content = |entry| match entry {
         Entry::File { content, size: other, .. } if other == size => Some(content),
         _ => None,
     };
-    entries.filter_map(content).next().unwrap()
+    let content = entries.filter_map(content).next().unwrap();
+    net.engine_mut(1).touch_old(content);
+    net.run(SHORT);
 }
 
 /// Regression: old versions of deleted files kept the disk full, so the peer could not receive any change.
@@ -389,18 +352,18 @@ fn old_version_can_be_downloaded_without_restoring_it() {
     for (name, text) in [("a", "old"), ("b", &*long)] {
         net.save(0, name, text);
         net.run(SHORT);
-        let tree = net.peers[0].engine.as_ref().unwrap().history().tree();
+        let tree = net.engine(0).history().tree();
         let Entry::File { content, size, .. } = tree.at(&path(name)).unwrap().entry else { unreachable!() };
         net.save(0, name, "new");
         net.run(SHORT);
         net.peers[0].told.clear();
-        net.peers[0].engine.as_mut().unwrap().bring(content, size).unwrap();
+        net.engine_mut(0).bring(content, size).unwrap();
         net.run(SHORT);
         assert!(net.peers[0].told.contains(&Notice::Brought { content, is_here: true }), "{:?}", net.peers[0].told);
         assert_eq!(files_with(&net, 0, "old").len(), 1, "{name}");
         net.remove(0, name);
         net.run(SHORT);
-        net.peers[0].engine.as_mut().unwrap().forget(&path(name)).unwrap().unwrap();
+        net.engine_mut(0).forget(&path(name)).unwrap().unwrap();
         net.run(SHORT);
         assert_eq!(files_with(&net, 0, "old").len(), 0, "{name}");
     }
@@ -429,7 +392,7 @@ fn forget_command_erases_all_old_versions_of_a_file() {
     net.remove(0, &copy);
     net.save(1, "new", "harmless"); // same content as `twin`, which must not be erased
     net.run(later);
-    let engine = net.peers[1].engine.as_mut().unwrap();
+    let engine = net.engine_mut(1);
     let forgotten = engine.forget(&path("new")).unwrap().unwrap();
     assert_eq!(engine.history().paths_with_forgotten_content(&forgotten), [path("twin")]);
     net.run(SHORT);
@@ -447,8 +410,7 @@ fn forget_command_erases_all_old_versions_of_a_file() {
 #[test]
 fn peers_can_read_compressed_event_log() {
     let mut net = Net::new(3);
-    net.cut(0, 2);
-    net.cut(1, 2);
+    net.isolate(2);
     for number in 0..100 {
         net.save(number % 2, &format!("{number}"), "text");
         net.run(Duration::from_millis(500));
@@ -482,7 +444,7 @@ fn peer_catches_up_after_a_year_offline() {
     net.run(YEAR);
     for peer in 0..2 {
         // Remove all old versions.
-        net.peers[peer].engine.as_mut().unwrap().clean(Keep { age: Duration::ZERO, bytes: 0 }, false);
+        net.engine_mut(peer).clean(KEEP_NOTHING, false);
     }
     net.run(SHORT);
     net.peers[2].is_ahead = -(YEAR.as_nanos() as i64); // its clock is also a year behind

@@ -18,16 +18,13 @@ fn read_only_peer_cannot_relay_events_of_unknown_devices() {
     let mut net = Net::new(3);
     net.cut(0, 2);
     let access = |peer, access| BTreeMap::from([(id(peer), access)]);
-    net.peers[0].engine.as_mut().unwrap().allow(access(1, Access::ReadOnly));
+    net.engine_mut(0).allow(access(1, Access::ReadOnly));
     net.save(2, "a", "a stranger's");
     net.save(0, "b", "text");
     net.run(SHORT);
     assert_eq!((net.tree(0), net.tree(1).len()), (files(&[("b", "text")]), 2));
     // Once the author has write access, its events are accepted from any peer.
-    net.peers[0]
-        .engine
-        .as_mut()
-        .unwrap()
+    net.engine_mut(0)
         .allow([access(1, Access::ReadOnly), access(2, Access::ReadWrite)].into_iter().flatten().collect());
     net.connect(0, 1);
     net.run(SHORT);
@@ -40,7 +37,7 @@ fn sync_completes_even_if_read_only_peer_has_edits() {
     let mut net = Net::new(3);
     let access = [(1, Access::ReadOnly), (2, Access::ReadWrite)];
     let access = access.into_iter().map(|(peer, access)| (id(peer), access)).collect();
-    net.peers[0].engine.as_mut().unwrap().allow(access);
+    net.engine_mut(0).allow(access);
     net.cut(1, 2);
     net.save(0, "a", "text");
     net.run(SHORT);
@@ -50,9 +47,8 @@ fn sync_completes_even_if_read_only_peer_has_edits() {
         net.save(0, "c", text);
         net.run(SHORT);
         assert_eq!((net.tree(0).len(), net.tree(1).len(), net.tree(2).len()), (2, 3, 2));
-        let engine = |peer: usize| net.peers[peer].engine.as_ref().unwrap();
-        assert!(engine(0).is_in_step(id(1)) && engine(0).is_in_step(id(2)) && engine(2).is_in_step(id(0)));
-        assert!(engine(1).is_lacking(id(0)) && !engine(1).is_in_step(id(0)), "what it writes is not taken");
+        assert!(net.engine(0).is_in_step(id(1)) && net.engine(0).is_in_step(id(2)) && net.engine(2).is_in_step(id(0)));
+        assert!(net.engine(1).is_lacking(id(0)) && !net.engine(1).is_in_step(id(0)), "what it writes is not taken");
         net.connect(0, 1); // peer 1 resends its events after reconnecting
         net.run(SHORT);
     }
@@ -62,12 +58,12 @@ fn sync_completes_even_if_read_only_peer_has_edits() {
 #[test]
 fn too_many_rejected_events_cause_protocol_error() {
     let mut net = Net::new(2);
-    let engine = net.peers[0].engine.as_mut().unwrap();
+    let engine = net.engine_mut(0);
     engine.allow(BTreeMap::from([(id(1), Access::ReadOnly)]));
     let key = SigningKey::from_bytes(&[7; 32]);
     let device = DeviceId(key.verifying_key().to_bytes());
     let entry = Some(Entry::Directory { mode: 0o755 });
-    let change = Change { path: path("a"), entry, replaces: Vec::new(), moved_from: None, forgets: false };
+    let change = Change::new(path("a"), entry, Vec::new());
     let accepted = (0..2000).take_while(|&incarnation| {
         let author = Author { device, incarnation };
         let (_, text) = Batch::write(&key, author, None, WallTime(1), vec![change.clone()]);
@@ -82,7 +78,7 @@ fn too_many_rejected_events_cause_protocol_error() {
 fn read_write_peer_can_edit_file_from_read_only_peer() {
     let mut net = Net::new(3);
     let access = BTreeMap::from([(id(1), Access::ReadOnly), (id(2), Access::ReadWrite)]);
-    net.peers[0].engine.as_mut().unwrap().allow(access);
+    net.engine_mut(0).allow(access);
     net.save(0, "a", "1");
     net.run(LONG);
     net.save(1, "a", "2");
@@ -98,11 +94,7 @@ fn read_write_peer_can_edit_file_from_read_only_peer() {
     net.save(1, "d", "4");
     net.run(LONG);
     assert_eq!((net.tree(0).len(), net.tree(2).len()), (3, 4));
-    net.peers[0]
-        .engine
-        .as_mut()
-        .unwrap()
-        .allow(BTreeMap::from([(id(1), Access::ReadWrite), (id(2), Access::ReadWrite)]));
+    net.engine_mut(0).allow(BTreeMap::from([(id(1), Access::ReadWrite), (id(2), Access::ReadWrite)]));
     net.run(LONG);
     assert_eq!(net.agreed().len(), 4);
 }
@@ -114,8 +106,7 @@ fn download_uses_another_peer_if_first_peer_fails() {
     for is_damaged in [false, true] {
         for still in [0, 1] {
             let mut net = Net::new(3);
-            net.cut(0, 2);
-            net.cut(1, 2);
+            net.isolate(2);
             net.save(0, "large", &text);
             net.save(0, "small", "text");
             net.run(LONG);
@@ -140,15 +131,13 @@ fn download_uses_another_peer_if_first_peer_fails() {
 #[test]
 fn peer_reports_error_if_file_content_is_unavailable() {
     let mut net = Net::new(3);
-    net.cut(0, 2);
-    net.cut(1, 2);
+    net.isolate(2);
     net.save(0, "a", &"text".repeat(50_000));
-    net.run_until(SHORT, |net| net.peers[1].engine.as_ref().unwrap().history().events().count() == 1);
+    net.run_until(SHORT, |net| net.engine(1).history().events().count() == 1);
     net.stop(0, false);
     net.connect(1, 2);
     net.run(LONG);
-    let engine = |peer: usize| net.peers[peer].engine.as_ref().unwrap();
-    assert!(engine(1).is_settled() && engine(2).is_settled(), "{:?}", net.state());
+    assert!(net.engine(1).is_settled() && net.engine(2).is_settled(), "{:?}", net.state());
     assert!(net.troubles().iter().all(|(message, _)| message.contains("no connected peer has its content")));
     assert_eq!(net.troubles().len(), 2);
     net.start(0);
@@ -163,7 +152,7 @@ fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
     let mut net = Net::new(2);
     (0..10).for_each(|number| net.save(0, &format!("{number}"), &format!("text {number}")));
     net.run(SHORT);
-    let engine = net.peers[0].engine.as_mut().unwrap();
+    let engine = net.engine_mut(0);
     engine.leave(id(1));
     engine.join(id(1));
     engine.receive(id(1), Message::Known(Known::default())).unwrap().unwrap();
@@ -177,7 +166,7 @@ fn sender_marks_end_of_files_even_if_transfer_is_cancelled() {
 #[test]
 fn large_file_is_fetched_from_all_peers_that_have_it() {
     let mut net = Net::new(4);
-    (0..3).for_each(|peer| net.cut(peer, 3));
+    net.isolate(3);
     let text: String = (0..400_000).map(|number| format!("{number} ")).collect();
     net.save(0, "large", &text);
     net.run(SHORT);
@@ -198,8 +187,8 @@ fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     net.peers[1].disk.set_error(path("a"), Some(rustix::io::Errno::ACCESS));
     net.save(0, "a", "text");
     net.run(LONG);
-    let is_in_step = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_in_step(id(1));
-    let is_lacking = |net: &Net| net.peers[0].engine.as_ref().unwrap().is_lacking(id(1));
+    let is_in_step = |net: &Net| net.engine(0).is_in_step(id(1));
+    let is_lacking = |net: &Net| net.engine(0).is_lacking(id(1));
     assert!(!is_in_step(&net) && is_lacking(&net));
     // Pause peer 1. Until it has processed the new events, peer 0 must report it neither as in sync nor as unable to write a file.
     net.peers[1].sleeps_until = net.now + SHORT;
@@ -213,5 +202,5 @@ fn peer_is_not_in_sync_if_it_cannot_write_a_file() {
     assert_eq!(net.agreed().len(), 2);
     // Second case: peer 0 has a mass deletion that its user has not confirmed, so peer 1 must not report it as in sync.
     let net = net_with_held_deletion();
-    assert!(!net.peers[1].engine.as_ref().unwrap().is_in_step(id(0)));
+    assert!(!net.engine(1).is_in_step(id(0)));
 }

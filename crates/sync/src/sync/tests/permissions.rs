@@ -8,16 +8,13 @@ use super::{LONG, SHORT, files};
 #[test]
 fn chmod_is_merged_with_concurrent_edit() {
     for editor in 0..2 {
-        let mut net = Net::new(3);
-        net.save(0, "run.sh", "old");
-        net.run(SHORT);
+        let mut net = Net::with_files(3, &[("run.sh", "old")], SHORT);
         net.cut(0, 1);
         net.save(editor, "run.sh", "newer");
         net.run(LONG);
         net.save(editor, "run.sh", "new");
         net.set_mode(1 - editor, &path("run.sh"), 0o755).unwrap();
-        net.cut(0, 2);
-        net.cut(1, 2);
+        net.isolate(2);
         net.run(SHORT);
         net.connect_all();
         net.run(LONG);
@@ -51,9 +48,7 @@ fn chmod_is_kept_even_if_both_peers_created_the_file() {
 /// published the edit with the old permissions, and so reverted the change of peer 0.
 #[test]
 fn offline_edit_does_not_revert_remote_chmod() {
-    let mut net = Net::new(2);
-    net.save(0, "run.sh", "old");
-    net.run(LONG);
+    let mut net = Net::with_files(2, &[("run.sh", "old")], LONG);
     net.stop(1, true);
     net.set_mode(0, &path("run.sh"), 0o755).unwrap();
     net.run(SHORT);

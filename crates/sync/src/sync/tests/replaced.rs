@@ -96,9 +96,7 @@ fn replace_after_kill(edit: Edit, quirks: Quirks, calls: u64, again: Option<u64>
         net.save(1, "a", "mine again");
     }
     texts.insert(net.tree(1)["a"].clone());
-    net.start(1);
-    net.connect(0, 1);
-    net.run(LONG);
+    net.start_and_sync(1, LONG);
     let (all, waiting) = (net.agreed(), net.waiting());
     let has_all = texts.iter().all(|text| all.values().any(|other| other == text));
     let may_have_copy = matches!(edit, Edit::Conflict) && seen.as_ref() != Some(&new);

@@ -7,7 +7,7 @@ use crate::merge::RelPath;
 use crate::sim::net::{Net, path};
 use crate::sync::Keep;
 
-use super::{LONG, SHORT, files};
+use super::{KEEP_NOTHING, LONG, SHORT, files};
 
 #[test]
 fn changes_propagate_to_all_peers() {
@@ -25,9 +25,7 @@ fn changes_propagate_to_all_peers() {
 
 #[test]
 fn concurrent_edits_keep_both_versions() {
-    let mut net = Net::new(2);
-    net.save(0, "a.txt", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a.txt", "old")], SHORT);
     net.cut(0, 1);
     net.save(0, "a.txt", "zero");
     net.save(1, "a.txt", "one");
@@ -109,30 +107,20 @@ fn directory_rename_transfers_no_content() {
 #[test]
 fn peer_syncs_offline_changes_after_restart() {
     for in_order in [true, false] {
-        let mut net = Net::new(2);
-        net.save(0, "a", "1");
-        net.save(0, "b", "1");
-        net.save(0, "c", "1");
-        net.run(SHORT);
+        let mut net = Net::with_files(2, &[("a", "1"), ("b", "1"), ("c", "1")], SHORT);
         net.stop(1, in_order);
         net.save(0, "a", "2");
         net.remove(0, "c");
         net.save(1, "b", "3"); // edit a file on peer 1 while that peer is stopped
         net.run(SHORT);
-        net.start(1);
-        net.connect(0, 1);
-        net.run(SHORT);
+        net.start_and_sync(1, SHORT);
         assert_eq!(net.agreed(), files(&[("a", "2"), ("b", "3")]), "in order: {in_order}");
     }
 }
 
 #[test]
 fn peers_stay_in_sync_when_two_files_swap_names() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "1");
-    net.save(0, "b", "2");
-    net.save(0, "d/x", "3");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "1"), ("b", "2"), ("d/x", "3")], SHORT);
     net.rename(0, "a", "t");
     net.rename(0, "b", "a");
     net.rename(0, "t", "b");
@@ -147,9 +135,7 @@ fn peers_stay_in_sync_when_two_files_swap_names() {
 
 #[test]
 fn sync_resumes_without_loss_after_a_full_disk() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "1");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
     net.peers[1].disk.set_space(0);
     net.save(0, "a", "2");
     net.save(0, "b", "3");
@@ -202,13 +188,11 @@ fn deletion_on_full_disk_leaves_no_conflict_copy() {
 /// Regression: the timestamp of a just-saved file is unreliable, so renaming such a file caused a deletion and a new download.
 #[test]
 fn peer_detects_rename_of_recently_saved_file() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "text");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "text")], SHORT);
     net.rename(0, "a", "b");
     net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("b", "text")]));
-    let history = net.peers[1].engine.as_ref().unwrap().history();
+    let history = net.engine(1).history();
     assert!(history.events().any(|event| event.change.moved_from == Some(path("a"))));
 }
 
@@ -222,9 +206,7 @@ fn peer_detects_offline_deletion_after_power_failure() {
         net.stop(peer, false);
         net.peers[peer].lost_power = true;
         net.peers[peer].disk.editor().remove_file(&path(["a", "b"][peer])).unwrap();
-        net.start(peer);
-        net.connect(0, 1);
-        net.run(SHORT);
+        net.start_and_sync(peer, SHORT);
     }
     assert_eq!(net.agreed(), files(&[("c", "c")]));
 }
@@ -232,37 +214,27 @@ fn peer_detects_offline_deletion_after_power_failure() {
 /// Regression: a file that was renamed between a power failure and the restart ended up under both its old and its new name.
 #[test]
 fn peer_detects_offline_rename_after_power_failure() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "text");
-    net.save(0, "d/b", "other");
-    net.run(Duration::from_secs(10));
+    let mut net = Net::with_files(2, &[("a", "text"), ("d/b", "other")], Duration::from_secs(10));
     net.save(0, "d/b", "newer");
     net.run(Duration::from_secs(1));
     net.stop(0, false);
     net.peers[0].lost_power = true;
     net.rename(0, "a", "c");
     net.rename(0, "d", "e");
-    net.start(0);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(0, SHORT);
     assert_eq!(net.agreed(), files(&[("c", "text"), ("e", "/"), ("e/b", "newer")]));
 }
 
 #[test]
 fn deletion_of_ignored_files_does_not_propagate() {
-    let mut net = Net::new(2);
-    net.save(0, "films/a", "1");
-    net.save(0, "b", "2");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("films/a", "1"), ("b", "2")], SHORT);
     net.stop(1, true);
     let disk = net.peers[1].disk.editor();
     let ignore = RelPath::private("ignore");
     disk.write_at(&disk.create(&ignore).unwrap(), b"films/\n", 0).unwrap();
     disk.remove_file(&path("films/a")).unwrap();
     disk.remove_directory(&path("films")).unwrap();
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(1, SHORT);
     assert_eq!(net.tree(0), files(&[("films", "/"), ("films/a", "1"), ("b", "2")]));
     assert_eq!(net.tree(1), files(&[("b", "2")]));
 }
@@ -289,16 +261,16 @@ fn unmounted_disk_causes_no_deletions() {
     net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     net.peers[0].disk.set_mounted(&path("photos"), false).unwrap();
-    net.peers[0].engine.as_mut().unwrap().scan_all();
+    net.engine_mut(0).scan_all();
     net.run(SHORT);
     assert_eq!(net.tree(1), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     // A permission change of the mount point must not cause deletions either.
     net.peers[1].disk.editor().set_mode(&path("photos"), 0o700).unwrap();
-    net.peers[1].engine.as_mut().unwrap().touch(path("photos"), false);
+    net.engine_mut(1).touch(path("photos"), false);
     net.run(Duration::from_secs(70));
     assert_eq!(net.tree(1), files(&[("photos", "/"), ("photos/a", "1"), ("b", "2")]));
     net.peers[0].disk.set_mounted(&path("photos"), true).unwrap();
-    net.peers[0].engine.as_mut().unwrap().scan_all();
+    net.engine_mut(0).scan_all();
     net.run(SHORT);
     net.agreed();
 }
@@ -306,11 +278,7 @@ fn unmounted_disk_causes_no_deletions() {
 #[test]
 fn concurrent_edits_of_large_file_keep_both_versions() {
     let large = |first: u32| (first..first + 40_000).map(|number| format!("{number},")).collect::<String>();
-    let mut net = Net::new(2);
-    net.save(0, "same 1", &large(0));
-    net.save(0, "same 2", &large(0));
-    net.save(0, "changed", &large(7));
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("same 1", &large(0)), ("same 2", &large(0)), ("changed", &large(7))], SHORT);
     assert_eq!(net.agreed().len(), 3);
     net.cut(0, 1);
     net.save(0, "changed", &(large(7) + "0"));
@@ -329,11 +297,11 @@ fn mass_deletion_waits_for_user_confirmation() {
     (0..11).for_each(|number| net.remove(0, &format!("{number}")));
     net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (1, 12), "nothing is deleted elsewhere");
-    let doubtful = net.peers[0].engine.as_ref().unwrap().doubtful_deletes();
+    let doubtful = net.engine(0).doubtful_deletes();
     assert_eq!(doubtful, Some(11));
     net.stop(0, true);
     net.start(0);
-    net.peers[0].engine.as_mut().unwrap().allow_deletes(11);
+    net.engine_mut(0).allow_deletes(11);
     net.connect(0, 1);
     net.run(SHORT);
     assert_eq!(net.agreed(), files(&[("11", "text 11")]));
@@ -343,11 +311,11 @@ fn mass_deletion_waits_for_user_confirmation() {
 #[test]
 fn receiver_must_confirm_mass_deletion_if_it_cannot_undo_it() {
     let mut net = net_with_held_deletion();
-    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
-    net.peers[0].engine.as_mut().unwrap().allow_held(12);
+    net.engine_mut(1).keep_old_versions(Keep { age: Duration::ZERO, bytes: u64::MAX });
+    net.engine_mut(0).allow_held(12);
     net.run(SHORT);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (0, 14));
-    net.peers[1].engine.as_mut().unwrap().allow_held(usize::MAX);
+    net.engine_mut(1).allow_held(usize::MAX);
     net.run(SHORT);
     assert_eq!(net.agreed(), files(&[]));
 }
@@ -392,13 +360,13 @@ pub(super) fn net_with_held_deletion() -> Net {
 #[test]
 fn mass_deletion_still_needs_confirmation_after_partial_restore() {
     let mut net = net_with_held_deletion();
-    let engine = net.peers[0].engine.as_mut().unwrap();
+    let engine = net.engine_mut(0);
     let held = engine.held_back(&path("0"));
     assert_eq!(held.len(), 7);
     held.into_iter().for_each(|(path, entry)| engine.restore(path, entry).unwrap());
     net.run(LONG);
     assert_eq!((net.tree(0).len(), net.tree(1).len()), (7, 14));
-    let engine = net.peers[0].engine.as_mut().unwrap();
+    let engine = net.engine_mut(0);
     assert_eq!(engine.doubtful_deletes(), Some(6));
     assert_eq!(engine.history().events().count(), 14, "nothing has changed");
     let held = engine.held_back(&RelPath::root());
@@ -421,9 +389,7 @@ fn mass_deletion_still_needs_confirmation_after_remote_edits() {
 /// Regression: no chunk list was stored for a large file with only one chunk, so peers could not request the file.
 #[test]
 fn large_file_with_a_single_chunk_is_transferred() {
-    let mut net = Net::new(2);
-    net.save(0, "a", &"a".repeat(100_000));
-    net.run(SHORT);
+    let net = Net::with_files(2, &[("a", &"a".repeat(100_000))], SHORT);
     assert_eq!(net.agreed().len(), 1);
 }
 
@@ -444,19 +410,15 @@ fn download_reuses_chunks_if_file_changes_midway() {
 /// Regression: the peer did not apply new permissions to a directory that it could not list.
 #[test]
 fn peer_applies_chmod_to_unreadable_directory() {
-    let mut net = Net::new(2);
-    net.save(0, "d/a", "1");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("d/a", "1")], SHORT);
     let set_mode = |net: &mut Net, mode| {
         net.peers[0].disk.editor().set_mode(&path("d"), mode).unwrap();
-        net.peers[0].engine.as_mut().unwrap().touch(path("d"), false);
+        net.engine_mut(0).touch(path("d"), false);
     };
     set_mode(&mut net, 0);
     net.run(SHORT);
     net.stop(1, true);
-    net.start(1);
-    net.connect(0, 1);
-    net.run(SHORT);
+    net.start_and_sync(1, SHORT);
     set_mode(&mut net, 0o755);
     net.run(Duration::from_secs(70));
     assert_eq!(net.peers[1].disk.stat(&path("d")).unwrap().mode & 0o777, 0o755);
@@ -467,9 +429,7 @@ fn peer_applies_chmod_to_unreadable_directory() {
 
 #[test]
 fn directory_syncs_after_it_becomes_readable() {
-    let mut net = Net::new(2);
-    net.save(0, "d/a", "1");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("d/a", "1")], SHORT);
     net.peers[0].disk.set_error(path("e"), Some(rustix::io::Errno::ACCESS));
     net.rename(0, "d", "e");
     net.run(SHORT);
@@ -480,9 +440,7 @@ fn directory_syncs_after_it_becomes_readable() {
 
 #[test]
 fn constantly_changing_file_does_not_block_other_files() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "1");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "1")], SHORT);
     net.cut(0, 1);
     net.remove(0, "a");
     net.save(0, "a/x", "2");
@@ -519,11 +477,7 @@ fn new_peer_receives_thousands_of_small_files() {
 #[test]
 fn replacing_a_file_with_a_directory_deletes_the_file() {
     for steps in 0..8 {
-        let mut net = Net::new(2);
-        net.cut(0, 1);
-        net.save(0, "d", "file");
-        net.save(1, "d/a", "1");
-        net.run(SHORT);
+        let mut net = Net::diverged([("d", "file"), ("d/a", "1")]);
         net.connect(0, 1);
         for _ in 0..steps {
             net.step();
@@ -533,7 +487,7 @@ fn replacing_a_file_with_a_directory_deletes_the_file() {
         net.run(Duration::from_secs(10));
         let all = net.agreed();
         assert_eq!(all["d/b"], "2", "{steps} steps: {all:?}");
-        let waiting_count = |peer: usize| net.peers[peer].engine.as_ref().unwrap().waiting().count();
+        let waiting_count = |peer: usize| net.engine(peer).waiting().count();
         assert_eq!((waiting_count(0), waiting_count(1)), (0, 0), "{steps} steps");
     }
 }
@@ -541,10 +495,7 @@ fn replacing_a_file_with_a_directory_deletes_the_file() {
 /// Regression: two dependent renames blocked each other, and the second rename was never retried.
 #[test]
 fn dependent_renames_succeed_after_temporary_access_error() {
-    let mut net = Net::new(2);
-    net.save(0, "a", "1");
-    net.save(0, "b", "2");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("a", "1"), ("b", "2")], SHORT);
     net.cut(0, 1);
     net.rename(0, "b", "c");
     net.rename(0, "a", "b");
@@ -607,9 +558,7 @@ fn large_directory_can_be_renamed_repeatedly() {
 /// Regression: a directory's deletion was never detected, because each failed attempt to write a file into it postponed the check.
 #[test]
 fn peer_receives_new_files_after_deleting_their_directory() {
-    let mut net = Net::new(2);
-    net.save(0, "d/old", "old");
-    net.run(SHORT);
+    let mut net = Net::with_files(2, &[("d/old", "old")], SHORT);
     net.remove(1, "d/old");
     net.remove(1, "d");
     for number in 0..30 {
@@ -632,9 +581,9 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
         (0..100).for_each(|number| net.save(0, &format!("new/{number}"), "new"));
         net.run(SHORT);
         assert_eq!((net.tree(0).len(), net.tree(1).len()), (101, 115), "restarted: {is_restarted}");
-        net.peers[0].engine.as_mut().unwrap().allow_held(12);
+        net.engine_mut(0).allow_held(12);
         net.run(SHORT);
-        net.peers[1].engine.as_mut().unwrap().allow_held(12);
+        net.engine_mut(1).allow_held(12);
         net.run(SHORT);
         assert_eq!(net.agreed().len(), 101);
     }
@@ -644,7 +593,7 @@ fn mass_deletion_still_needs_confirmation_after_adding_files() {
 #[test]
 fn git_gc_does_not_count_as_mass_deletion() {
     let mut net = Net::new(2);
-    net.peers[1].engine.as_mut().unwrap().keep_old_versions(Keep { age: Duration::ZERO, bytes: 0 });
+    net.engine_mut(1).keep_old_versions(KEEP_NOTHING);
     (0..50).for_each(|number| {
         net.save(0, &format!("p/.git/objects/{:02x}/{number}", number % 9), &format!("object {number}"));
     });
@@ -676,7 +625,7 @@ fn rate_limited_change_is_published_at_once_on_request() {
         net.run(Duration::from_millis(300));
     }
     assert_ne!(net.tree(1)["a"], "29", "it has its pace");
-    net.peers[0].engine.as_mut().unwrap().hurry();
+    net.engine_mut(0).hurry();
     net.run(Duration::from_millis(10));
     assert_eq!(net.agreed()["a"], "29");
 }
@@ -686,7 +635,7 @@ fn rate_limited_change_is_published_at_once_on_request() {
 fn each_mass_deletion_needs_a_new_confirmation() {
     let mut net = net_with_held_deletion();
     for peer in 0..2 {
-        net.peers[peer].engine.as_mut().unwrap().allow_held(12);
+        net.engine_mut(peer).allow_held(12);
         net.run(SHORT);
     }
     assert_eq!(net.agreed(), files(&[]));
