@@ -62,9 +62,7 @@ pub fn node_address(text: &str) -> Result<String, String> {
         Some((scheme, rest)) if scheme.eq_ignore_ascii_case("http") => rest,
         Some(("https", rest)) if super::origin::is_set("--key-file", "NETBELT_KEY_FILE") => rest,
         Some(("https", rest)) => return Err(format!("'{text}' needs a key: pass --key-file, or write http://{rest}")),
-        Some((scheme, rest)) => {
-            return Err(format!("'{text}': nodes do not speak {scheme}: write http://{rest}"));
-        }
+        Some((scheme, rest)) => return Err(format!("'{text}': nodes do not speak {scheme}: write http://{rest}")),
     };
     match rest.split_once('/') {
         None | Some((_, "")) => address(rest.trim_end_matches('/')),

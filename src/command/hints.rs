@@ -1,24 +1,30 @@
 //! Suggests the correct syntax if an address is written in the style of other tools: `serve 7000`, `-p 7000`, `--listen HOST PORT`.
 
 use clap::Command;
+use clap::builder::StyledStr;
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 
 use super::address::address;
 
-/// If clap reports an "unexpected argument" that looks like a part of an address, replaces clap's tip with the correct address syntax.
-pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
-    let (ErrorKind::UnknownArgument, Some(ContextValue::String(invalid_arg))) =
+/// If clap reports an unknown argument for which `tip` has advice, puts that advice into the error in place of clap's own.
+pub(super) fn replace_tip<S: Into<StyledStr>>(error: &mut clap::Error, tip: impl FnOnce(&str) -> Option<S>) {
+    if let (ErrorKind::UnknownArgument, Some(ContextValue::String(invalid_arg))) =
         (error.kind(), error.get(ContextKind::InvalidArg))
-    else {
-        return;
-    };
-    let words: Vec<_> = super::command_line::arguments().skip(1).filter_map(|word| word.into_string().ok()).collect();
-    command.build();
-    let command = words.iter().fold(&command, |command, word| command.find_subcommand(word).unwrap_or(command));
-    if let Some(tip) = tip(command, &words, invalid_arg) {
+        && let Some(tip) = tip(invalid_arg)
+    {
         error.remove(ContextKind::SuggestedArg);
         error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
     }
+}
+
+/// If clap reports an "unexpected argument" that looks like a part of an address, replaces clap's tip with the correct address syntax.
+pub(super) fn amend(error: &mut clap::Error, mut command: Command) {
+    replace_tip(error, |invalid_arg| {
+        let words: Vec<_> = super::arguments().skip(1).filter_map(|word| word.into_string().ok()).collect();
+        command.build();
+        let command = words.iter().fold(&command, |command, word| command.find_subcommand(word).unwrap_or(command));
+        tip(command, &words, invalid_arg)
+    });
 }
 
 fn tip(command: &Command, words: &[String], invalid_arg: &str) -> Option<String> {

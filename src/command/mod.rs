@@ -151,8 +151,8 @@ pub(crate) fn main_with<T: Parser>(
     }
     let tool = match parse::<T>(traits.complete) {
         Ok(tool) => tool,
-        Err(error) => {
-            let mut error = with_tip(error, traits.tip);
+        Err(mut error) => {
+            hints::replace_tip(&mut error, traits.tip);
             origin::amend(&mut error, T::command());
             hints::amend(&mut error, T::command());
             return usage(&error);
@@ -193,19 +193,6 @@ fn raise_file_limit() {
     if let Err(error) = setrlimit(Resource::Nofile, limit) {
         tracing::debug!("cannot raise the limit of open files: {error}");
     }
-}
-
-/// If the tool has a tip for an unknown option, puts that tip into the error. It replaces clap's own advice.
-fn with_tip(mut error: clap::Error, tip: fn(&str) -> Option<&'static str>) -> clap::Error {
-    use clap::error::{ContextKind, ContextValue, ErrorKind};
-    if let (ErrorKind::UnknownArgument, Some(ContextValue::String(option))) =
-        (error.kind(), error.get(ContextKind::InvalidArg))
-        && let Some(tip) = tip(option)
-    {
-        error.remove(ContextKind::SuggestedArg);
-        error.insert(ContextKind::Suggested, ContextValue::StyledStrs(vec![tip.into()]));
-    }
-    error
 }
 
 /// Prints a clap error and returns the exit code. clap also reports `--help` and `--version` as errors; these go to stdout and count as
