@@ -1,6 +1,7 @@
 //! An example gossip protocol that shows how to add a protocol to netbelt. It has a state machine, a simulation, and tests over real UDP
 //! and TCP. It uses no Raft code.
 
+#[path = "../../examples/gossip/machine.rs"]
 mod machine;
 mod simulation;
 mod tcp;

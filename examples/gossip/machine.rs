@@ -13,8 +13,6 @@ use std::time::Duration;
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use netbelt::protocol::{Effects, Input, NoRecord, Protocol, Time};
 use netbelt::wire::{Wire, WireError, at_end};
-use rand_chacha::ChaCha8Rng;
-use rand_chacha::rand_core::{Rng, SeedableRng};
 
 /// Interval between two gossip rounds of a node.
 const PERIOD: RangeInclusive<Duration> = Duration::from_millis(80)..=Duration::from_millis(120);
@@ -36,7 +34,8 @@ pub(crate) const BUG_SENDS_NOTHING: u8 = 3;
 pub(crate) struct GossipNode<const BUG: u8, R = NoRecord> {
     others: Vec<SocketAddr>,
     largest: u64,
-    rng: ChaCha8Rng,
+    /// State of a linear congruential generator. A machine takes no randomness from the system, so that a simulation can be repeated.
+    random: u64,
     record: PhantomData<R>,
 }
 
@@ -92,8 +91,7 @@ impl Gossip<Largest> {
 
 impl<const BUG: u8, R: GossipRecord> GossipNode<BUG, R> {
     fn with_number(largest: u64, others: impl IntoIterator<Item = SocketAddr>, seed: u64) -> Self {
-        let (others, rng) = (others.into_iter().collect(), ChaCha8Rng::seed_from_u64(seed));
-        Self { others, largest, rng, record: PhantomData }
+        Self { others: others.into_iter().collect(), largest, random: seed, record: PhantomData }
     }
 
     pub(crate) const fn largest(&self) -> u64 {
@@ -112,7 +110,8 @@ impl<const BUG: u8, R: GossipRecord> GossipNode<BUG, R> {
 
     fn run_round(&mut self, out: &mut Effects<Self>) {
         if let Some(count) = u64::try_from(self.others.len()).ok().filter(|count| *count > 0) {
-            let one = self.others[(self.rng.next_u64() % count) as usize];
+            self.random = self.random.wrapping_mul(6_364_136_223_846_793_005).wrapping_add(1);
+            let one = self.others[((self.random >> 33) % count) as usize];
             self.send_number(one, out);
         }
         out.set_timer(GossipTimer, PERIOD);
