@@ -19,7 +19,7 @@ pub mod programs;
 pub mod service;
 pub mod tools;
 
-pub use netbelt_net::{datagram, http, net, threads};
+pub use netbelt_net::{client, codec, datagram, http, net, threads};
 pub use netbelt_pool as pool;
 pub use netbelt_protocols::{
     bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, replicated,

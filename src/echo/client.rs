@@ -13,8 +13,8 @@ use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::sync::{Notify, mpsc};
 use tokio::time::error::Elapsed;
 
+use crate::codec::{self, FrameCodec, FrameError, Framing};
 use crate::defaults::ECHO_READ;
-use crate::wire::frame::{FrameError, Framing, Scanner};
 
 /// Maximum time to wait for a connection to end cleanly before it is dropped.
 pub(super) const LINGER: Duration = Duration::from_secs(1);
@@ -63,7 +63,7 @@ pub struct Client {
 #[derive(Debug)]
 struct Input {
     stream: OwnedReadHalf,
-    scanner: Scanner,
+    codec: FrameCodec,
     buffer: BytesMut,
     received: Sum,
 }
@@ -97,40 +97,30 @@ impl Sum {
 impl Input {
     /// Returns the payload of the next frame, or `None` if the server has closed the connection. A last line without a newline counts as a
     /// frame.
-    async fn next(&mut self, framing: Framing) -> Result<Option<Bytes>, ReadError> {
+    async fn next(&mut self) -> Result<Option<Bytes>, codec::Error> {
+        let mut is_end = false;
         loop {
-            if let Some(len) = self.scanner.first(&self.buffer)? {
-                let frame = self.buffer.split_to(len).freeze();
+            // `Decoder::decode` would omit the prefix or newline, which the checksum covers.
+            if let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? {
                 self.received.add(&frame);
-                self.received.frames += 1;
-                let payload = framing.payload(&frame);
-                return Ok(Some(frame.slice_ref(payload)));
+                self.received.frames += u64::from(!is_end);
+                return Ok(Some(self.codec.payload(frame)));
+            } else if is_end {
+                self.received.add(&self.buffer.split());
+                return Ok(None);
             }
             self.buffer.reserve(ECHO_READ);
-            if self.stream.read_buf(&mut self.buffer).await? == 0 {
-                let rest = self.buffer.split().freeze();
-                self.received.add(&rest);
-                self.scanner = self.scanner.anew();
-                return Ok((framing == Framing::Lines && !rest.is_empty()).then_some(rest));
-            }
+            is_end = self.stream.read_buf(&mut self.buffer).await? == 0;
         }
     }
-}
-
-#[derive(Debug, Error)]
-enum ReadError {
-    #[error("{0}")]
-    Frame(#[from] FrameError),
-    #[error("{0}")]
-    Io(#[from] io::Error),
 }
 
 impl Client {
     /// Creates a client that accepts replies of up to `max_frame` bytes. `timeout` limits each wait for more data of a reply.
     pub fn new(stream: TcpStream, framing: Framing, max_frame: usize, timeout: Duration) -> Self {
         let (input, output) = stream.into_split();
-        let scanner = Scanner::new(framing, max_frame);
-        let input = Input { stream: input, scanner, buffer: BytesMut::new(), received: Sum::default() };
+        let codec = FrameCodec::new(framing, max_frame);
+        let input = Input { stream: input, codec, buffer: BytesMut::new(), received: Sum::default() };
         Self { framing, timeout, input, output, sent: Cell::default() }
     }
 
@@ -149,8 +139,7 @@ impl Client {
     /// Fails if the server does not echo the whole message.
     pub async fn ask(&mut self, message: &[u8], last: bool) -> Result<Bytes, EchoError> {
         let Self { framing, timeout, input, output, sent } = self;
-        let mut frame = BytesMut::new();
-        framing.put(&mut frame, message);
+        let frame = framing.frame(message);
         let sent = sent.get_mut();
         sent.add(&frame);
         sent.frames += 1;
@@ -167,7 +156,7 @@ impl Client {
             let mut reply = BytesMut::new();
             // Count only data that arrives after this request. Earlier data, such as the server's greeting, is not the reply.
             while input.received.units(*framing) < expected {
-                let result = tokio::time::timeout(*timeout, input.next(*framing)).await;
+                let result = tokio::time::timeout(*timeout, input.next()).await;
                 reply.extend_from_slice(&payload_or_error(result, *framing, *timeout, input.received, *sent)?);
             }
             Ok(reply.freeze())
@@ -212,12 +201,12 @@ impl Client {
         };
         let read = async {
             loop {
-                let next = tokio::time::timeout(timeout, input.next(framing)).await;
+                let next = tokio::time::timeout(timeout, input.next()).await;
                 let is_all_echoed = input.received.units(framing) >= sent.get().units(framing);
                 match next {
                     Err(_) if is_all_echoed && ended.get() => return Ok(()), // all data was echoed, but the server has not closed
                     Err(_) if is_all_echoed => continue, // no reply is pending, so wait for more input
-                    Ok(Ok(None) | Err(ReadError::Io(_))) if is_all_echoed => {
+                    Ok(Ok(None) | Err(codec::Error::Io(_))) if is_all_echoed => {
                         // The server has echoed everything and closed the connection. Wait briefly to see whether `messages` has more
                         // input. More input would be an error, because the server can no longer echo it.
                         if ended.get() || tokio::time::timeout(LINGER, progress.notified()).await.is_err() {
@@ -237,7 +226,7 @@ impl Client {
 
 /// Returns the payload of a successful read, or converts a failed read into an `EchoError`.
 fn payload_or_error(
-    result: Result<Result<Option<Bytes>, ReadError>, Elapsed>,
+    result: Result<Result<Option<Bytes>, codec::Error>, Elapsed>,
     framing: Framing,
     after: Duration,
     received: Sum,
@@ -252,8 +241,9 @@ fn payload_or_error(
     match result {
         Ok(Ok(Some(payload))) => Ok(payload),
         Ok(Ok(None)) => Err(EchoError::Closed { received, sent, unit, source: None }),
-        Ok(Err(ReadError::Io(error))) => Err(EchoError::Closed { received, sent, unit, source: Some(error) }),
-        Ok(Err(ReadError::Frame(error))) => Err(error.into()),
+        Ok(Err(codec::Error::Io(error))) => Err(EchoError::Closed { received, sent, unit, source: Some(error) }),
+        Ok(Err(codec::Error::Frame(error))) => Err(error.into()),
+        Ok(Err(error)) => Err(EchoError::Closed { received, sent, unit, source: Some(io::Error::other(error)) }),
         Err(_) => Err(EchoError::TimedOut { received, sent, unit, after }),
     }
 }

@@ -27,7 +27,7 @@ pub(super) enum ConnectionError {
     HalfFrame(usize),
     #[error("all {MAX_HELD} bytes for incomplete frames and slow clients are in use: try again later")]
     Full,
-    #[error("reset on purpose (--reset)")]
+    #[error("reset on purpose")]
     Reset,
     #[error("{0}")]
     Io(#[from] io::Error),
@@ -79,7 +79,7 @@ impl Drop for Share<'_> {
 
 thread_local! {
     /// Read buffer that all connections of a thread share. Data is copied out only if it cannot be echoed immediately.
-    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; ECHO_READ]);
+    pub(super) static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; ECHO_READ]);
 }
 
 /// A connection that echoes complete frames. When the client closes the connection, an unterminated last line is echoed too.
@@ -87,6 +87,7 @@ pub(super) struct Echo<'a> {
     input: &'a mut OwnedReadHalf,
     watched: &'a Watched,
     framing: Framing,
+    /// Finds the frames in the shared read buffer, which are echoed with one write. A `Decoder` would need a buffer per connection.
     scanner: Scanner,
     /// Received data that is not echoed yet: complete frames, followed by the start of the next frame.
     pending: BytesMut,

@@ -17,8 +17,8 @@ use tokio::time::Instant;
 
 use super::connection::{ConnectionError, Done, Share, send};
 use super::registry::Watched;
+use crate::codec::{FrameCodec, Framing};
 use crate::defaults::ECHO_READ;
-use crate::wire::frame::{Framing, Scanner};
 
 /// Maximum number of bytes of delayed replies per client. At this limit, the server stops reading from the client.
 const ECHO_MAX_LATE: usize = 16 << 20;
@@ -39,8 +39,7 @@ pub struct Faults {
 /// Echoes on one connection and injects the faults.
 pub(super) struct Faulty<'a> {
     watched: &'a Watched,
-    framing: Framing,
-    scanner: Scanner,
+    codec: FrameCodec,
     faults: Faults,
     random: ChaCha8Rng,
     /// Received data that does not form a complete frame yet.
@@ -77,9 +76,9 @@ impl<'a> Faulty<'a> {
     ) -> Self {
         let mut random = ChaCha8Rng::seed_from_u64(faults.seed);
         random.set_stream(watched.number());
-        let scanner = Scanner::new(framing, max_frame);
+        let codec = FrameCodec::new(framing, max_frame);
         let (buffer, delayed) = (BytesMut::new(), VecDeque::new());
-        Self { watched, framing, scanner, faults, random, buffer, delayed, delayed_bytes: 0, share, frames: 0 }
+        Self { watched, codec, faults, random, buffer, delayed, delayed_bytes: 0, share, frames: 0 }
     }
 
     /// Runs until the client closes the connection or the server stops, and then sends the remaining replies.
@@ -118,14 +117,7 @@ impl<'a> Faulty<'a> {
     /// newline counts as a frame.
     fn process_input(&mut self, is_end: bool) -> Result<(), ConnectionError> {
         let mut answer = DelayedReply { received_at: Instant::now(), bytes: BytesMut::new(), frames: 0 };
-        while !self.buffer.is_empty() {
-            let len = match self.scanner.first(&self.buffer)? {
-                Some(len) => len,
-                None if !is_end => break,
-                None if self.framing == Framing::Length => return Err(ConnectionError::HalfFrame(self.buffer.len())),
-                None => self.buffer.len(),
-            };
-            let frame = self.buffer.split_to(len);
+        while let Some(frame) = self.codec.split_frame(&mut self.buffer, is_end)? {
             // Always draw both random numbers, so that enabling one fault does not change which messages the other fault affects.
             let [is_reset, is_dropped] =
                 [self.faults.reset, self.faults.drop].map(|part| self.draw_with_probability(part));
@@ -136,6 +128,9 @@ impl<'a> Faulty<'a> {
                 answer.bytes.extend_from_slice(&frame);
                 answer.frames += 1;
             }
+        }
+        if is_end && !self.buffer.is_empty() {
+            return Err(ConnectionError::HalfFrame(self.buffer.len()));
         }
         if answer.frames > 0 {
             self.delayed_bytes += answer.size();

@@ -20,6 +20,7 @@ pub mod bench;
 pub mod client;
 mod connection;
 pub mod faulty;
+pub(crate) mod input;
 mod one_way;
 pub mod registry;
 pub mod route;

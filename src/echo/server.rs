@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
 use tokio::net::TcpStream;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
@@ -101,6 +101,22 @@ pub enum End {
     /// The server shut down and closed the connection by force, because the remaining replies could not be sent in time.
     Cut,
     Broken(io::Error),
+}
+
+impl End {
+    /// Returns the name of this reason in JSON output.
+    pub(crate) const fn code(&self) -> &'static str {
+        match self {
+            Self::Closed => "closed",
+            Self::HungUp => "hangup",
+            Self::Stopped => "stopped",
+            Self::Idle => "idle",
+            Self::Protocol(_) => "protocol",
+            Self::Reset => "reset",
+            Self::Cut => "cut",
+            Self::Broken(_) => "broken",
+        }
+    }
 }
 
 impl fmt::Display for End {
@@ -315,9 +331,7 @@ impl Server {
     }
 
     fn notice(&self, why: &dyn fmt::Display) -> Bytes {
-        let mut frame = BytesMut::new();
         let end = if self.options.framing == Framing::Raw { "\n" } else { "" };
-        self.options.framing.put(&mut frame, format!("{NOTICE}{why}{end}").as_bytes());
-        frame.freeze()
+        self.options.framing.frame(format!("{NOTICE}{why}{end}").as_bytes())
     }
 }

@@ -9,7 +9,7 @@ use std::path::Path;
 use rustix::fs::{FlockOperation, flock};
 
 use super::counted;
-use crate::command::Failure;
+use crate::command::{Failure, OrFail};
 
 /// Upper bound on the length of a line that any tool writes.
 const LONGEST_LINE: u64 = 1 << 20;
@@ -24,12 +24,12 @@ pub(super) fn open(
     complete_length: impl FnOnce(&File, u64) -> io::Result<u64>,
 ) -> Result<File, Failure> {
     let name = path.display();
-    let failed = |error| Failure::local(format!("cannot write {option} {name}: {error}"));
+    let failed = || format!("cannot write {option} {name}");
     // Request read access only for regular files. If this process opened a named pipe for reading, it would not notice when the pipe's real
     // reader exits.
     let is_read = append && fs::metadata(path).is_ok_and(|metadata| metadata.is_file());
-    let file = File::options().create(true).append(true).read(is_read).open(path).map_err(failed)?;
-    let metadata = file.metadata().map_err(failed)?;
+    let file = File::options().create(true).append(true).read(is_read).open(path).or_local(failed)?;
+    let metadata = file.metadata().or_local(failed)?;
     let length = if metadata.is_file() { metadata.len() } else { 0 };
     if length > 0 && !append {
         let bytes = counted(length, "byte");
@@ -40,10 +40,10 @@ pub(super) fn open(
     // Each writing process holds a shared lock. If there is another writer, keep an incomplete last record, as that writer may complete it.
     let is_alone = flock(&file, FlockOperation::NonBlockingLockExclusive) != Err(rustix::io::Errno::WOULDBLOCK);
     if length > 0 && is_alone {
-        let complete_length = complete_length(&file, length)
-            .map_err(|error| Failure::local(format!("cannot append to {option} {name}: {error}")))?;
+        let complete_length =
+            complete_length(&file, length).or_local(|| format!("cannot append to {option} {name}"))?;
         if complete_length < length {
-            file.set_len(complete_length).map_err(failed)?;
+            file.set_len(complete_length).or_local(failed)?;
             tracing::warn!(
                 "removed an incomplete record of {} from the end of {name}",
                 counted(length - complete_length, "byte")

@@ -27,13 +27,16 @@ pub mod udp_listen;
 pub mod udp_send;
 pub mod worker_pool;
 
+use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
 
+use hdrhistogram::Histogram;
+use netbelt_net::helpers::{at, counted};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
-use tokio::time::Instant;
+use serde::Serialize;
 
-use crate::command::{Failure, Kind};
+use crate::command::{Failure, Kind, OrFail, Output, measure};
 use crate::datagram;
 use crate::net::address::{self, ResolveError};
 use crate::net::bind::BindError;
@@ -42,16 +45,8 @@ use crate::threads;
 /// Converts a bind error to a `Failure` with an exit code and a remedy.
 fn bind_failure(error: &BindError) -> Failure {
     let (kind, remedy) = match error {
-        BindError::Resolve(error) => (resolve_kind(error), ""),
-        BindError::Port { source, .. } => (
-            Kind::Local,
-            match source.kind() {
-                ErrorKind::AddrInUse => ". Choose another port with --listen",
-                ErrorKind::AddrNotAvailable => ". Choose an address of this machine",
-                ErrorKind::PermissionDenied => ". Ports below 1024 need root: choose a higher one",
-                _ => "",
-            },
-        ),
+        BindError::Resolve(error) => (resolve_kind(error), String::new()),
+        BindError::Port { source, .. } => (Kind::Local, bind_remedy(source, "--listen", "")),
     };
     Failure::new(kind, format!("{error}{remedy}"))
 }
@@ -68,38 +63,33 @@ fn resolve_kind(error: &ResolveError) -> Kind {
 
 /// Resolves `addr` to socket addresses, in the order in which to try them.
 async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, Failure> {
-    address::resolve(addr).await.map_err(|error| Failure::new(resolve_kind(&error), error.to_string()))
+    address::resolve(addr).await.map_err(|error| Failure::of(resolve_kind(&error), error))
 }
 
 /// Converts a UDP socket error to a `Failure` with an exit code and a remedy.
-fn udp_failure(error: &datagram::Error) -> Failure {
-    let (kind, remedy) = match error {
-        datagram::Error::Resolve(error) => (resolve_kind(error), ""),
-        datagram::Error::Broadcast { .. } => (Kind::Usage, ". Pass --broadcast to send to all hosts of the network"),
-        datagram::Error::Unreachable { .. } => (Kind::Unreachable, ""),
-        datagram::Error::Bind { reason, .. } => (Kind::Local, bind_remedy(reason)),
-        datagram::Error::Source { reason, .. } => (Kind::Local, source_remedy(reason)),
-        datagram::Error::Join { reason, .. } => (Kind::Local, join_remedy(reason)),
-        datagram::Error::Setup { .. } | datagram::Error::NoInterface { .. } => (Kind::Local, ""),
+fn udp_failure(error: datagram::Error) -> Failure {
+    use datagram::Error;
+    let (kind, remedy) = match &error {
+        Error::Resolve(error) => (resolve_kind(error), String::new()),
+        Error::Broadcast { .. } => (Kind::Usage, ". Pass --broadcast to send to all hosts of the network".into()),
+        Error::Unreachable { .. } => (Kind::Unreachable, String::new()),
+        Error::Bind { reason, .. } => (Kind::Local, bind_remedy(reason, "--listen", " with --listen")),
+        Error::Source { reason, .. } => {
+            (Kind::Local, bind_remedy(reason, "--source, or 0 for a free one", " with --source"))
+        }
+        Error::Join { reason, .. } => (Kind::Local, join_remedy(reason).into()),
+        Error::Setup { .. } | Error::NoInterface { .. } => (Kind::Local, String::new()),
     };
-    Failure::new(kind, format!("{error}{remedy}"))
+    Failure::of(kind, error).remedy(remedy)
 }
 
-fn bind_remedy(reason: &io::Error) -> &'static str {
+/// `port_option` ends the remedy for a port in use, and `end` the other remedies.
+fn bind_remedy(reason: &io::Error, port_option: &str, end: &str) -> String {
     match reason.kind() {
-        ErrorKind::AddrInUse => ". Choose another port with --listen",
-        ErrorKind::AddrNotAvailable => ". Choose an address of this machine with --listen",
-        ErrorKind::PermissionDenied => ". Ports below 1024 need root: choose a higher one with --listen",
-        _ => "",
-    }
-}
-
-fn source_remedy(reason: &io::Error) -> &'static str {
-    match reason.kind() {
-        ErrorKind::AddrInUse => ". Choose another port with --source, or 0 for a free one",
-        ErrorKind::AddrNotAvailable => ". Choose an address of this machine with --source",
-        ErrorKind::PermissionDenied => ". Ports below 1024 need root: choose a higher one with --source",
-        _ => "",
+        ErrorKind::AddrInUse => format!(". Choose another port with {port_option}"),
+        ErrorKind::AddrNotAvailable => format!(". Choose an address of this machine{end}"),
+        ErrorKind::PermissionDenied => format!(". Ports below 1024 need root: choose a higher one{end}"),
+        _ => String::new(),
     }
 }
 
@@ -114,15 +104,7 @@ fn join_remedy(reason: &io::Error) -> &'static str {
 
 /// Returns a random number from the operating system.
 fn entropy() -> Result<u64, Failure> {
-    getrandom::u64().map_err(|error| Failure::local(format!("cannot get random numbers from the system: {error}")))
-}
-
-/// Sleeps until `time`, or for ever if `time` is `None`.
-async fn at(time: Option<Instant>) {
-    match time {
-        Some(time) => tokio::time::sleep_until(time).await,
-        None => std::future::pending().await,
-    }
+    getrandom::u64().or_local(|| "cannot get random numbers from the system")
 }
 
 /// Percent-encodes a text for a path or a query.
@@ -130,7 +112,18 @@ fn encoded(text: &str) -> String {
     utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
-/// Formats a count with a singular or plural noun: `1 packet`, `2 packets`.
-fn counted(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+fn interrupted(signal: u8) -> Failure {
+    Failure::new(Kind::Interrupted { signal }, "interrupted")
+}
+
+/// Prints the statistics so far: as JSON on stdout, or as text on stderr, because stdout has the data.
+fn print_interval(output: &Output, interval: &(impl Serialize + Display)) -> Result<(), Failure> {
+    output.beside(false).result(interval, || interval.to_string())
+}
+
+/// Returns a JSON object with the percentiles of `latency`.
+fn with_quantiles(prefix: &str, latency: &Histogram<u64>) -> serde_json::Value {
+    let mut json = serde_json::json!({});
+    measure::quantiles(&mut json, prefix, latency);
+    json
 }

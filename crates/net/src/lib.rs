@@ -9,9 +9,13 @@
 pub mod atomic_file;
 #[doc(hidden)]
 pub mod backoff;
+pub mod client;
+pub mod codec;
 pub mod datagram;
 #[doc(hidden)]
 pub mod duration;
+#[doc(hidden)]
+pub mod helpers;
 pub mod http;
 #[doc(hidden)]
 pub mod line_reader;

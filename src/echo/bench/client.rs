@@ -1,13 +1,12 @@
 //! The clients of a benchmark. Each client has one connection at a time, and reconnects after a failure.
 
-use std::cell::RefCell;
 use std::collections::VecDeque;
 use std::future::poll_fn;
 use std::io;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, Mutex, MutexGuard};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -21,8 +20,7 @@ use tokio::time::Instant;
 
 use super::load::{Exchange, Load, Tally};
 use super::schedule::Schedule;
-use crate::defaults::ECHO_READ;
-use crate::echo::registry::{Registry, Watched};
+use crate::echo::registry::{Registry, Watched, lock};
 use crate::echo::route::Route;
 use crate::echo::{connection, one_way};
 use crate::net::tcp;
@@ -57,7 +55,7 @@ enum ClientError {
     #[error("cannot connect: {0}")]
     Connect(io::Error),
     #[error("the connection failed: {0}")]
-    Io(#[from] io::Error),
+    Io(#[source] io::Error),
     #[error("the server closed the connection")]
     Closed,
     #[error("no reply within {}", humantime::format_duration(*.0))]
@@ -76,12 +74,14 @@ enum ClientError {
     Different(String),
 }
 
-pub(super) fn nanoseconds(duration: Duration) -> u64 {
-    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+impl From<io::Error> for ClientError {
+    fn from(error: io::Error) -> Self {
+        if error.kind() == io::ErrorKind::UnexpectedEof { Self::Closed } else { Self::Io(error) }
+    }
 }
 
-pub(super) fn lock(tally: &Mutex<Tally>) -> MutexGuard<'_, Tally> {
-    tally.lock().unwrap_or_else(PoisonError::into_inner)
+pub(super) fn nanoseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// A client of the benchmark, with one connection at a time.
@@ -164,7 +164,6 @@ impl Client {
         let mut reply = [0; one_way::ACCEPTED.len()];
         match tokio::time::timeout(self.shared.load.timeout, stream.read_exact(&mut reply)).await {
             Ok(Ok(_)) if reply == one_way::ACCEPTED => Ok(stream),
-            Ok(Err(error)) if error.kind() == io::ErrorKind::UnexpectedEof => Err(ClientError::Closed),
             Ok(Err(error)) => Err(error.into()),
             Ok(Ok(_)) | Err(_) => Err(ClientError::Unsupported),
         }
@@ -205,7 +204,6 @@ impl Client {
         loop {
             let total = match input.read_u64().await {
                 Ok(total) => total,
-                Err(error) if error.kind() == io::ErrorKind::UnexpectedEof => return ClientError::Closed,
                 Err(error) => return error.into(),
             };
             if self.shared.measuring.load(Ordering::Relaxed) {
@@ -286,13 +284,7 @@ impl Client {
             let mut stream = self.reconnect().await.map_err(ClientError::Connect)?;
             stream.write_all(message).await?;
             let mut reply = vec![0; message.len()];
-            let mut filled = 0;
-            while filled < reply.len() {
-                match stream.read(&mut reply[filled..]).await? {
-                    0 => return Err(ClientError::Closed),
-                    read => filled += read,
-                }
-            }
+            stream.read_exact(&mut reply).await?;
             if reply == message[..] { Ok(()) } else { Err(different(&reply)) }
         };
         let result = tokio::time::timeout(load.timeout, exchange).await;
@@ -341,10 +333,6 @@ struct Flow<'a> {
     schedule: Option<&'a mut Schedule>,
 }
 
-thread_local! {
-    static SCRATCH: RefCell<Vec<u8>> = RefCell::new(vec![0; ECHO_READ]);
-}
-
 impl Flow<'_> {
     /// Sends messages and reads replies until both would block. The task is woken when the socket is ready or the next message is due.
     fn poll(&mut self, input: &mut OwnedReadHalf, cx: &mut Context<'_>) -> Poll<Result<(), ClientError>> {
@@ -353,7 +341,7 @@ impl Flow<'_> {
             self.watched.set_waiting(!self.due.is_empty());
             self.client.set_oldest_pending(self.due.front().copied());
             self.write(cx)?;
-            let has_read = SCRATCH.with_borrow_mut(|scratch| {
+            let has_read = connection::SCRATCH.with_borrow_mut(|scratch| {
                 let mut buffer = ReadBuf::new(scratch);
                 match Pin::new(&mut *input).poll_read(cx, &mut buffer) {
                     Poll::Ready(Ok(())) => self.process_reply(buffer.filled()).map(|()| true),

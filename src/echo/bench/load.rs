@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
 use hdrhistogram::Histogram;
+use netbelt_net::helpers::latency_histogram;
 use tokio::time::Instant;
 
 use crate::echo::route::Route;
@@ -42,16 +42,6 @@ pub enum Exchange {
     Reverse,
 }
 
-impl Load {
-    /// Returns one message, including its framing.
-    pub(super) fn message(&self) -> Bytes {
-        let payload: Vec<u8> = (b'a'..=b'z').cycle().take(self.size).collect();
-        let mut frame = BytesMut::new();
-        self.framing.put(&mut frame, &payload);
-        frame.freeze()
-    }
-}
-
 /// The results of a benchmark.
 #[derive(Clone, Debug)]
 pub struct Tally {
@@ -71,13 +61,47 @@ pub struct Tally {
 
 impl Tally {
     pub(super) fn new() -> Self {
-        // The range is 100 ns to 2 minutes, with three significant digits.
-        let latency = Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
+        let latency = latency_histogram();
         Self { latency, sent: 0, errors: 0, first_error: None, last: None, unanswered: Duration::ZERO }
     }
 
     /// Returns the number of echoed messages plus the number of one-way messages.
     pub fn messages(&self) -> u64 {
         self.latency.len() + self.sent
+    }
+}
+
+/// Compares the number of messages that the rate required with the number of replies.
+pub(crate) struct RateCheck {
+    pub(crate) messages: u64,
+    /// Whether the rate was reached. The tolerance is 1 %, plus the messages that may still be in flight at the end.
+    pub(crate) is_kept: bool,
+}
+
+impl RateCheck {
+    pub(crate) fn of(rate: f64, seconds: f64, answered: u64) -> Self {
+        const IN_FLIGHT_SECONDS: f64 = 0.05;
+        let due = rate * seconds;
+        let behind = due - answered as f64;
+        Self { messages: due.round() as u64, is_kept: behind <= due / 100.0 + rate * IN_FLIGHT_SECONDS + 2.0 }
+    }
+}
+
+/// Describes a stall: the replies stopped long before the benchmark ended, which makes the mean rate misleading.
+pub(crate) struct Stall {
+    /// Seconds from the start of the measurement to the last reply.
+    pub(crate) after: f64,
+    /// Messages per second until the last reply.
+    pub(crate) per_s: f64,
+}
+
+impl Stall {
+    pub(crate) fn detect(tally: &Tally, began: Instant, seconds: f64, rate: Option<f64>) -> Option<Self> {
+        let after = tally.last?.duration_since(began).as_secs_f64();
+        let gap = seconds - after;
+        let is_long = gap > 0.1 && gap > seconds / 10.0 && gap > tally.latency.max() as f64 / 1e9;
+        // At a low rate, a long gap between two replies is normal.
+        let is_stall = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
+        (is_stall && after > 0.0).then(|| Self { after, per_s: tally.messages() as f64 / after })
     }
 }

@@ -11,6 +11,7 @@
 //! - `schedule`: the times when messages are due.
 
 mod client;
+pub(crate) mod histogram_log;
 mod load;
 mod schedule;
 
@@ -23,9 +24,10 @@ use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::client::{Client, Shared, lock, nanoseconds};
+use self::client::{Client, Shared, nanoseconds};
 pub use self::load::{Exchange, Load, Tally};
-use super::registry::Registry;
+pub(crate) use self::load::{RateCheck, Stall};
+use super::registry::{Registry, lock};
 use super::workers::Workers;
 use crate::net::tcp_info::TcpInfo;
 
@@ -46,7 +48,7 @@ impl Bench {
     /// # Errors
     /// Fails if a thread cannot be started.
     pub fn start(load: Load) -> io::Result<Self> {
-        let message = load.message();
+        let message = load.framing.frame(&Vec::from_iter((b'a'..=b'z').cycle().take(load.size)));
         let shared = Arc::new(Shared {
             block: message.repeat(load.window),
             message,

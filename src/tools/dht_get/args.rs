@@ -5,12 +5,12 @@ use std::path::PathBuf;
 use bytes::Bytes;
 use clap::Parser;
 
-use crate::command::{Common, Failure, Kind};
+use crate::client::dht::owner;
+use crate::command::{Common, Failure, Kind, OrFail};
 use crate::dht::link::{self, Link};
-use crate::dht::name::{self, Address, InvalidName, Wanted};
+use crate::dht::name::{self, Address, Wanted};
 use crate::kademlia::{Id, mutable_target};
-use crate::tools::dht::client::NetworkOptions;
-use crate::tools::dht::owner;
+use crate::tools::dht::{NetworkOptions, key_path};
 
 /// Find a value in a distributed hash table (DHT), verify it, and print it
 ///
@@ -113,7 +113,7 @@ impl Args {
     }
 
     fn value(&self, wanted: &str) -> Result<SearchTarget, Failure> {
-        let wanted: Wanted = wanted.parse().map_err(|error: InvalidName| Failure::usage(error.to_string()))?;
+        let wanted: Wanted = wanted.parse().or_fail(Kind::Usage)?;
         if self.salt.is_some() && !matches!(wanted, Wanted::Key(_)) {
             return Err(Failure::usage("--salt needs a KEY of 64 digits, because a name has its own salt"));
         }
@@ -125,7 +125,7 @@ impl Args {
             Wanted::Address(Address { key, name }) => mutable(&key, name.salt()),
             Wanted::Name(name) if self.public => mutable(name.public_key().verifying_key().as_bytes(), name.salt()),
             Wanted::Name(name) => {
-                let path = owner::path(self.key.as_deref())?;
+                let path = key_path(self.key.as_deref())?;
                 let key = owner::read(&path)?.ok_or_else(|| {
                     let message = format!(
                         "not found: '{name}' alone is a value of your own, but you have no key pair yet in {}. For another value, use \

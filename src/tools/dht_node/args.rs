@@ -5,7 +5,7 @@ use std::path::PathBuf;
 use clap::Parser;
 
 use crate::command::{Common, args};
-use crate::tools::dht::bootstrap::BootstrapOptions;
+use crate::tools::dht::BootstrapOptions;
 
 /// Run a node of a distributed hash table (DHT)
 ///

@@ -1,34 +1,18 @@
 //! `dht-node`: runs a node of a DHT.
 
-use std::net::SocketAddr;
-use std::time::Duration;
+use std::path::Path;
+use std::sync::Arc;
 
-use tokio::sync::oneshot;
-use tokio_util::sync::CancellationToken;
-
+use crate::client::dht::{Error, Node, NodeConfig, Notice};
 use crate::command::signals::{Signal, Signals};
-use crate::command::{Common, Failure, Output, Tool, ready};
-use crate::datagram::socket::own_addresses;
-use crate::kademlia::{Config, Family, Kademlia};
-use crate::net::driver::{Driver, Handle};
-use crate::net::node;
-use crate::net::udp::{Udp, UdpMetrics};
-use crate::net::writer::NoJournal;
-use crate::tools::dht::bootstrap::{families, stay_joined};
-use crate::tools::dht::node::{Dispatcher, NodeHandle};
-use crate::tools::{bind_failure, entropy, resolve};
+use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, ready};
 use netbelt_net::node::reach::guess_advertised_addr;
 
 mod args;
-mod keep;
 mod report;
-mod state;
-mod values;
 
 pub use args::Args;
 use report::Reporter;
-use state::{State, StateFile};
-use values::ValuesFile;
 
 impl Tool for Args {
     const NAME: &'static str = "dht-node";
@@ -38,118 +22,85 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        let (signals, stop) = (Signals::install()?, CancellationToken::new());
+        let mut signals = Signals::install()?;
         ready::forget(self.ready_file.as_deref());
-        let kept = self.keep.as_deref().map(keep::read).transpose()?;
-        let udp = Udp::bind(&self.listen, &resolve(&self.listen).await?).map_err(|error| bind_failure(&error))?;
-        let addr = udp.local_addr().map_err(|error| Failure::local(format!("cannot listen: {error}")))?;
-        let (mut file, state) = match self.state.as_deref().map(StateFile::open).transpose()? {
-            Some((file, state)) => (Some(file), state),
-            None => (None, State::default()),
-        };
-        let names = self.entrance.names();
-        let networks = families(addr, &names).into_iter().map(|family| (family, state.id(family))).collect();
-        let is_first = names.is_empty() && state.contacts.is_empty();
-        let config = Config {
-            networks,
-            contacts: state.contacts.clone(),
-            read_only: self.read_only,
-            port: addr.port(),
-            ..Config::new(entropy()?)
-        };
-        let mut machine = Kademlia::new(config);
-        let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
-        // Write the state file only if the state has changed. A failed write aborts the start-up, and a node must be able to restart on a
-        // full disk.
-        let (old_state, state) = (state, State::of(&machine));
-        if let Some(file) = file.as_mut().filter(|_| state != old_state) {
-            file.write(&state)?;
-        }
-        let values = self.state.as_deref().map(|path| ValuesFile::open(path, &mut machine)).transpose()?;
-
         // `--quiet` suppresses events, unless `--json` is given. The "ready" line is printed in any case.
         let events = if self.common.quiet { output.beside(true) } else { output.clone() };
         let reporter = Reporter::start(&events, self.common.verbose > 0);
-        let reporter =
-            reporter.map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
-        let (dispatcher, mut event_reporter) = (Dispatcher::new(), reporter.clone());
-        let event_dispatcher = dispatcher.clone();
-        let on_event = move |event| {
-            if let Some(event) = event_dispatcher.dispatch(event) {
-                event_reporter.event(&event);
-            }
-        };
-        let (driver, handle) = Driver::new(machine, entropy()?, Duration::ZERO, NoJournal, udp.clone(), on_event);
-        handle.start().await.map_err(|stopped| Failure::local(stopped.to_string()))?;
-        let node = NodeHandle::new(handle.clone(), dispatcher);
+        let reporter = Arc::new(reporter.or_local(|| "cannot start the thread that prints events")?);
+        let mut config = NodeConfig::new(&self.listen, self.entrance.names());
+        (config.state, config.keep, config.read_only) = (self.state, self.keep, self.read_only);
+        let (files, printer) = (config.clone(), Arc::clone(&reporter));
+        let node = Node::start_observed(config.clone(), move |notice| report(notice, &files, &printer)).await;
+        let mut node = node.map_err(|error| failure(error, &config))?;
 
+        let addr = node.addr;
         if !addr.ip().is_loopback() && !self.read_only {
             tracing::warn!(
                 "other machines can reach {addr}: this node stores values from anyone, up to its limits (see docs/dht.md)"
             );
         }
-        ready::announce(output, Self::NAME, Some(id.to_string()), addr, self.ready_file.as_deref())?;
-        if is_first {
+        ready::announce(output, Self::NAME, Some(node.id.to_string()), addr, self.ready_file.as_deref())?;
+        if node.is_first {
             tracing::info!(
                 "this is the first node of a network: start the other nodes with --bootstrap {}",
                 guess_advertised_addr(addr)
             );
         }
-        let metrics = udp.metrics().clone();
-        tokio::spawn(handle_signals(signals, stop.clone(), handle.clone(), reporter.clone(), metrics.clone()));
-        let saving_values = values.map(|file| tokio::spawn(file.keep(handle.clone(), stop.clone())));
-        let saving_state = file.map(|file| tokio::spawn(file.keep(state, handle.clone(), stop.clone())));
-        let (fail, failed) = oneshot::channel();
-        let (server_stop, receiving) = (stop.clone(), handle.clone());
-        let server = tokio::spawn(async move {
+        let totals = async |node: &Node, event| {
+            let reporter = Arc::clone(&reporter);
+            node.inspect(move |node, undecodable| reporter.totals(event, node, undecodable)).await;
+        };
+        loop {
             tokio::select! {
-                () = server_stop.cancelled() => {}
-                Err(error) = udp.receive(&receiving) => {
-                    let _ = fail.send(error.to_string()); // `failed` is awaited at the end of this function
-                    server_stop.cancel();
-                }
+                signal = signals.next() => match signal {
+                    Signal::Interval => totals(&node, "interval").await,
+                    Signal::Stop(_) => break tracing::info!("stopping; a second signal stops at once"),
+                },
+                () = node.failed() => break,
             }
-        });
-        let own = own_addresses().unwrap_or_default();
-        let is_own = move |other: SocketAddr| {
-            let is_here = other.ip() == addr.ip() || addr.ip().is_unspecified() && own.contains(&other.ip());
-            other.port() == addr.port() && is_here
-        };
-        tokio::spawn(stay_joined(node.clone(), names, Vec::new(), is_own));
-        if let (Some(path), Some(items)) = (self.keep, kept) {
-            let (node, reporter) = (node.clone(), reporter.clone());
-            tokio::spawn(async move { keep::renew(&path, items, is_first, &node, &reporter).await });
         }
-        let summary = reporter.clone();
-        let shutdown = async move {
-            ready::stopping();
-            for saving in saving_values.into_iter().chain(saving_state) {
-                let _ = saving.await; // the task logs its own errors
-            }
-            let _ = handle.inspect(move |node| summary.totals("summary", node, metrics.bad.get())).await;
-        };
-        let ended = node::run(driver, server, stop, shutdown, |_| {}).await;
-        ended.map_err(|error| Failure::local(error.to_string()))?;
+        ready::stopping();
+        let ended = node.stop().await;
+        totals(&node, "summary").await;
+        drop(node); // no event may follow the summary
         reporter.finish().await;
-        match failed.await {
-            Ok(why) => Err(Failure::local(format!("cannot receive datagrams: {why}"))),
-            Err(_) => Ok(()),
-        }
+        Ok(ended?)
     }
 }
 
-/// Prints an `interval` event on each SIGUSR1, and cancels `stop` on SIGINT or SIGTERM.
-async fn handle_signals(
-    mut signals: Signals,
-    stop: CancellationToken,
-    node: Handle<Kademlia>,
-    reporter: Reporter,
-    metrics: UdpMetrics,
-) {
-    while signals.next().await == Signal::Interval {
-        let (reporter, undecodable) = (reporter.clone(), metrics.bad.get());
-        let _ = node.inspect(move |node| reporter.totals("interval", node, undecodable)).await; // the node may have stopped
+/// Names the option of the file to which an error belongs.
+fn failure(error: Error, files: &NodeConfig) -> Failure {
+    match error {
+        Error::File(doing, path, source) => Failure::of(Kind::Local, source).context(match path.display() {
+            name if files.keep.as_ref() == Some(&path) => format!("cannot {doing} --keep {name}"),
+            name if files.state.as_ref() == Some(&path) => format!("cannot {doing} --state {name}"),
+            name => format!("cannot {doing} {name}, which belongs to --state"),
+        }),
+        Error::StateInUse(path) => Failure::local(format!("another node uses --state {}", path.display()))
+            .remedy(". Give each node its own file, because nodes with the same id do not find each other"),
+        error => error.into(),
     }
-    stop.cancel();
-    tracing::info!("stopping; a second signal stops at once");
+}
+
+fn report(notice: Notice<'_>, files: &NodeConfig, reporter: &Reporter) {
+    let [state, keep] = [&files.state, &files.keep].map(|path| path.as_deref().unwrap_or(Path::new("")).display());
+    let warning = match notice {
+        Notice::Event(event) => return reporter.event(event),
+        Notice::Renewed(target, copies) => return reporter.renewed(target, copies),
+        Notice::StateUnsaved(error) => failure(error, files).to_string(),
+        Notice::StateDamaged(why, aside) => format!(
+            "cannot use --state {state}: {why}. This node starts with a new id, and the old content is in {}",
+            aside.display()
+        ),
+        Notice::KeptInvalid(line, why) => format!("ignoring line {line} of --keep {keep}: {why}"),
+        Notice::KeptUnread(error) => {
+            format!("{}. This node continues with the values that it read before", failure(error, files))
+        }
+        Notice::KeptUnsaved(error) => format!(
+            "cannot add a newer value to --keep {keep}: {error}. After a restart, this node may store the older value again"
+        ),
+        Notice::KeptIncomplete(target, error) => format!("{target} in --keep is incomplete: {error}"),
+    };
+    tracing::warn!("{warning}");
 }

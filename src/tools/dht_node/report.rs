@@ -1,6 +1,7 @@
 //! Prints the events of a node as text or as JSON.
 
 use std::io;
+use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Value, json};
@@ -16,8 +17,8 @@ use crate::tools::counted;
 /// Minimum interval between warnings that the store is full.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Prints events without ever blocking on the output. Cheap to clone.
-#[derive(Clone, Debug)]
+/// Prints events without ever blocking on the output.
+#[derive(Debug)]
 pub(super) struct Reporter {
     events: Events,
     json: bool,
@@ -25,7 +26,7 @@ pub(super) struct Reporter {
     verbose: bool,
     started: Instant,
     /// The earliest time of the next warning that the store is full.
-    warn_at: Instant,
+    warn_at: Mutex<Instant>,
 }
 
 impl Reporter {
@@ -33,10 +34,10 @@ impl Reporter {
     pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
         // `Events` cancels its token if the output is closed. The node must keep running in that case, so pass an unused token.
         let events = Events::start_on(output.stream(), CancellationToken::new())?;
-        Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now() })
+        Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now().into() })
     }
 
-    pub(super) fn event(&mut self, event: &Event) {
+    pub(super) fn event(&self, event: &Event) {
         match event {
             Event::Bootstrapped { family, nodes } => {
                 let (network, nodes) = (network(*family), *nodes);
@@ -63,8 +64,9 @@ impl Reporter {
             Event::Full { target, from } => {
                 let json = || json!({ "event": "full", "target": target.to_string(), "from": from.to_string() });
                 self.detail(json, || format!("rejected {target} from {from}: a limit of the store is reached"));
-                if Instant::now() >= self.warn_at {
-                    self.warn_at = Instant::now() + WARNING_INTERVAL;
+                let mut warn_at = self.warn_at.lock().unwrap_or_else(PoisonError::into_inner);
+                if Instant::now() >= *warn_at {
+                    *warn_at = Instant::now() + WARNING_INTERVAL;
                     tracing::warn!(
                         "the store is full, or has too many values from {}: this node rejects new values until others expire",
                         from.ip()

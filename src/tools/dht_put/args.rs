@@ -5,16 +5,15 @@ use std::path::PathBuf;
 
 use bytes::Bytes;
 use clap::Parser;
-use ed25519_dalek::SigningKey;
 
+use crate::client::dht::{Error, SigningKey, owner};
 use crate::command::stdio;
-use crate::command::{Common, Failure, args};
+use crate::command::{Common, Failure, Kind, OrFail, args};
 use crate::dht::large::MAX_VALUE;
 use crate::dht::link;
 use crate::dht::name::{self, Address, Name, Wanted};
 use crate::kademlia::Id;
-use crate::tools::dht::client::NetworkOptions;
-use crate::tools::dht::owner;
+use crate::tools::dht::{NetworkOptions, key_path};
 use crate::wire::hex;
 
 /// Largest value that can be stored in the public Mainline DHT without `--force`. Each kilobyte costs other people's nodes about 50
@@ -93,24 +92,20 @@ pub struct Args {
 
 #[derive(Debug)]
 pub(super) enum Action {
-    Value(Destination, Vec<u8>),
+    /// Store a value. Without a destination, it is stored under its own hash.
+    Value(Option<Box<Destination>>, Vec<u8>),
     /// Announce that this host serves a torrent. If no port is given, the nodes record the query's source port.
     Announce(Id, Option<u16>),
 }
 
-/// The location of a value in the DHT.
+/// The location of a mutable value.
 #[derive(Debug)]
-pub(super) enum Destination {
-    /// The value is stored under its own hash.
-    Immutable,
-    /// The value is stored under a public key and a salt.
-    Mutable {
-        key: Box<SigningKey>,
-        /// Distinguishes values that are stored under the same public key.
-        salt: Bytes,
-        /// The address that other users pass to `dht-get`.
-        address: String,
-    },
+pub(super) struct Destination {
+    pub(super) key: SigningKey,
+    /// Distinguishes values that are stored under the same public key.
+    pub(super) salt: Bytes,
+    /// The address that other users pass to `dht-get`.
+    pub(super) address: String,
 }
 
 impl Args {
@@ -135,7 +130,7 @@ impl Args {
         } else {
             let name =
                 self.name.as_deref().ok_or_else(|| Failure::usage("the name is missing: use dht-put NAME VALUE"))?;
-            let name = name.parse().map_err(|error: name::InvalidName| Failure::usage(error.to_string()))?;
+            let name = name.parse().or_fail(Kind::Usage)?;
             (Some(name), self.value.as_deref())
         };
         if let Some(reserved @ (Wanted::Key(_) | Wanted::Target(_))) = &name {
@@ -150,26 +145,20 @@ impl Args {
                 value.len().div_ceil(1000) * 48
             )));
         }
-        Ok(Action::Value(self.destination(name)?, value))
+        Ok(Action::Value(if self.immutable { None } else { Some(Box::new(self.destination(name)?)) }, value))
     }
 
     fn destination(&self, name: Option<Wanted>) -> Result<Destination, Failure> {
-        if self.immutable {
-            return Ok(Destination::Immutable);
-        }
-        let own = |name: Name, key: SigningKey| {
+        let own = |key: SigningKey, name: Name| {
             let address = Address { key: key.verifying_key().to_bytes(), name };
-            Destination::Mutable { key: Box::new(key), salt: address.name.salt(), address: address.to_string() }
+            Destination { key, salt: address.name.salt(), address: address.to_string() }
         };
         match name {
-            Some(Wanted::Name(name)) if self.public => {
-                let key = name.public_key();
-                Ok(own(name, key))
-            }
-            Some(Wanted::Name(name)) => Ok(own(name, owner::read_or_make(&owner::path(self.key.as_deref())?)?)),
+            Some(Wanted::Name(name)) if self.public => Ok(own(name.public_key(), name)),
+            Some(Wanted::Name(name)) => Ok(own(owner::read_or_create(&key_path(self.key.as_deref())?)?, name)),
             // The user gave a full address, `KEY/NAME`, for example from the output of an earlier `dht-put`.
             Some(Wanted::Address(Address { key: wanted, name })) => {
-                let path = owner::path(self.key.as_deref())?;
+                let path = key_path(self.key.as_deref())?;
                 let keys = [owner::read(&path)?, Some(name.public_key())].into_iter().flatten();
                 let key = keys.into_iter().find(|key| key.verifying_key().to_bytes() == wanted).ok_or_else(|| {
                     Failure::usage(format!(
@@ -178,16 +167,16 @@ impl Args {
                         path.display()
                     ))
                 })?;
-                Ok(own(name, key))
+                Ok(own(key, name))
             }
             Some(Wanted::Key(_) | Wanted::Target(_)) | None => {
-                let key = owner::read_or_make(&owner::path(self.key.as_deref())?)?;
+                let key = owner::read_or_create(&key_path(self.key.as_deref())?)?;
                 let salt = self.salt.clone().unwrap_or_default();
                 let mut address = hex::of(&key.verifying_key().to_bytes());
                 if !salt.is_empty() {
                     address += &format!(" --salt {}", name::salt_word(&salt));
                 }
-                Ok(Destination::Mutable { key: Box::new(key), salt, address })
+                Ok(Destination { key, salt, address })
             }
         }
     }
@@ -195,7 +184,9 @@ impl Args {
 
 /// Reads the value from the argument itself, from a file (`@FILE`), or from stdin.
 fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
-    let failed = |from: &str, error| Failure::usage(format!("cannot read the value from {from}: {error}"));
+    let failed = |from: &str, error: std::io::Error| {
+        Failure::of(Kind::Usage, error).context(format!("cannot read the value from {from}"))
+    };
     let all = |from: &str, source: &mut dyn Read| {
         let mut bytes = Vec::new();
         source.take(MAX_VALUE as u64 + 1).read_to_end(&mut bytes).map_err(|error| failed(from, error))?;
@@ -217,15 +208,15 @@ fn read(value: Option<&str>) -> Result<Vec<u8>, Failure> {
         Some("-") => all("stdin", &mut stdio::stdin())?,
         Some(value) => match value.strip_prefix('@') {
             Some(path) => {
-                let hint = "To store a value that begins with @, pass it on stdin";
+                let hint = ". To store a value that begins with @, pass it on stdin";
                 let file = std::fs::File::open(path);
-                all(path, &mut file.map_err(|error| Failure::usage(format!("{}. {hint}", failed(path, error))))?)?
+                all(path, &mut file.map_err(|error| failed(path, error).remedy(hint))?)?
             }
             None => value.as_bytes().to_vec(),
         },
     };
     if bytes.len() > MAX_VALUE {
-        return Err(Failure::usage("the value is too large: a value has at most 2 MiB"));
+        return Err(Error::TooLarge.into());
     }
     Ok(bytes)
 }

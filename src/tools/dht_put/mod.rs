@@ -1,24 +1,18 @@
 //! `dht-put`: stores a value under a name in a DHT.
 
-use std::io::{IsTerminal, Write};
+use std::io::Write;
 
-use serde_json::json;
+use serde_json::{Map, Value, json};
 
-use crate::command::stdio;
-use crate::command::{Common, Failure, Output, Tool, signals};
-use crate::dht::large;
-use crate::kademlia::{Id, Item, Search, Store};
-use crate::tools::dht::client::Client;
-use crate::tools::dht::files;
+use crate::client::dht::{Client, Put, outcome};
+use crate::command::{Common, Failure, Output, Tool, stdio};
+use crate::kademlia::{Id, Stored};
+use crate::tools::dht::{progress, save};
 
 mod args;
-mod outcome;
-mod store;
-mod verdict;
 
 pub use args::Args;
 use args::{Action, Destination};
-use store::PutResult;
 
 impl Tool for Args {
     const NAME: &'static str = "dht-put";
@@ -30,79 +24,70 @@ impl Tool for Args {
     async fn run(self, output: &Output) -> Result<(), Failure> {
         self.reach.check()?;
         let what = self.action()?; // do this before installing signal handlers, so that Ctrl-C can interrupt a blocked read
-        signals::interruptible(async {
-            if let (Action::Value(..), Some(file)) = (&what, &self.save) {
-                files::save(file, &[])?; // if the `--save` file is not writable, fail before anything is stored
-            }
-            let client = Client::start(&self.reach, output).await?;
-            let result = match what {
-                Action::Announce(info_hash, port) => self.announce(&client, info_hash, port, output).await,
-                Action::Value(place, value) => self.put(&client, place, &value, output).await,
-            };
-            client.finish().await;
-            result
-        })
-        .await
+        save(self.save.as_deref(), &[])?; // if the file is not writable, fail before anything is stored
+        let put = async |client: &Client| match what {
+            Action::Announce(info_hash, port) => announce(client, info_hash, port, output).await,
+            Action::Value(place, value) => self.put(client, place.as_deref(), &value, output).await,
+        };
+        self.reach.with_client(self.min_copies, output, put).await
     }
 }
 
+async fn announce(client: &Client, info_hash: Id, port: Option<u16>, output: &Output) -> Result<(), Failure> {
+    let (found, stored) = client.announce(info_hash, port).await?;
+    let result = json!({
+        "info_hash": info_hash.to_string(),
+        "port": port,
+        "copies": stored.copies,
+        "outcomes": outcomes(&stored),
+        "hops": found.hops,
+        "ms": client.elapsed_ms(),
+    });
+    output.result(&result, || format!("announced: {}", outcome(&stored)))?;
+    Ok(client.check_copies(&found, &stored)?)
+}
+
 impl Args {
-    async fn announce(
+    async fn put(
         &self,
         client: &Client,
-        info_hash: Id,
-        port: Option<u16>,
+        place: Option<&Destination>,
+        value: &[u8],
         output: &Output,
     ) -> Result<(), Failure> {
-        let found = store::find(client, Search::Peers(info_hash)).await?;
-        let (hops, enough) = (found.hops, store::required_copies(self.min_copies, &found.places));
-        let stored = client.store(Store::Peer { info_hash, port }, found.places).await?;
-        let result = json!({
-            "info_hash": info_hash.to_string(),
-            "port": port,
-            "copies": stored.copies,
-            "outcomes": outcome::outcomes(&stored),
-            "hops": hops,
-            "ms": client.elapsed_ms(),
-        });
-        output.result(&result, || format!("announced: {}", outcome::text(&stored)))?;
-        verdict::check_copies(&stored, enough)
-    }
-
-    async fn put(&self, client: &Client, place: Destination, value: &[u8], output: &Output) -> Result<(), Failure> {
-        let large::Stored { mut parts, value } = large::split(value);
-        let live = std::io::stderr().is_terminal() && !output.is_json() && !self.common.quiet;
-        store::parts(client, &parts, self.min_copies, live).await?;
-        let (address, put) = match place {
-            Destination::Immutable => {
-                let item = Item::immutable(value);
-                (item.target().to_string(), store::immutable(client, item, self.min_copies).await?)
-            }
-            Destination::Mutable { key, salt, address } => {
-                (address, store::mutable(client, &key, salt, value, self.cas, self.min_copies).await?)
-            }
-        };
-        let PutResult { item, found, stored } = &put;
+        let owner = place.map(|place| (&place.key, place.salt.clone()));
+        let mut put = client.write(value, owner, self.cas, progress(&self.common)).await?;
+        let Put { item, found, stored, .. } = &put;
+        let address = place.map_or_else(|| item.target().to_string(), |place| place.address.clone());
         let (copies, ms) = (stored.copies, client.elapsed_ms());
         let result = json!({
             "address": address,
             "target": item.target().to_string(),
             "seq": item.seq(),
             "copies": copies,
-            "outcomes": outcome::outcomes(stored),
+            "outcomes": outcomes(stored),
             "hops": found.hops,
             "ms": ms,
         });
         if output.is_json() {
             output.line(&result.to_string())?;
         } else if !self.common.quiet {
-            let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome::text(stored)); // an error on stderr cannot be reported
+            let _ = writeln!(stdio::stderr(), "{}, {ms} ms", outcome(stored)); // an error on stderr cannot be reported
         }
-        verdict::check(client, &put, self.min_copies, self.cas).await?;
-        if let Some(file) = &self.save {
-            parts.push(put.item);
-            files::save(file, &parts)?;
-        }
+        client.confirm(&put).await?;
+        put.parts.push(put.item);
+        save(self.save.as_deref(), &put.parts)?;
         if output.is_json() { Ok(()) } else { output.line(&address) }
     }
+}
+
+/// Returns a JSON object that counts the nodes by their outcome of a put. The keys are `stored`, the error code of a rejection, `missing`
+/// (the node confirmed the write but did not return the item) and `silent` (the node did not respond).
+fn outcomes(stored: &Stored) -> Value {
+    let refused = stored.refused.iter().map(|(code, count)| (code.to_string(), *count));
+    let all = [("stored".to_owned(), stored.copies)]
+        .into_iter()
+        .chain(refused)
+        .chain([("missing".to_owned(), stored.missing), ("silent".to_owned(), stored.silent)]);
+    Value::Object(all.filter(|(_, count)| *count > 0).map(|(what, count)| (what, json!(count))).collect::<Map<_, _>>())
 }

@@ -9,14 +9,13 @@ use socket2::SockRef;
 use tokio::time::Instant;
 
 use super::common::{Frame, Remote, cores, too_many_threads, unreachable};
-use super::histogram_log::Log;
-use super::rows::{Rows, add_tcp_info, tcp_info_text};
+use super::rows::{Rows, add_tcp_info, hundredths, tcp_info_text};
 use crate::command::measure::{self, Measured, Period};
 use crate::command::{Failure, Kind, Output, args};
-use crate::echo::bench::{Bench, Exchange, Load, Tally};
+use crate::echo::bench::{Bench, Exchange, Load, RateCheck, Stall, Tally};
 use crate::net::tcp;
 use crate::net::tcp_info::TcpInfo;
-use crate::tools::counted;
+use crate::tools::{counted, interrupted};
 
 /// Measure the throughput and latency of an echo server
 #[derive(Clone, Debug, clap::Args)]
@@ -114,12 +113,12 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
     options.one_way |= options.reverse;
     options.check()?;
     // Connect once first, so that an unreachable server gives a connection error instead of empty results.
-    let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(&error, "--timeout"))?;
+    let probe = options.remote.connect(options.timeout).await.map_err(|error| unreachable(error, "--timeout"))?;
     if options.remote.fixed_source().is_some() {
         let _ = SockRef::from(&probe).set_linger(Some(Duration::ZERO)); // a normal close would block the port for a minute (TIME_WAIT)
     }
     drop(probe);
-    let route = options.remote.route().await.map_err(|error| unreachable(&error.into(), "--timeout"))?;
+    let route = options.remote.route().await.map_err(|error| unreachable(error.into(), "--timeout"))?;
 
     let load = Load {
         route,
@@ -133,8 +132,8 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         workers: options.workers.unwrap_or_else(cores).min(options.conns),
     };
     let threads = load.workers;
-    let mut log = options.export.as_deref().map(|path| Log::open(path, options.append)).transpose()?;
-    let bench = Bench::start(load).map_err(|error| too_many_threads(threads, &error))?;
+    let mut rows = Rows::new(output, options.interval.is_some(), options.size, options.export.clone(), options.append)?;
+    let bench = Bench::start(load).map_err(too_many_threads(threads))?;
     let mut began = Instant::now();
     let resent_before = Cell::new(0);
     let begin = || {
@@ -147,7 +146,6 @@ pub(super) async fn run(mut options: Options, output: &Output) -> Result<(), Fai
         Some(TcpInfo { retransmits: info.retransmits.saturating_sub(resent_before.get()), ..info })
     };
     let every = options.interval.or(options.export.as_ref().map(|_| Duration::from_secs(1)));
-    let mut rows = Rows::new(output, options.interval.is_some(), options.size, log.as_mut());
     let row = |seconds| rows.add(seconds, bench.tally(), fares());
     let measured = options.period.run("messages", output, begin, || bench.messages(), every, row).await?;
     let tcp_info = fares();
@@ -223,7 +221,7 @@ impl Report {
             messages_per_s,
             megabytes_per_s: messages_per_s.map(|per_s| per_s * options.size as f64 / 1e6),
             schedule: options.rate.map(|rate| RateCheck::of(rate, measured.seconds, answered)),
-            stall: detect_stall(&tally, began, &measured, options.rate),
+            stall: Stall::detect(&tally, began, measured.seconds, options.rate),
             reported: None,
             options,
             tally,
@@ -248,7 +246,7 @@ impl Report {
             "seconds": measure::rounded_seconds(measured.seconds),
             "messages": tally.messages(),
             "msgs_per_s": self.messages_per_s.map(f64::round),
-            "mb_per_s": self.megabytes_per_s.map(|per_s| (per_s * 100.0).round() / 100.0),
+            "mb_per_s": self.megabytes_per_s.map(hundredths),
             "errors": tally.errors,
             "interrupted": measured.signal.is_some(),
         });
@@ -265,8 +263,7 @@ impl Report {
         }
         if let Some(bytes) = self.reported {
             summary["server_bytes"] = json!(bytes);
-            summary["server_mb_per_s"] =
-                json!(self.server_megabytes_per_s().map(|per_s| (per_s * 100.0).round() / 100.0));
+            summary["server_mb_per_s"] = json!(self.server_megabytes_per_s().map(hundredths));
         }
         if let Some(info) = &self.tcp_info {
             add_tcp_info(&mut summary, info);
@@ -339,7 +336,7 @@ impl Report {
         let Self { tally, .. } = self;
         let why = tally.first_error.as_deref();
         match self.measured.signal {
-            Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
+            Some(signal) => Err(interrupted(signal)),
             None if tally.messages() == 0 => {
                 let (did, nothing) = if self.options.reverse {
                     ("sent", "no data arrived in the measured time (is it a current tcp-echo serve --discard?)")
@@ -363,38 +360,4 @@ impl Report {
             None => Ok(()),
         }
     }
-}
-
-/// Compares the number of messages that `--rate` required with the number of replies.
-struct RateCheck {
-    messages: u64,
-    /// Whether the rate was reached. The tolerance is 1 %, plus the messages that may still be in flight at the end.
-    is_kept: bool,
-}
-
-impl RateCheck {
-    fn of(rate: f64, seconds: f64, answered: u64) -> Self {
-        const IN_FLIGHT_SECONDS: f64 = 0.05;
-        let due = rate * seconds;
-        let behind = due - answered as f64;
-        Self { messages: due.round() as u64, is_kept: behind <= due / 100.0 + rate * IN_FLIGHT_SECONDS + 2.0 }
-    }
-}
-
-/// Describes a stall: the replies stopped long before the benchmark ended, which makes the mean rate misleading.
-struct Stall {
-    /// Seconds from the start of the measurement to the last reply.
-    after: f64,
-    /// Messages per second until the last reply.
-    per_s: f64,
-}
-
-fn detect_stall(tally: &Tally, began: Instant, measured: &Measured, rate: Option<f64>) -> Option<Stall> {
-    let after = tally.last?.duration_since(began).as_secs_f64();
-    let gap = measured.seconds - after;
-    let is_long = gap > 0.1 && gap > measured.seconds / 10.0 && gap > tally.latency.max() as f64 / 1e9;
-    // At a low rate, a long gap between two replies is normal.
-    let is_stall = is_long && rate.is_none_or(|rate| gap > 3.0 / rate);
-    let per_s = measure::per_second(tally.messages() as f64, after)?;
-    is_stall.then_some(Stall { after, per_s })
 }

@@ -122,9 +122,9 @@ pub(super) fn max_frame(text: &str) -> Result<usize, String> {
 }
 
 /// Converts a connection error into a failure with a hint for the user. `time_limit` is the name of the option for the connect timeout.
-pub(super) fn unreachable(error: &ConnectError, time_limit: &str) -> Failure {
+pub(super) fn unreachable(error: ConnectError, time_limit: &str) -> Failure {
     let wait_longer = format!(" (check the address, or increase {time_limit})");
-    let (kind, hint) = match error {
+    let (kind, hint) = match &error {
         ConnectError::Resolve(error) => (resolve_kind(error), ""),
         ConnectError::Refused { .. } => (Kind::Refused, " (is the server running? see tcp-echo serve --help)"),
         ConnectError::TimedOut { .. } => (Kind::Deadline, wait_longer.as_str()),
@@ -134,7 +134,7 @@ pub(super) fn unreachable(error: &ConnectError, time_limit: &str) -> Failure {
         }
         ConnectError::Unreachable { .. } => (Kind::Unreachable, ""),
     };
-    Failure::new(kind, format!("{error}{hint}"))
+    Failure::of(kind, error).remedy(hint)
 }
 
 /// Returns the number of cores, which is the default number of worker threads.
@@ -142,6 +142,7 @@ pub(super) fn cores() -> usize {
     std::thread::available_parallelism().map_or(1, std::num::NonZero::get)
 }
 
-pub(super) fn too_many_threads(threads: usize, error: &std::io::Error) -> Failure {
-    Failure::local(format!("cannot start {threads} threads: {error} (use fewer with --workers)"))
+pub(super) fn too_many_threads(threads: usize) -> impl Fn(std::io::Error) -> Failure {
+    let what = format!("cannot start {threads} threads");
+    move |error| Failure::of(Kind::Local, error).context(&what).remedy(" (use fewer with --workers)")
 }

@@ -6,7 +6,6 @@ use crate::command::{Common, Failure, Output, Tool};
 
 mod bench;
 mod common;
-mod histogram_log;
 mod rows;
 mod send;
 mod serve;

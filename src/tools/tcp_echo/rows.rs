@@ -1,12 +1,16 @@
 //! Reports each interval of a benchmark as a row on stdout and as a line in the histogram log.
 
+use std::fs::File;
+use std::io::Write;
+use std::path::PathBuf;
+
 use serde_json::{Value, json};
 
-use super::histogram_log::Log;
 use crate::command::measure::{self, microseconds, rounded_seconds};
-use crate::command::{Failure, Output};
-use crate::echo::bench::Tally;
+use crate::command::{Failure, OrFail, Output};
+use crate::echo::bench::{Tally, histogram_log};
 use crate::net::tcp_info::TcpInfo;
+use crate::tools::append;
 
 /// Turns the cumulative results of a benchmark into one output row per time interval.
 pub(super) struct Rows<'a> {
@@ -14,13 +18,23 @@ pub(super) struct Rows<'a> {
     are_printed: bool,
     /// Size of a message in bytes.
     size: usize,
-    log: Option<&'a mut Log>,
+    log: Option<(File, PathBuf)>,
     last: Option<(f64, Tally, u64)>,
 }
 
 impl<'a> Rows<'a> {
-    pub(super) const fn new(output: &'a Output, are_printed: bool, size: usize, log: Option<&'a mut Log>) -> Self {
-        Self { output, are_printed, size, log, last: None }
+    /// Opens the log file `export`. Fails if that file is not empty and `append` is false.
+    pub(super) fn new(
+        output: &'a Output,
+        are_printed: bool,
+        size: usize,
+        export: Option<PathBuf>,
+        append: bool,
+    ) -> Result<Self, Failure> {
+        let is_ours = |line: &[u8]| append::begins_like(line, "#[") || histogram_log::is_data(line);
+        let whole = |file: &File, length| append::whole_lines(file, length, is_ours);
+        let log = export.map(|path| append::open("--export", &path, append, whole).map(|file| (file, path)));
+        Ok(Self { output, are_printed, size, log: log.transpose()?, last: None })
     }
 
     /// Reports the interval since the previous call. `tally` has the cumulative results after `seconds` seconds.
@@ -33,8 +47,9 @@ impl<'a> Rows<'a> {
             messages -= last.messages();
             errors -= last.errors;
         }
-        if let Some(log) = &mut self.log {
-            log.add(since, seconds, &latency)?;
+        if let Some((file, path)) = &mut self.log {
+            let written = file.write_all(histogram_log::lines(since, seconds, &latency).as_bytes());
+            written.or_local(|| format!("cannot write --export {}", path.display()))?;
         }
         let tcp_info = tcp_info.map(|info| TcpInfo { retransmits: info.retransmits.saturating_sub(resent), ..info });
         if self.are_printed {
@@ -43,7 +58,7 @@ impl<'a> Rows<'a> {
             let is_one_way = tally.sent > 0;
             let mut row = json!({
                 "event": "interval", "seconds": rounded_seconds(seconds), "ops": tally.messages(),
-                "ops_per_s": per_s.round(), "mb_per_s": (megabytes * 100.0).round() / 100.0, "errors": errors,
+                "ops_per_s": per_s.round(), "mb_per_s": hundredths(megabytes), "errors": errors,
             });
             measure::quantiles(&mut row, "", &latency);
             if let Some(info) = &tcp_info {
@@ -75,4 +90,8 @@ pub(super) fn add_tcp_info(into: &mut Value, info: &TcpInfo) {
 pub(super) fn tcp_info_text(info: &TcpInfo) -> String {
     let TcpInfo { retransmits, rtt, cwnd } = info;
     format!("{retransmits} retransmits  rtt {}  cwnd {cwnd}", measure::time(rtt.as_nanos() as u64))
+}
+
+pub(super) fn hundredths(number: f64) -> f64 {
+    (number * 100.0).round() / 100.0
 }

@@ -1,9 +1,10 @@
 //! `tcp-echo send`.
 
-use std::io::{BufRead, IsTerminal, Read};
+use std::io::IsTerminal;
 use std::time::Duration;
 
-use bytes::{Bytes, BytesMut};
+use bytes::Bytes;
+use netbelt_net::backoff::Backoff;
 use serde_json::json;
 use tokio::sync::mpsc;
 use tokio::time::Instant;
@@ -11,16 +12,15 @@ use tokio::time::Instant;
 use super::common::{Frame, Remote, max_frame, unreachable};
 use crate::command::measure::microseconds;
 use crate::command::signals::Signals;
-use crate::command::stdio;
-use crate::command::{Failure, Kind, Output, args};
-use crate::defaults::{ECHO_READ, RECONNECT};
+use crate::command::{Failure, Kind, OrFail, Output, args};
+use crate::defaults::RECONNECT;
+use crate::echo::NOTICE;
 use crate::echo::client::{Client, EchoError};
+use crate::echo::input::{self, InputError};
 use crate::net::tcp::ConnectError;
-use crate::threads;
+use crate::tools::interrupted;
 use crate::wire::frame::Framing;
-
-/// Number of stdin chunks that `tcp-echo send` reads ahead of the network.
-const STDIN_QUEUE: usize = 4;
+use crate::wire::hex;
 
 /// Send a message or stdin, and print the replies
 #[derive(Clone, Debug, clap::Args)]
@@ -63,7 +63,6 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     options.remote.check()?;
     let message = message(&options)?;
     let mut signals = Signals::install()?;
-    let interrupted = |signal| Failure::new(Kind::Interrupted { signal }, "interrupted");
     let stream = tokio::select! {
         stream = connect(&options) => stream?,
         signal = signals.stop() => return Err(interrupted(signal)),
@@ -140,10 +139,8 @@ async fn send_message(
 ) -> Result<(), Failure> {
     for number in 1..=options.count {
         let sent_at = Instant::now();
-        let reply = client
-            .ask(message.as_bytes(), number == options.count)
-            .await
-            .map_err(|error| explain(&options.remote.addr, &error))?;
+        let reply = client.ask(message.as_bytes(), number == options.count).await;
+        let reply = reply.map_err(|error| explain(&options.remote.addr, error))?;
         if is_notice(&reply) && reply != message.as_bytes() {
             return Err(refused(&options.remote.addr, &reply));
         }
@@ -156,83 +153,32 @@ async fn send_message(
 
 /// Sends stdin and prints the replies.
 async fn pipe(options: &Options, client: &mut Client, printer: &mut Printer<'_>) -> Result<(), Failure> {
-    let (messages, queue) = mpsc::channel(STDIN_QUEUE);
-    let (stdin_error, error_receiver) = std::sync::mpsc::channel();
-    let (framing, max_frame) = (options.frame.framing(), options.max_frame);
-    let read = move || {
-        if let Err(error) = read_stdin(framing, max_frame, &messages) {
-            let _ = stdin_error.send(error); // fails only if `pipe` has already returned
-        }
-    };
-    threads::spawn("stdin", read).map_err(|error| Failure::local(format!("cannot read stdin: {error}")))?;
+    let max = options.max_frame;
+    let (queue, mut failed) = input::start(options.frame.framing(), max).or_fail(Kind::Local)?;
     let streamed = client.stream(queue, |payload| printer.part(&payload).map_err(StreamError::Output)).await;
     printer.end_line()?;
-    match error_receiver.try_recv() {
-        Ok(stdin_error) => Err(stdin_error),
+    match failed.try_recv() {
+        Ok(InputError::TooLong(line)) => {
+            Err(Failure::usage(format!("line {line} of stdin is longer than --max-frame allows ({max} bytes)")))
+        }
+        Ok(error) => Err(Failure::of(Kind::Local, error)),
         Err(_) => streamed.map_err(|error| error.into_failure(&options.remote.addr)),
     }
 }
 
 async fn connect(options: &Options) -> Result<tokio::net::TcpStream, Failure> {
-    let mut wait = *RECONNECT.start();
-    let mut left = options.retries;
+    use ConnectError::{Refused, TimedOut, Unreachable};
+    let (mut backoff, mut left) = (Backoff::new(*RECONNECT.start()..=Duration::from_secs(1)), options.retries);
     loop {
-        let error = match options.remote.connect(options.connect_timeout).await {
-            Ok(stream) => return Ok(stream),
-            Err(error) => error,
-        };
-        let may_pass = matches!(
-            error,
-            ConnectError::Refused { .. } | ConnectError::TimedOut { .. } | ConnectError::Unreachable { .. }
-        );
-        if !may_pass || left == 0 {
-            return Err(unreachable(&error, "--connect-timeout"));
+        match options.remote.connect(options.connect_timeout).await {
+            Err(error @ (Refused { .. } | TimedOut { .. } | Unreachable { .. })) if left > 0 => {
+                tracing::info!("{error}; retrying");
+            }
+            result => return result.map_err(|error| unreachable(error, "--connect-timeout")),
         }
-        tracing::info!("{error}; retrying");
-        tokio::time::sleep(wait).await;
+        backoff.wait().await;
         left -= 1;
-        wait = (wait * 2).min(Duration::from_secs(1));
     }
-}
-
-/// Reads stdin to its end and queues the data. With length framing, each line becomes a frame. Otherwise the data is queued unchanged.
-fn read_stdin(framing: Framing, max_frame: usize, messages: &mpsc::Sender<Bytes>) -> Result<(), Failure> {
-    let failed = |error| Failure::local(format!("cannot read stdin: {error}"));
-    let mut stdin = stdio::stdin();
-    for number in 1.. {
-        let mut bytes = BytesMut::new();
-        if framing == Framing::Length {
-            let mut line = Vec::new();
-            let most = max_frame as u64 + 1;
-            if stdin.by_ref().take(most).read_until(b'\n', &mut line).map_err(failed)? == 0 {
-                break;
-            }
-            if line.last() == Some(&b'\n') {
-                line.pop();
-            } else if line.len() > max_frame {
-                return Err(Failure::usage(format!(
-                    "line {number} of stdin is longer than --max-frame allows ({max_frame} bytes)"
-                )));
-            }
-            framing.put(&mut bytes, &line);
-        } else {
-            bytes.resize(ECHO_READ, 0);
-            let read = loop {
-                match stdin.read(&mut bytes) {
-                    Err(error) if error.kind() == std::io::ErrorKind::Interrupted => {}
-                    read => break read.map_err(failed)?,
-                }
-            };
-            if read == 0 {
-                break;
-            }
-            bytes.truncate(read);
-        }
-        if messages.blocking_send(bytes.freeze()).is_err() {
-            break; // the client has stopped sending
-        }
-    }
-    Ok(())
 }
 
 /// An error that ends the data transfer early.
@@ -250,28 +196,28 @@ impl From<EchoError> for StreamError {
 impl StreamError {
     fn into_failure(self, addr: &str) -> Failure {
         match self {
-            Self::Echo(error) => explain(addr, &error),
+            Self::Echo(error) => explain(addr, error),
             Self::Output(failure) => failure,
         }
     }
 }
 
-fn explain(addr: &str, error: &EchoError) -> Failure {
+fn explain(addr: &str, error: EchoError) -> Failure {
     let (kind, hint) = match error {
         EchoError::Closed { .. } => (Kind::Closed, ""),
         EchoError::TimedOut { .. } => (Kind::Deadline, " (increase --timeout if the server is slow)"),
         EchoError::Frame(_) => (Kind::Peer, " (does the server use the same --frame?)"),
     };
-    Failure::new(kind, format!("{addr}: {error}{hint}"))
+    Failure::of(kind, error).context(addr).remedy(hint)
 }
 
 /// Returns true if `payload` looks like an error message from a tcp-echo server.
 fn is_notice(payload: &[u8]) -> bool {
-    payload.starts_with(crate::echo::NOTICE.as_bytes())
+    payload.starts_with(NOTICE.as_bytes())
 }
 
 fn refused(addr: &str, notice: &[u8]) -> Failure {
-    let notice = String::from_utf8_lossy(&notice[crate::echo::NOTICE.len()..]);
+    let notice = String::from_utf8_lossy(&notice[NOTICE.len()..]);
     Failure::new(Kind::Peer, format!("{addr} rejected the request: {}", notice.trim_end()))
 }
 
@@ -293,7 +239,8 @@ impl Printer<'_> {
             let end: &[u8] = if payload.ends_with(b"\n") { b"" } else { b"\n" };
             return self.output.bytes(&[payload, end].concat());
         }
-        let (key, value) = text_or_hex(payload);
+        let (key, value) =
+            str::from_utf8(payload).map_or_else(|_| ("hex", hex::of(payload)), |text| ("text", text.to_owned()));
         let mut event = json!({ "event": "reply", "reply": self.replies, "bytes": payload.len(), key: value });
         if let Some(round_trip) = round_trip {
             event["rtt_us"] = json!(microseconds(round_trip.as_nanos() as u64));
@@ -317,13 +264,5 @@ impl Printer<'_> {
     /// If the output is a terminal and its last line is unfinished, prints a newline, so that the shell prompt starts on a new line.
     fn end_line(&self) -> Result<(), Failure> {
         if self.in_line && std::io::stdout().is_terminal() { self.output.bytes(b"\n") } else { Ok(()) }
-    }
-}
-
-/// Returns the JSON key and value for a payload: `text` for valid UTF-8, otherwise `hex`.
-fn text_or_hex(payload: &Bytes) -> (&'static str, String) {
-    match std::str::from_utf8(payload) {
-        Ok(text) => ("text", text.to_owned()),
-        Err(_) => ("hex", payload.iter().map(|byte| format!("{byte:02x}")).collect()),
     }
 }

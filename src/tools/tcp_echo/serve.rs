@@ -4,7 +4,6 @@ use std::io::ErrorKind;
 use std::path::PathBuf;
 use std::time::Duration;
 
-use bytes::BytesMut;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
@@ -14,7 +13,7 @@ use crate::command::closed;
 use crate::command::events::Events;
 use crate::command::measure::rounded_seconds;
 use crate::command::signals::{Signal, Signals};
-use crate::command::{Failure, Kind, Output, args, ready};
+use crate::command::{Failure, Kind, OrFail, Output, args, ready};
 use crate::defaults::{DRAIN, ECHO_MAX_CONNECTIONS};
 use crate::echo::faulty;
 use crate::echo::route::Listener;
@@ -22,9 +21,6 @@ use crate::echo::server::{self, Answers, End, Event, Server};
 use crate::echo::workers::Workers;
 use crate::net::{tcp, unix};
 use crate::tools::{bind_failure, counted, entropy, resolve};
-
-/// File descriptors that the runtime of one worker uses, for epoll, its waker and signal handling.
-const FILES_PER_WORKER: usize = 4;
 
 /// Run a server that echoes everything it receives
 #[derive(Clone, Debug, clap::Args)]
@@ -134,7 +130,6 @@ fn percent(text: &str) -> Result<f64, String> {
 pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
     ready::forget(options.ready_file.as_deref());
-    let local = |error: &dyn std::fmt::Display| Failure::local(error.to_string());
     if unix_path(&options.listen).is_some() && options.keepalive_time.is_some() {
         return Err(Failure::usage("--keepalive-time works only with TCP: remove it for a Unix socket"));
     }
@@ -142,10 +137,9 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     let how = server_options(&options, workers)?;
     let (listener, addr) = listen(&options.listen).await?;
 
-    let threads = Workers::start("echo", workers).map_err(|error| too_many_threads(workers, &error))?;
+    let threads = Workers::start("echo", workers).map_err(too_many_threads(workers))?;
     let stop = CancellationToken::new();
-    let events = Events::start(stop.clone())
-        .map_err(|error| Failure::local(format!("cannot start the thread that prints events: {error}")))?;
+    let events = Events::start(stop.clone()).or_local(|| "cannot start the thread that prints events")?;
     let on_event = {
         let (json, events) = (output.is_json(), events.clone());
         move |event: Event| if json { event_lines(&event, |line| events.put(line)) } else { log(&event) }
@@ -175,15 +169,13 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
     };
     ready::stopping();
     stop.cancel();
-    let cut = serving.await.map_err(|error| local(&error))?;
+    let cut = serving.await.or_fail(Kind::Local)?;
     if cut > 0 {
         tracing::warn!("closed {} that did not finish within {DRAIN:?}", counted(cut as u64, "connection"));
     }
-    if !is_signalled {
-        return Err(Failure::new(Kind::ClosedPipe, "")); // the reader of the events closed the pipe
-    }
-    if !events.written_within(DRAIN).await {
-        return Err(Failure::new(Kind::ClosedPipe, "")); // skip the summary, because writing it would fail too
+    // If the reader of the events has closed the pipe, writing the summary would fail too.
+    if !is_signalled || !events.written_within(DRAIN).await {
+        return Err(Failure::new(Kind::ClosedPipe, ""));
     }
     totals(output, "summary", &server, &events, started)
 }
@@ -192,7 +184,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
 async fn listen(place: &str) -> Result<(Listener, String), Failure> {
     let Some(path) = unix_path(place) else {
         let listener = tcp::bind(place, &resolve(place).await?).map_err(|error| bind_failure(&error))?;
-        let addr = listener.local_addr().map_err(|error| Failure::local(error.to_string()))?;
+        let addr = listener.local_addr().or_fail(Kind::Local)?;
         if !addr.ip().is_loopback() {
             tracing::warn!("{addr} is reachable from other machines, and the server accepts every client");
         }
@@ -204,34 +196,27 @@ async fn listen(place: &str) -> Result<(Listener, String), Failure> {
             unix::ListenError::Io(error) if error.kind() == ErrorKind::NotFound => " (does the directory exist?)",
             unix::ListenError::Io(_) => "",
         };
-        Failure::local(format!("cannot listen on {place}: {error}{remedy}"))
+        Failure::of(Kind::Local, error).context(format!("cannot listen on {place}")).remedy(remedy)
     })?;
     Ok((Listener::Unix(listener), place.to_owned()))
 }
 
 fn server_options(options: &Options, workers: usize) -> Result<server::Options, Failure> {
     let framing = options.frame.framing();
-    let of_workers = workers * FILES_PER_WORKER;
-    let max_connections =
-        tcp::most_connections(options.max_conns.saturating_add(of_workers)).saturating_sub(of_workers).max(1);
+    let max_connections = Workers::most_connections(workers, options.max_conns);
     if max_connections < options.max_conns {
         tracing::warn!(
             "the limit of open files allows only {max_connections} connections, not {}: raise it with ulimit -n",
             options.max_conns
         );
     }
-    let greeting = options.greet.as_ref().map(|greeting| {
-        let mut frame = BytesMut::new();
-        framing.put(&mut frame, greeting.as_bytes());
-        frame.freeze()
-    });
     Ok(server::Options {
         framing,
         max_frame: options.max_frame,
         max_connections,
         idle_timeout: options.idle_timeout,
         keep_alive: options.keepalive_time,
-        greeting,
+        greeting: options.greet.as_ref().map(|greeting| framing.frame(greeting.as_bytes())),
         hang_up: options.hangup,
         answers: if options.discard { Answers::Nothing } else { options.faults.answers()? },
     })
@@ -267,19 +252,9 @@ fn event_lines(event: &Event, put: impl Fn(String)) {
                     "message": why.to_string(),
                 }));
             }
-            let reason = match why {
-                End::Closed => "closed",
-                End::HungUp => "hangup",
-                End::Stopped => "stopped",
-                End::Idle => "idle",
-                End::Protocol(_) => "protocol",
-                End::Reset => "reset",
-                End::Cut => "cut",
-                End::Broken(_) => "broken",
-            };
             line(json!({
                 "event": "disconnect", "connection": connection, "peer": peer.to_string(), "bytes": bytes, "frames": frames,
-                "seconds": rounded_seconds(open.as_secs_f64()), "reason": reason, "received_bytes": received,
+                "seconds": rounded_seconds(open.as_secs_f64()), "reason": why.code(), "received_bytes": received,
             }));
         }
         Event::Rejected { peer, max_connections } => {

@@ -2,7 +2,7 @@
 
 use std::fmt::Write as _;
 use std::io::Write as _;
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::time::{Duration, UNIX_EPOCH};
 
 use serde::Serialize;
@@ -10,12 +10,13 @@ use serde::Serialize;
 use crate::command::escape::push_escaped;
 use crate::datagram::stamp::Stamp;
 use crate::net::receiver::Datagram;
+use crate::net::udp::canonical;
 use crate::wire::hex;
 
 /// The prefixes of a datagram's output line: one for text mode and one for JSON mode.
 pub(super) const LINE_STARTS: [&str; 2] = ["Received ", r#"{"event":"packet""#];
 
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(super) struct Lines {
     json: bool,
     hex: bool,
@@ -50,15 +51,7 @@ struct Packet<'a> {
 impl Lines {
     /// `port` is the local port of the socket.
     pub(super) fn new(json: bool, hex: bool, port: u16) -> Self {
-        Self {
-            json,
-            hex,
-            port,
-            clock: TimeFormatter::default(),
-            from: AddressFormatter::default(),
-            to: AddressFormatter::default(),
-            scratch: String::new(),
-        }
+        Self { json, hex, port, ..Self::default() }
     }
 
     /// Appends the line for `datagram`. For a datagram from `udp-send --stamp`, the text form shows its sequence number, not its payload.
@@ -129,17 +122,9 @@ impl AddressFormatter {
     fn show(&mut self, addr: SocketAddr) -> &str {
         if self.addr != Some(addr) {
             self.addr = Some(addr);
-            self.text = format_address(addr);
+            self.text = canonical(addr).to_string();
         }
         &self.text
-    }
-}
-
-/// Formats an address. An IPv4-mapped IPv6 address is shown as plain IPv4.
-pub(super) fn format_address(addr: SocketAddr) -> String {
-    match addr.ip().to_canonical() {
-        ip @ IpAddr::V4(_) => SocketAddr::new(ip, addr.port()).to_string(),
-        IpAddr::V6(_) => addr.to_string(), // keeps the scope id
     }
 }
 

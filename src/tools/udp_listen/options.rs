@@ -10,12 +10,12 @@ use clap::Parser;
 use tokio::net::UdpSocket;
 
 use super::lines::LINE_STARTS;
-use super::writer::Writer;
 use crate::command::stdio;
-use crate::command::{Common, Failure, args};
+use crate::command::{Common, Failure, OrFail, args};
 use crate::datagram;
 use crate::datagram::capture;
 use crate::datagram::group::Group;
+use crate::datagram::listener::Writer;
 use crate::datagram::socket::{self, Listen};
 use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_RCVBUF, UDP_REPLY_RATE};
@@ -178,13 +178,14 @@ impl Args {
                     self.warn(&socket, addr);
                     return Ok(socket);
                 }
-                Err(datagram::Error::Bind { reason, addr }) if !may_try_next_address(&reason) => {
-                    return Err(udp_failure(&datagram::Error::Bind { reason, addr }));
+                Err(error) if matches!(&error, datagram::Error::Bind { reason, .. } if !may_try_next_address(reason)) =>
+                {
+                    return Err(udp_failure(error));
                 }
                 Err(error) => failed = failed.or(Some(error)),
             }
         }
-        Err(udp_failure(&failed.expect("a name has an address")))
+        Err(udp_failure(failed.expect("a name has an address")))
     }
 
     fn warn(&self, socket: &UdpSocket, addr: SocketAddr) {
@@ -232,7 +233,7 @@ impl Args {
 }
 
 fn started(writer: std::io::Result<Writer>) -> Result<Writer, Failure> {
-    writer.map_err(|error| Failure::local(format!("cannot start the thread that writes the output: {error}")))
+    writer.or_local(|| "cannot start the thread that writes the output")
 }
 
 /// Returns true if a socket bound to `addr` can receive datagrams for `group`.

@@ -3,13 +3,13 @@
 use std::fmt;
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::Value;
 
-use super::lines::format_address;
-use super::sources::Table;
-use crate::command::measure::{microseconds, quantiles, quantiles_text, time};
+use crate::command::measure::{microseconds, quantiles_text, time};
+use crate::datagram::listener::Table;
 use crate::datagram::runs::Run;
-use crate::tools::counted;
+use crate::net::udp::canonical;
+use crate::tools::{counted, with_quantiles};
 
 /// The statistics for a periodic report or for the final summary. In text form, the last line shows the totals.
 #[derive(Debug, Serialize)]
@@ -79,14 +79,9 @@ pub(super) struct RunReport {
 
 impl RunReport {
     pub(super) fn new(run: &Run) -> Self {
-        let latency = run.latency.as_ref().map(|latency| {
-            let mut json = json!({});
-            quantiles(&mut json, "latency_", latency);
-            json
-        });
         Self {
             run: format!("{:016x}", run.id),
-            from: format_address(run.from),
+            from: canonical(run.from).to_string(),
             first: Some(run.first).filter(|first| *first > 1),
             sent: run.sent,
             received: run.received,
@@ -94,7 +89,7 @@ impl RunReport {
             reordered: run.reordered,
             duplicates: run.duplicates,
             jitter_us: run.jitter().map(|jitter| microseconds(jitter as u64)),
-            latency,
+            latency: run.latency.as_ref().map(|latency| with_quantiles("latency_", latency)),
             text: text(run),
         }
     }
@@ -104,7 +99,7 @@ impl RunReport {
 /// `run 5f3a91c2d0e4b7a6 from 192.0.2.1:40000: 990 of 1000 received, 10 lost (1.00 %), 3 reordered, 2 duplicates; jitter 12.3 us`
 fn text(run: &Run) -> String {
     let expected = run.expected();
-    let mut text = format!("run {:016x} from {}: {} of ", run.id, format_address(run.from), run.received);
+    let mut text = format!("run {:016x} from {}: {} of ", run.id, canonical(run.from), run.received);
     text += if run.sent.is_some() { "" } else { "at least " };
     text += &format!("{expected} received");
     if run.first > 1 {

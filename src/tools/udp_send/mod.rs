@@ -1,19 +1,20 @@
 //! `udp-send`: sends datagrams, and optionally waits for replies.
 
-use crate::command::signals::Signals;
+use std::io::ErrorKind;
+
+use crate::command::signals::{Signal, Signals};
 use crate::command::{Common, Failure, Kind, Output, Tool};
+use crate::datagram::payloads::InputError;
+use crate::datagram::send_loop::{Plan, SendError, SendLoop, Step};
 use crate::datagram::sender::longest;
-use crate::tools::resolve;
+use crate::tools::{entropy, interrupted, print_interval, resolve};
 
 mod options;
-mod payloads;
-mod replies;
-mod run;
-mod send_loop;
+mod report;
 mod values;
 
 pub use options::Args;
-use send_loop::SendLoop;
+use report::{Event, reply_line};
 
 impl Tool for Args {
     const NAME: &'static str = "udp-send";
@@ -33,10 +34,69 @@ impl Tool for Args {
         };
         let (addrs, sources) = tokio::select! {
             resolved = resolved => resolved?,
-            signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
+            signal = signals.stop() => return Err(interrupted(signal)),
         };
         let (sender, to) = self.open(&addrs, &sources)?;
         let (payloads, feeder) = self.payloads(longest(to.ip()))?;
-        SendLoop::new(&self, output, sender, to, payloads, feeder)?.run(&mut signals).await
+        let (run, pace, limit) = (self.stamp.then(entropy).transpose()?, self.pace(&payloads)?, self.limit());
+        let Self { duration, wait_reply, .. } = self;
+        let mut sending = SendLoop::new(Plan { sender, to, payloads, feeder, pace, limit, duration, wait_reply, run });
+        let outcome = self.send(&mut sending, &mut signals, output).await;
+        sending.send_end_marker().await;
+        let kind = outcome.as_ref().err().map(|failure| failure.kind);
+        if kind != Some(Kind::ClosedPipe) && (output.is_json() || sending.totals.sent > 1 || self.stamp) {
+            let summary = Event::new(&self, &sending, Some(matches!(kind, Some(Kind::Interrupted { .. }))));
+            output.result(&summary, || summary.to_string())?;
+        }
+        outcome
+    }
+}
+
+impl Args {
+    async fn send(&self, sending: &mut SendLoop, signals: &mut Signals, output: &Output) -> Result<(), Failure> {
+        let mut lines = Vec::new();
+        loop {
+            lines.clear();
+            let step =
+                sending.next(signals.next(), |reply, number, rtt| reply_line(self, reply, number, rtt, &mut lines));
+            match step.await.map_err(|error| failure(error, &sending.plan))? {
+                Step::Interrupted(Signal::Stop(signal)) => return Err(interrupted(signal)),
+                Step::Interrupted(Signal::Interval) => print_interval(output, &Event::new(self, sending, None))?,
+                Step::Replies => output.bytes(&lines)?,
+                Step::Done => return Ok(()),
+            }
+        }
+    }
+}
+
+/// Adds the exit code and a hint for the user.
+fn failure(error: SendError, Plan { sender, to, .. }: &Plan) -> Failure {
+    match error {
+        SendError::Input(InputError::Read(_)) => Failure::of(Kind::Local, error),
+        SendError::Input(InputError::Empty) => {
+            Failure::of(Kind::Usage, error).remedy(": add TEXT or --size, or write lines to stdin")
+        }
+        SendError::Input(_) => Failure::of(Kind::Usage, error),
+        SendError::Unsent(..) => Failure::of(Kind::Unreachable, error),
+        SendError::Late(..) => Failure::of(Kind::Deadline, error),
+        SendError::Socket(error) => match error.kind() {
+            ErrorKind::ConnectionRefused => {
+                Failure::new(Kind::Refused, format!("nothing listens at {to} (is udp-listen running there?)"))
+            }
+            ErrorKind::HostUnreachable | ErrorKind::NetworkUnreachable => {
+                Failure::of(Kind::Unreachable, error).context(format!("cannot reach {to}"))
+            }
+            _ if error.raw_os_error() == Some(nix::libc::EMSGSIZE) => {
+                let known = sender.path_mtu().map(|mtu| {
+                    let content = mtu.saturating_sub(if to.is_ipv4() { 28 } else { 48 });
+                    format!(": the path MTU is {mtu} bytes, which leaves {content} bytes for the data")
+                });
+                Failure::usage(format!(
+                    "a datagram is too long for the path to {to}{} (remove --df to allow fragments)",
+                    known.unwrap_or_default()
+                ))
+            }
+            _ => Failure::of(Kind::Local, error).context(format!("cannot send to {to}")),
+        },
     }
 }

@@ -7,9 +7,9 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use super::payloads::{self, Feeder, Payloads};
 use super::values::{self, Rate};
-use crate::command::{Common, Failure, args};
+use crate::command::{Common, Failure, Kind, OrFail, args};
+use crate::datagram::payloads::{self, Feeder, Payloads};
 use crate::datagram::sender::{Options, Pace, Sender};
 use crate::datagram::stamp::STAMP_BYTES;
 use crate::defaults::{UDP_MAX_DATAGRAM, UDP_SEND_BATCH};
@@ -125,7 +125,7 @@ impl Args {
             }
             match Sender::open(*addr, &options, UDP_SEND_BATCH) {
                 Ok(sender) => return Ok((sender, *addr)),
-                Err(error) => failed = failed.or(Some(udp_failure(&error))),
+                Err(error) => failed = failed.or(Some(udp_failure(error))),
             }
         }
         Err(failed.expect("a name has an address"))
@@ -143,9 +143,13 @@ impl Args {
             Some(size) if size <= longest.min(UDP_MAX_DATAGRAM) => Payloads::filler(size),
             Some(size) => return Err(too_long(&format!("--size {size}"), longest)),
             None if self.text.is_empty() => {
-                return Ok((Payloads::Lines(VecDeque::new()), Some(payloads::stdin_lines(longest, self.hex)?)));
+                let feeder =
+                    payloads::stdin_lines(longest, self.hex).or_local(|| "cannot start a thread to read stdin")?;
+                return Ok((Payloads::Lines(VecDeque::new()), Some(feeder)));
             }
-            None => Payloads::words(&self.text, self.hex)?,
+            None => {
+                Payloads::words(&self.text, self.hex).map_err(|why| Failure::of(Kind::Usage, why).context("TEXT"))?
+            }
         };
         match &payloads {
             Payloads::Same(bytes) if bytes.len() > longest => {

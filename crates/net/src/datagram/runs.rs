@@ -105,7 +105,6 @@ pub struct Run {
 
 impl Run {
     fn new(id: u64, from: SocketAddr, first: u64, has_our_clock: bool) -> Self {
-        let histogram = || Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid");
         Self {
             id,
             from,
@@ -114,7 +113,7 @@ impl Run {
             received: 0,
             reordered: 0,
             duplicates: 0,
-            latency: has_our_clock.then(histogram),
+            latency: has_our_clock.then(crate::helpers::latency_histogram),
             jitter: Jitter::default(),
             seen: SequenceWindow::new(first),
             last_arrival: Duration::ZERO,

@@ -6,6 +6,7 @@
 //! The task that sends a message writes directly to the socket, as much as fits without blocking. A background task writes the rest. Waking
 //! the background task for every write would be slower.
 
+use std::convert::Infallible;
 use std::io;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -20,6 +21,7 @@ use tokio::sync::Notify;
 
 use super::driver::{Handle, Stopped};
 use super::session::{Session, SessionError};
+use crate::backoff::Backoff;
 use netbelt_protocols::defaults::{LINK_STABLE_AFTER, RECONNECT};
 use netbelt_protocols::protocol::Protocol;
 use netbelt_protocols::wire::{Wire, WireError};
@@ -97,7 +99,7 @@ impl Outbox {
     }
 
     /// Sends the data that [`Outbox::flush`] left in the queue. Runs until the stream fails.
-    async fn drain_into(&self, stream: &TcpStream) -> io::Result<()> {
+    async fn drain_into(&self, stream: &TcpStream) -> io::Result<Infallible> {
         loop {
             tokio::select! {
                 () = self.wake_task.notified() => loop {
@@ -129,64 +131,56 @@ where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
     E: std::fmt::Display,
 {
-    let mut wait = *RECONNECT.start();
+    let mut backoff = Backoff::new(RECONNECT);
     let mut last_warning = String::new();
     loop {
         match connect().await {
             Ok(Some((stream, session))) => {
                 let stream = Arc::new(stream);
                 outbox.connect(Some(Arc::clone(&stream)), session);
-                let disconnect = run_connection(name, outbox, &stream, &mut last_warning).await;
+                let (error, was_stable) = run_connection(name, outbox, &stream, &mut last_warning).await;
                 outbox.connect(None, Session::default());
-                match disconnect {
-                    Disconnect::Late(error) => {
-                        wait = *RECONNECT.start();
-                        tracing::info!("lost the connection to {name}: {error}");
-                    }
-                    Disconnect::Early(error) => warn_once(&mut last_warning, || {
-                        format!("lost the connection to {name} soon after it was made: {error}; trying again")
-                    }),
+                if was_stable {
+                    backoff.reset();
+                    tracing::info!("lost the connection to {name}: {error}");
+                } else {
+                    warn_once(
+                        format!("lost the connection to {name} soon after it was made: {error}; trying again"),
+                        &mut last_warning,
+                    );
                 }
             }
             Ok(None) => {}
-            Err(error) => warn_once(&mut last_warning, || format!("cannot connect to {name}: {error}; trying again")),
+            Err(error) => warn_once(format!("cannot connect to {name}: {error}; trying again"), &mut last_warning),
         }
-        tokio::time::sleep(wait).await;
-        wait = (wait * 2).min(*RECONNECT.end());
+        backoff.wait().await;
     }
 }
 
-/// The error that ended a connection, classified by how long the connection lasted.
-enum Disconnect {
-    /// The connection failed soon after it was opened, which is likely to happen again.
-    Early(io::Error),
-    /// The connection failed after it had been stable.
-    Late(io::Error),
-}
-
 /// Sends queued messages until the stream fails. Normally logs "connected" immediately. If the previous connection attempt logged a
-/// warning, "connected" is logged only after this connection has lasted for `LINK_STABLE_AFTER`.
-async fn run_connection(name: &str, outbox: &Outbox, stream: &TcpStream, last_warning: &mut String) -> Disconnect {
+/// warning, "connected" is logged only after this connection has lasted for `LINK_STABLE_AFTER`. The flag tells whether it did.
+async fn run_connection(
+    name: &str,
+    outbox: &Outbox,
+    stream: &TcpStream,
+    last_warning: &mut String,
+) -> (io::Error, bool) {
     let mut drained = pin!(outbox.drain_into(stream));
     let was_healthy = last_warning.is_empty();
     if was_healthy {
         tracing::info!("connected to {name}");
     }
-    match tokio::time::timeout(LINK_STABLE_AFTER, &mut drained).await {
-        Ok(Err(error)) => Disconnect::Early(error),
-        Ok(Ok(())) => Disconnect::Early(io::ErrorKind::ConnectionReset.into()),
-        Err(_) => {
-            if !was_healthy {
-                tracing::info!("connected to {name}");
-                last_warning.clear();
-            }
-            Disconnect::Late(drained.await.err().unwrap_or_else(|| io::ErrorKind::ConnectionReset.into()))
-        }
+    if let Ok(Err(error)) = tokio::time::timeout(LINK_STABLE_AFTER, &mut drained).await {
+        return (error, false);
     }
+    if !was_healthy {
+        tracing::info!("connected to {name}");
+        last_warning.clear();
+    }
+    (drained.await.unwrap_err(), true)
 }
 
-fn warn_once(last_warning: &mut String, what: impl FnOnce() -> String) {
-    let what = what();
+fn warn_once(what: String, last_warning: &mut String) {
     if *last_warning != what {
         tracing::warn!("{what}");
         *last_warning = what;
@@ -220,6 +214,7 @@ pub async fn receive<P>(
 where
     P: Protocol<Message: Wire>,
 {
+    // The session runs the scanner itself, not `FrameCodec`: it decrypts first, and rejects a wrong version before the frame is whole.
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {
         while let Some(content) = session.open(&mut buffer)? {

@@ -222,7 +222,8 @@ fn bind_to(addr: SocketAddr) -> io::Result<UdpSocket> {
 }
 
 /// Converts an IPv4-mapped address from a dual-stack socket to IPv4, so that each peer has only one address.
-fn canonical(addr: SocketAddr) -> SocketAddr {
+#[doc(hidden)]
+pub fn canonical(addr: SocketAddr) -> SocketAddr {
     match addr {
         SocketAddr::V6(v6) => v6.ip().to_ipv4_mapped().map_or(addr, |v4| (v4, v6.port()).into()),
         SocketAddr::V4(_) => addr,

@@ -62,7 +62,7 @@ impl Listener {
             }
             bound => bound?,
         }
-        let file = SocketFile::at(path)?;
+        let file = SocketFile { path: path.to_owned(), file: identity(path)? };
         socket.listen(BACKLOG)?;
         Ok(Self { _file: file, listener: UnixListener::from_std(OwnedFd::from(socket).into())? })
     }
@@ -82,8 +82,7 @@ impl Listen for Listener {
 /// Locks the directory of `path`, so that servers bind one at a time. Without the lock, a socket that is bound but not yet listening would
 /// look stale. Returns `None` if locking fails; the caller then continues, because the race is very rare.
 async fn lock_directory(path: &Path) -> Option<File> {
-    let dir = path.parent().filter(|dir| !dir.as_os_str().is_empty()).unwrap_or(Path::new("."));
-    let dir = File::open(dir).ok()?;
+    let dir = File::open(crate::atomic_file::dir_of(path)).ok()?;
     let wait = async {
         while dir.try_lock().is_err() {
             tokio::time::sleep(RETRY_INTERVAL).await;
@@ -111,12 +110,6 @@ fn remove_stale(path: &Path, addr: &SockAddr) -> Result<(), ListenError> {
 struct SocketFile {
     path: PathBuf,
     file: (u64, u64),
-}
-
-impl SocketFile {
-    fn at(path: &Path) -> io::Result<Self> {
-        Ok(Self { path: path.to_owned(), file: identity(path)? })
-    }
 }
 
 impl Drop for SocketFile {

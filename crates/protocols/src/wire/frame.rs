@@ -9,12 +9,13 @@
 //! A [`Scanner`] finds the ends of frames in the received bytes. It neither copies nor allocates, and it rejects an oversized frame as soon
 //! as the length prefix has arrived.
 
-use bytes::{BufMut, BytesMut};
+use bytes::{BufMut, Bytes, BytesMut};
 use thiserror::Error;
 
 /// Size in bytes of the length prefix of a [`Framing::Length`] frame.
 pub const PREFIX: usize = 4;
 
+/// How a stream is divided into frames.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Framing {
     /// No delimiter: all bytes received so far form one frame.
@@ -37,6 +38,14 @@ impl Framing {
         }
     }
 
+    /// Returns a frame with this payload.
+    pub fn frame(self, payload: &[u8]) -> Bytes {
+        let mut frame = BytesMut::new();
+        self.put(&mut frame, payload);
+        frame.freeze()
+    }
+
+    /// Returns the payload of a whole frame.
     pub fn payload(self, frame: &[u8]) -> &[u8] {
         match self {
             Self::Raw => frame,
@@ -49,10 +58,12 @@ impl Framing {
 /// A fatal error in a framed stream.
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum FrameError {
+    /// The payload exceeds the limit.
     #[error("a frame of {len} bytes exceeds the limit of {max}")]
     TooLarge {
         /// The payload length. For an unterminated line, the number of bytes received so far.
         len: usize,
+        /// The limit.
         max: usize,
     },
 }

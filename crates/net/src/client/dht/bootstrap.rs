@@ -1,50 +1,20 @@
 //! Bootstrapping: joins a network by querying known addresses until a node responds.
 
 use std::net::{Ipv6Addr, SocketAddr};
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use tokio::task::JoinSet;
 
-use super::node::{BootstrapState, NodeHandle};
-use crate::command::args;
-use crate::kademlia::{Command, Endpoint, Family};
+use super::handle::{BootstrapState, NodeHandle, RETRY};
+use crate::backoff::Backoff;
+use crate::helpers::counted;
 use crate::net::address::resolve;
 use crate::net::advertise::local_toward;
-use crate::tools::counted;
-
-/// Range of the exponential backoff with which a DHT node without contacts retries its bootstrap addresses.
-pub(super) const BOOTSTRAP_BACKOFF: RangeInclusive<Duration> = Duration::from_millis(250)..=Duration::from_secs(60);
-/// The public bootstrap nodes of BitTorrent's Mainline DHT.
-const MAINLINE: [&str; 4] =
-    ["router.bittorrent.com:6881", "dht.transmissionbt.com:6881", "dht.libtorrent.org:25401", "relay.pkarr.org:6881"];
-
-#[derive(Clone, Debug, clap::Args)]
-pub(in crate::tools) struct BootstrapOptions {
-    /// Address of any node of the network; separate several with commas
-    #[arg(long, env = "DHT_BOOTSTRAP", value_name = "HOST:PORT", value_delimiter = ',', value_parser = bootstrap)]
-    bootstrap: Vec<Option<String>>,
-    /// Join BitTorrent's public network, the Mainline DHT; netbelt has not been tested there
-    #[arg(long)]
-    pub(in crate::tools) mainline: bool,
-}
-
-/// Parses one address of `--bootstrap`. Returns `None` for an empty list element.
-fn bootstrap(text: &str) -> Result<Option<String>, String> {
-    if text.trim().is_empty() { Ok(None) } else { args::address(text).map(Some) }
-}
-
-impl BootstrapOptions {
-    /// Returns the `HOST:PORT` names of all bootstrap nodes.
-    pub(in crate::tools) fn names(&self) -> Vec<String> {
-        let mainline = MAINLINE.iter().filter(|_| self.mainline).map(|name| (*name).to_owned());
-        self.bootstrap.iter().flatten().cloned().chain(mainline).collect()
-    }
-}
+use netbelt_protocols::kademlia::{Command, Endpoint, Family};
 
 /// Returns the address families for a node that listens on `addr`.
 /// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
-pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
+pub(super) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
     // A global unicast address (RFC 4291, 2.4), used only to check whether the host has an IPv6 route. No packet is sent.
     let global_addr = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
     match addr {
@@ -62,14 +32,14 @@ pub(in crate::tools) fn families(addr: SocketAddr, names: &[String]) -> Vec<Fami
 ///
 /// The callback `is_own` identifies this node's own addresses. They are skipped, so that all nodes can use the same bootstrap list. If the
 /// first two attempts fail, the cached nodes in `remembered` are queried too.
-pub(in crate::tools) async fn stay_joined(
+pub(super) async fn stay_joined(
     node: NodeHandle,
     names: Vec<String>,
     remembered: Vec<SocketAddr>,
     is_own: impl Fn(SocketAddr) -> bool,
 ) {
-    let mut state = node.bootstrap_state().subscribe();
-    let (mut backoff, mut last_warning) = (*BOOTSTRAP_BACKOFF.start(), String::new());
+    let mut state = node.shared.bootstrap.subscribe();
+    let (mut backoff, mut last_warning) = (Backoff::new(RETRY..=Duration::from_secs(60)), String::new());
     loop {
         if state.wait_for(|state| !state.has_joined()).await.is_err() {
             return;
@@ -91,7 +61,7 @@ pub(in crate::tools) async fn stay_joined(
                         if node.handle.request(Command::Bootstrap(endpoints.clone())).await.is_err() {
                             return;
                         }
-                        node.bootstrap_state().send_modify(|state| state.has_addresses = true);
+                        node.shared.bootstrap.send_modify(|state| state.has_addresses = true);
                     }
                 }
             }
@@ -105,25 +75,26 @@ pub(in crate::tools) async fn stay_joined(
             }
             [] => return, // the list has no node other than this one
         };
-        node.bootstrap_state().send_modify(|state| state.error.clone_from(&problem));
-        if tokio::time::timeout(backoff, state.wait_for(BootstrapState::has_joined)).await.is_ok() {
-            backoff = *BOOTSTRAP_BACKOFF.start();
+        node.shared.bootstrap.send_modify(|state| state.error.clone_from(&problem));
+        let pause = backoff.next_pause();
+        if tokio::time::timeout(pause, state.wait_for(BootstrapState::has_joined)).await.is_ok() {
+            backoff.reset();
             continue;
         }
         let knows_none = || node.handle.inspect(|node| node.contacts().next().is_none());
-        if !remembered.is_empty() && backoff > *BOOTSTRAP_BACKOFF.start() && knows_none().await.unwrap_or(false) {
+        if !remembered.is_empty() && pause > RETRY && knows_none().await.unwrap_or(false) {
             let all = endpoints.iter().copied().chain(remembered.iter().copied().map(Endpoint::from)).collect();
             if node.handle.request(Command::Bootstrap(all)).await.is_err() {
                 return;
             }
-            node.bootstrap_state()
+            node.shared
+                .bootstrap
                 .send_modify(|state| (state.has_addresses, state.bypassed_nodes) = (true, Some(endpoints)));
         }
         // Warn only from the second failed attempt on. During the first attempt, the other nodes may still be starting.
-        if backoff > *BOOTSTRAP_BACKOFF.start() && last_warning != problem && state.borrow().known.is_empty() {
+        if pause > RETRY && last_warning != problem && state.borrow().known.is_empty() {
             tracing::warn!("{problem}. Retrying until a node answers");
             last_warning = problem;
         }
-        backoff = (2 * backoff).min(*BOOTSTRAP_BACKOFF.end());
     }
 }

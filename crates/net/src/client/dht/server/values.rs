@@ -4,27 +4,30 @@
 //! earlier line for the same item. The node appends a line before it acknowledges the write, but does not sync the file, because other
 //! nodes have copies.
 
-use std::fs::{self, File};
-use std::io::{self, BufRead, BufReader, BufWriter, Read, Write};
+use std::fs::File;
+use std::io::{self, BufReader, BufWriter, Read, Write};
 use std::net::SocketAddr;
 use std::os::unix::fs::{FileExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
-use std::time::{Duration, UNIX_EPOCH};
+use std::time::Duration;
 
 use serde::Deserialize;
 use tokio::sync::oneshot;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use crate::command::Failure;
-use crate::dht::record;
-use crate::kademlia::{Kademlia, LIFETIME, StoredItem};
+use crate::atomic_file::AtomicFile;
+use crate::client::dht::error::Error;
+use crate::helpers::unix_time;
+use crate::line_reader::{Line, LineReader};
 use crate::net::driver::Handle;
-use crate::protocol::Time;
 use crate::threads;
+use netbelt_protocols::dht::record;
+use netbelt_protocols::kademlia::{Kademlia, LIFETIME, StoredItem};
+use netbelt_protocols::protocol::Time;
 
-const MAX_LINE_BYTES: u64 = 4096;
+const MAX_LINE_BYTES: usize = 4096;
 /// The file is compacted when it has more than `2 * items + SPARE_LINES` lines.
 const SPARE_LINES: usize = 1000;
 /// Delay before a failed write to the file is retried.
@@ -53,25 +56,25 @@ struct Origin {
 
 impl ValuesFile {
     /// Opens or creates the values file next to the state file `state`, and loads its items into `node`.
-    pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Failure> {
+    pub(super) fn open(state: &Path, node: &mut Kademlia) -> Result<Self, Error> {
         let path = state.with_added_extension("values");
-        let failed =
-            |error| Failure::local(format!("cannot use {}, which belongs to --state: {error}", path.display()));
-        let file = open(&path).map_err(failed)?;
-        let (mut reader, mut line) = (BufReader::new(&file), Vec::new());
-        let (mut bytes, mut end, now) = (0, 0, unix_time());
-        let (mut lines, mut damaged, mut unrestored) = (0, 0, 0);
-        while reader.by_ref().take(MAX_LINE_BYTES).read_until(b'\n', &mut line).map_err(failed)? > 0 {
-            bytes += line.len() as u64;
-            if line.ends_with(b"\n") {
-                (end, lines) = (bytes, lines + 1);
-                match parse(&line, now) {
-                    Some(stored) if stored.expires > Time::ZERO => unrestored += usize::from(!node.restore(&stored)),
-                    Some(_) => {}
-                    None => damaged += 1,
+        let failed = Error::file("use", &path);
+        let file = File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(&path);
+        let file = file.map_err(failed)?;
+        let mut reader = LineReader::new(BufReader::new(&file).take(u64::MAX), MAX_LINE_BYTES); // `take` counts the bytes
+        let (mut end, mut lines, mut damaged, mut unrestored, now) = (0, 0, 0, 0, unix_time());
+        while let Some(line) = reader.next() {
+            let stored = match line.map_err(failed)? {
+                Line::Whole(line) => {
+                    end = u64::MAX - reader.get_mut().limit();
+                    parse(&line, now)
                 }
-            }
-            line.clear();
+                Line::TooLong(_) => None,
+                Line::Unterminated(_) => break,
+            };
+            lines += 1;
+            damaged += usize::from(stored.is_none());
+            unrestored += usize::from(stored.is_some_and(|item| item.expires > Time::ZERO && !node.restore(&item)));
         }
         if damaged > 0 {
             tracing::warn!("ignoring {damaged} of the {lines} lines of {}, because they are damaged", path.display());
@@ -158,7 +161,7 @@ impl Shared {
 
     /// Rewrites the file whenever most of its lines are outdated. Returns when the node has stopped.
     async fn compact(&self, node: &Handle<Kademlia>) {
-        let new_path = self.lock().path.with_added_extension("new");
+        let path = self.lock().path.clone();
         loop {
             let file = self.clone();
             let snapshot = node.until(move |node| {
@@ -166,26 +169,25 @@ impl Shared {
                 is_due.then(|| (node.items_since(0).cloned().collect::<Vec<_>>(), node.counts().writes))
             });
             let Ok((items, writes)) = snapshot.await else { return };
-            let (lines, epoch, file, from) = (items.len(), self.lock().unix_epoch(), self.clone(), new_path.clone());
-            let replace = move |new: File, node: &Kademlia| {
+            let (lines, epoch, file) = (items.len(), self.lock().unix_epoch(), self.clone());
+            let replace = move |next: AtomicFile, node: &Kademlia| {
                 let mut old = file.lock();
-                let (path, bytes) = (old.path.clone(), new.metadata()?.len());
+                let (path, bytes, new) = (old.path.clone(), next.file().metadata()?.len(), next.file().try_clone()?);
                 let mut new = ValuesFile { path, file: new, bytes, lines, writes, epoch: old.epoch, retry_at: None };
                 new.append(node);
                 if new.retry_at.is_some() {
                     return Err(io::Error::other("the newest values cannot be written"));
                 }
-                fs::rename(from, &new.path)?;
+                next.commit_unsynced()?;
                 *old = new;
                 Ok(())
             };
-            let result = match write_in_background(new_path.clone(), items, epoch).await {
-                Ok(new) => node.inspect(|node| replace(new, node)).await.unwrap_or(Ok(())),
+            let result = match write_in_background(path.clone(), items, epoch).await {
+                Ok(new) => node.inspect(move |node| replace(new, node)).await.unwrap_or(Ok(())),
                 Err(error) => Err(error),
             };
             if let Err(error) = result {
-                let _ = fs::remove_file(&new_path); // the file may not exist
-                tracing::warn!("cannot remove the outdated values from {}: {error}", self.lock().path.display());
+                tracing::warn!("cannot remove the outdated values from {}: {error}", path.display());
                 tokio::time::sleep(12 * RETRY).await;
             }
         }
@@ -193,22 +195,16 @@ impl Shared {
 }
 
 /// Writes `items` to a new file and syncs it. Runs on another thread, so that the node continues to respond.
-async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<File> {
+async fn write_in_background(path: PathBuf, items: Vec<StoredItem>, epoch: Duration) -> io::Result<AtomicFile> {
     let write = move || {
-        let mut file = BufWriter::new(open(&path)?);
-        file.get_ref().set_len(0)?;
+        let mut file = BufWriter::new(AtomicFile::in_own_directory(&path, 0o600)?);
         items.iter().try_for_each(|stored| file.write_all(line(stored, epoch).as_bytes()))?;
         let file = file.into_inner()?;
-        file.sync_all()?;
-        Ok(file)
+        file.file().sync_all().map(|()| file)
     };
     let (done, result) = oneshot::channel();
     threads::spawn("values", move || drop(done.send(write())))?;
     result.await.map_err(io::Error::other)?
-}
-
-fn open(path: &Path) -> io::Result<File> {
-    File::options().read(true).write(true).create(true).truncate(false).mode(0o600).open(path)
 }
 
 fn line(stored: &StoredItem, epoch: Duration) -> String {
@@ -225,8 +221,4 @@ fn parse(line: &[u8], now: Duration) -> Option<StoredItem> {
         from: from.into(),
         expires: Time::ZERO + left,
     })
-}
-
-fn unix_time() -> Duration {
-    UNIX_EPOCH.elapsed().unwrap_or_default()
 }

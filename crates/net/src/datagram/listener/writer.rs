@@ -8,7 +8,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
 use crate::threads;
 
-/// Maximum bytes of output that udp-listen queues for a slow disk or reader. This is one second at 300,000 datagrams per second.
+/// Maximum bytes of output that a listener queues for a slow disk or reader. This is one second at 300,000 datagrams per second.
 pub(super) const UDP_QUEUE_BYTES: usize = 64 << 20;
 
 /// Output for a batch of datagrams: their lines and their pcap records.
@@ -33,9 +33,9 @@ impl Chunk {
 
 /// The writer threads: one for the text or JSON output, and optionally one for the pcap file.
 #[derive(Debug)]
-pub(super) struct Writers {
-    pub(super) lines: Writer,
-    pub(super) packets: Option<Writer>,
+pub struct Writers {
+    pub lines: Writer,
+    pub packets: Option<Writer>,
 }
 
 impl Writers {
@@ -57,7 +57,7 @@ impl Writers {
     }
 
     /// Waits until all output is written. Returns the results of the line writer and of the pcap writer.
-    pub(super) async fn finish(self) -> (io::Result<()>, io::Result<()>) {
+    pub async fn finish(self) -> (io::Result<()>, io::Result<()>) {
         let packets = async {
             match self.packets {
                 Some(writer) => writer.finish().await,
@@ -70,7 +70,7 @@ impl Writers {
 
 /// Handle to a writer thread and its queue.
 #[derive(Debug)]
-pub(super) struct Writer {
+pub struct Writer {
     chunks: mpsc::UnboundedSender<(Vec<u8>, OwnedSemaphorePermit)>,
     /// Limits the size of the queue, with one permit per byte.
     capacity: Arc<Semaphore>,
@@ -78,7 +78,7 @@ pub(super) struct Writer {
 }
 
 impl Writer {
-    pub(super) fn start(mut out: impl Write + Send + 'static) -> io::Result<Self> {
+    pub fn start(mut out: impl Write + Send + 'static) -> io::Result<Self> {
         let (chunks, mut queue) = mpsc::unbounded_channel::<(Vec<u8>, OwnedSemaphorePermit)>();
         let capacity = Arc::new(Semaphore::new(UDP_QUEUE_BYTES));
         let (end, ended) = oneshot::channel();
@@ -100,7 +100,7 @@ impl Writer {
 
     /// Waits for space in the queue and moves the contents of `lines` into it. If the future is cancelled, nothing is queued. If the thread
     /// has failed, the data is discarded.
-    pub(super) async fn write(&self, lines: &mut Vec<u8>) {
+    pub async fn write(&self, lines: &mut Vec<u8>) {
         if lines.is_empty() {
             return;
         }

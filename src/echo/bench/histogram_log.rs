@@ -1,20 +1,13 @@
-//! Writes the file of `tcp-echo bench --export`: a log of latency histograms that the HdrHistogram tools can read and plot.
+//! Writes a log of latency histograms that the HdrHistogram tools can read and plot.
 //!
 //! The log has one line per interval, with its start, its length, its highest value and the histogram in Base64. The histogram uses
 //! HdrHistogram's V2 encoding inside a zlib stream. The stream is not compressed, because compression would only shrink a histogram from 2
 //! KB to 1 KB.
 
-use std::fs::File;
-use std::io::{self, Write};
-use std::path::{Path, PathBuf};
-use std::time::{Duration, SystemTime, UNIX_EPOCH};
-
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD as BASE64;
 use hdrhistogram::Histogram;
-
-use crate::command::Failure;
-use crate::tools::append;
+use netbelt_net::helpers::unix_time;
 
 /// Magic number of a histogram in the V2 encoding, which has variable-length counts.
 const COOKIE: u32 = 0x1c84_9313;
@@ -23,55 +16,25 @@ const STREAM_COOKIE: u32 = 0x1c84_9314;
 /// The largest prime below 2^16, the modulus of Adler-32 (RFC 1950, 8.2).
 const ADLER: u32 = 65521;
 
-/// An open histogram log, with latencies in nanoseconds.
-pub(super) struct Log {
-    path: PathBuf,
-    file: File,
+/// Returns true if `line` may be the start of a data line, which has a start time, followed by numbers and Base64.
+pub(crate) fn is_data(line: &[u8]) -> bool {
+    line[0].is_ascii_digit() && line.iter().all(|byte| byte.is_ascii_alphanumeric() || b".,+/=".contains(byte))
 }
 
-impl Log {
-    /// Opens the log file. Fails if the file is not empty and `append` is false.
-    pub(super) fn open(path: &Path, append: bool) -> Result<Self, Failure> {
-        // A valid line of the log is either a comment or a data line. A data line has a start time, followed by numbers and Base64.
-        let is_data = |line: &[u8]| {
-            line[0].is_ascii_digit() && line.iter().all(|byte| byte.is_ascii_alphanumeric() || b".,+/=".contains(byte))
-        };
-        let is_ours = |line: &[u8]| append::begins_like(line, "#[") || is_data(line);
-        let file = append::open("--export", path, append, |file, length| append::whole_lines(file, length, is_ours))?;
-        Ok(Self { path: path.to_owned(), file })
+/// Returns the lines for the latencies of one interval, in nanoseconds. `since` and `until` are seconds since the start of the measurement.
+pub(crate) fn lines(since: f64, until: f64, latency: &Histogram<u64>) -> String {
+    let mut lines = String::new();
+    if since == 0.0 {
+        let began = unix_time().as_secs_f64() - until;
+        lines = format!(
+            "#[Latencies of tcp-echo bench, in nanoseconds]\n\
+             #[StartTime: {began:.3} (seconds since epoch)]\n\
+             #[BaseTime: {began:.3} (seconds since epoch)]\n"
+        );
     }
-
-    /// Appends the latencies of one interval. `since` and `until` are in seconds since the start of the measurement.
-    pub(super) fn add(&mut self, since: f64, until: f64, latency: &Histogram<u64>) -> Result<(), Failure> {
-        self.write(since, until, latency).map_err(|error| failed(&self.path, &error))
-    }
-
-    fn write(&mut self, since: f64, until: f64, latency: &Histogram<u64>) -> io::Result<()> {
-        let mut lines = String::new();
-        if since == 0.0 {
-            #[expect(clippy::disallowed_methods, reason = "readers of the log want the time of the measurement")]
-            let began = SystemTime::now() - Duration::from_secs_f64(until);
-            let began = began.duration_since(UNIX_EPOCH).unwrap_or_default().as_secs_f64();
-            lines = format!(
-                "#[Latencies of tcp-echo bench, in nanoseconds]\n\
-                 #[StartTime: {began:.3} (seconds since epoch)]\n\
-                 #[BaseTime: {began:.3} (seconds since epoch)]\n"
-            );
-        }
-        let (length, highest) = (until - since, latency.max() as f64);
-        lines += &format!("{since:.3},{length:.3},{highest:.3},{}\n", BASE64.encode(encode_in_zlib(latency)));
-        self.file.write_all(lines.as_bytes())
-    }
-}
-
-fn failed(path: &Path, error: &io::Error) -> Failure {
-    Failure::local(format!("cannot write --export {}: {error}", path.display()))
-}
-
-/// Returns the V2 encoding of the histogram, wrapped in a zlib stream.
-fn encode_in_zlib(latency: &Histogram<u64>) -> Vec<u8> {
-    let stream = zlib_stream(&encoded(latency));
-    [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat()
+    let (length, highest, stream) = (until - since, latency.max() as f64, zlib_stream(&encoded(latency)));
+    let wrapped = [&STREAM_COOKIE.to_be_bytes(), &(stream.len() as u32).to_be_bytes(), &stream[..]].concat();
+    lines + &format!("{since:.3},{length:.3},{highest:.3},{}\n", BASE64.encode(wrapped))
 }
 
 /// Returns the V2 encoding of the histogram: a header, then the count of each bucket up to the highest latency. A negative count `-n`

@@ -1,62 +1,58 @@
 //! Processes each received datagram: counts, measures, captures and prints it, and sends the reply.
 
 use std::net::{IpAddr, SocketAddr};
-use std::time::{Duration, SystemTime};
 
 use tokio::net::UdpSocket;
 use tokio::time::Instant;
 
-use super::lines::Lines;
 use super::sources::Sources;
 use super::writer::Chunk;
-use crate::command::Failure;
+use crate::datagram::error::Error;
 use crate::datagram::reply::{self, RateLimit};
 use crate::datagram::runs::Runs;
 use crate::datagram::stamp::{STAMP_BYTES, Stamp};
 use crate::datagram::{capture, socket};
+use crate::helpers::unix_time;
 use crate::net::receiver::Datagram;
-use crate::tools::entropy;
-use crate::tools::udp_failure;
 
 /// Number of hash buckets in the per-source rate limiter for replies.
 const UDP_REPLY_BUCKETS: usize = 4096;
 
 /// Counters for the datagrams received so far.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Totals {
-    pub(super) packets: u64,
-    pub(super) bytes: u64,
-    pub(super) truncated: u64,
-    pub(super) replies: u64,
-    pub(super) withheld: u64,
+pub struct Totals {
+    pub packets: u64,
+    pub bytes: u64,
+    pub truncated: u64,
+    pub replies: u64,
+    pub withheld: u64,
 }
 
 #[derive(Debug)]
-pub(super) struct Sink {
-    pub(super) totals: Totals,
-    pub(super) runs: Runs,
-    /// Output that the main loop has not collected yet.
-    pub(super) chunk: Chunk,
-    pub(super) sources: Option<Sources>,
+pub struct Sink<F> {
+    pub totals: Totals,
+    pub runs: Runs,
+    pub sources: Option<Sources>,
     /// Maximum number of bytes of each datagram that are printed, captured and echoed.
-    pub(super) snap_len: usize,
-    /// The local port for the headers of captured packets. `None` without `--pcap`.
-    pub(super) capture_port: Option<u16>,
-    pub(super) formatter: Option<Lines>,
-    pub(super) replier: Option<Replier>,
+    pub snap_len: usize,
+    /// The local port for the headers of captured packets. `None` if nothing is captured.
+    pub capture_port: Option<u16>,
+    /// Appends the line for a datagram.
+    pub formatter: Option<F>,
+    pub replier: Option<Replier>,
 }
 
-impl Sink {
-    pub(super) fn handle(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>) {
+impl<F: FnMut(&Datagram<'_>, Option<&Stamp>, &mut Vec<u8>)> Sink<F> {
+    pub(super) fn handle(&mut self, socket: &UdpSocket, datagram: &Datagram<'_>, out: &mut Chunk) {
         if let Some(port) = self.capture_port {
-            capture::append(datagram, port, self.snap_len, &mut self.chunk.packets);
+            capture::append(datagram, port, self.snap_len, &mut out.packets);
         }
         // The final datagram of `udp-send --stamp` is only a header with the end flag. A longer datagram with that flag is ordinary data.
         let stamp = Stamp::read(datagram.bytes).filter(|stamp| !stamp.is_end || datagram.len == STAMP_BYTES);
         if let Some(stamp) = &stamp {
             // Kernel timestamps are enabled only after the first datagram from `udp-send --stamp` has arrived. For a datagram without a
             // kernel timestamp, use the current time.
-            self.runs.take(stamp, datagram.from, datagram.at.or_else(|| Some(now())));
+            self.runs.take(stamp, datagram.from, datagram.at.or_else(|| Some(unix_time())));
             if stamp.is_end {
                 return;
             }
@@ -69,7 +65,7 @@ impl Sink {
             sources.record(datagram.from, datagram.len);
         }
         if let Some(form) = &mut self.formatter {
-            form.append(datagram, stamp.as_ref(), &mut self.chunk.lines);
+            form(datagram, stamp.as_ref(), &mut out.lines);
         }
         if let Some(replier) = &mut self.replier {
             let counted =
@@ -80,26 +76,27 @@ impl Sink {
 }
 
 #[derive(Debug)]
-pub(super) struct Replier {
+pub struct Replier {
     /// Payload of each reply. `None` echoes the datagram.
     text: Option<Vec<u8>>,
     limit: RateLimit,
     own: Vec<IpAddr>,
     port: u16,
     started: Instant,
-    has_warned: bool,
+    /// Called for the first source that exceeds the rate.
+    on_limit: Option<fn(IpAddr)>,
 }
 
 impl Replier {
     /// Replies with `text`, or with the received datagram if `text` is the word "echo". Each source gets at most `rate` replies per second.
-    pub(super) fn new(text: &str, rate: u32, addr: SocketAddr) -> Result<Self, Failure> {
+    pub fn new(text: &str, rate: u32, addr: SocketAddr, seed: u64, on_limit: fn(IpAddr)) -> Result<Self, Error> {
         Ok(Self {
             text: (text != "echo").then(|| text.as_bytes().to_vec()),
-            limit: RateLimit::new(rate, UDP_REPLY_BUCKETS, entropy()?),
-            own: socket::own_addresses().map_err(|error| udp_failure(&error))?,
+            limit: RateLimit::new(rate, UDP_REPLY_BUCKETS, seed),
+            own: socket::own_addresses()?,
             port: addr.port(),
             started: Instant::now(),
-            has_warned: false,
+            on_limit: Some(on_limit),
         })
     }
 
@@ -113,11 +110,8 @@ impl Replier {
             }
         };
         if !self.limit.allows(datagram.from.ip(), self.started.elapsed()) {
-            if !std::mem::replace(&mut self.has_warned, true) {
-                tracing::warn!(
-                    "{} exceeds --reply-rate, so some of its datagrams get no reply",
-                    datagram.from.ip().to_canonical()
-                );
+            if let Some(on_limit) = self.on_limit.take() {
+                on_limit(datagram.from.ip().to_canonical());
             }
             return false;
         }
@@ -128,10 +122,4 @@ impl Replier {
         }
         sent.is_ok()
     }
-}
-
-/// Returns the time since the Unix epoch, from the same clock as the kernel's receive timestamps.
-#[expect(clippy::disallowed_methods, reason = "compared with the kernel's times of arrival")]
-pub(super) fn now() -> Duration {
-    SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default()
 }

@@ -6,18 +6,18 @@ use std::net::SocketAddr;
 
 use serde::Serialize;
 
-use super::lines::format_address;
-use crate::tools::counted;
+use crate::helpers::counted;
+use crate::net::udp::canonical;
 
-/// Maximum number of sources for which udp-listen keeps separate statistics.
+/// Maximum number of sources for which a listener keeps separate statistics.
 const UDP_SOURCES: usize = 10_000;
-/// Number of sources listed in the final report of udp-listen, busiest first.
+/// Number of sources listed in the final report of a listener, busiest first.
 const UDP_SOURCES_SHOWN: usize = 100;
 
 /// Traffic per source. Only the first `UDP_SOURCES` sources get their own entry, and all others share one counter. A flood from forged
 /// addresses therefore needs no extra memory.
 #[derive(Debug, Default)]
-pub(super) struct Sources {
+pub struct Sources {
     known: BTreeMap<SocketAddr, Amount>,
     others: Amount,
 }
@@ -47,20 +47,21 @@ impl Sources {
     }
 
     /// Returns a table of the busiest sources, with one total for all other sources.
-    pub(super) fn table(&self) -> Table {
+    pub fn table(&self) -> Table {
         let mut all: Vec<_> = self.known.iter().collect();
         all.sort_by_key(|(_, amount)| std::cmp::Reverse(amount.packets));
         let (shown, rest) = all.split_at(all.len().min(UDP_SOURCES_SHOWN));
         let mut others = self.others;
         rest.iter().for_each(|(_, amount)| others.add(**amount));
-        let sources = shown.iter().map(|(from, amount)| Source { from: format_address(**from), amount: **amount });
+        let sources =
+            shown.iter().map(|(from, amount)| Source { from: canonical(**from).to_string(), amount: **amount });
         Table { sources: sources.collect(), others: Some(others).filter(|others| others.packets > 0) }
     }
 }
 
 /// The table of sources in the summary.
 #[derive(Debug, Serialize)]
-pub(super) struct Table {
+pub struct Table {
     sources: Vec<Source>,
     #[serde(rename = "other_sources", skip_serializing_if = "Option::is_none")]
     others: Option<Amount>,

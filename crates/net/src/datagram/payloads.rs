@@ -1,28 +1,39 @@
-//! The payloads of `udp-send`: a repeated text, generated data with a sequence number, or the lines of stdin.
+//! The payloads to send: a repeated text, generated data with a sequence number, or the lines of stdin.
 
 use std::collections::VecDeque;
 use std::ffi::OsString;
-use std::io::{BufRead, Read, Write};
+use std::io::{self, Write};
 use std::os::unix::ffi::OsStrExt;
 
 use tokio::sync::mpsc;
 
-use crate::command::Failure;
-use crate::command::stdio;
-use crate::datagram::stamp::Stamp;
-use crate::defaults::UDP_SEND_BATCH;
-use crate::threads;
-use crate::wire::hex;
+use super::stamp::Stamp;
+use crate::line_reader::{Line, LineReader};
+use crate::{stdio, threads};
+use netbelt_protocols::defaults::UDP_SEND_BATCH;
+use netbelt_protocols::wire::hex;
+
+#[derive(Debug, thiserror::Error)]
+pub enum InputError {
+    #[error("cannot read stdin: {0}")]
+    Read(#[from] io::Error),
+    #[error("line {0} of stdin: {1}")]
+    Line(u64, String),
+    #[error("{0}")]
+    Hex(String),
+    #[error("nothing to send, because stdin is empty or closed")]
+    Empty,
+}
 
 /// Receives the lines of stdin from the reader thread.
-pub(super) type Feeder = mpsc::Receiver<Result<Vec<u8>, Failure>>;
+pub type Feeder = mpsc::Receiver<Result<Vec<u8>, InputError>>;
 
 /// The payloads that are ready to be sent.
 #[derive(Debug)]
-pub(super) enum Payloads {
+pub enum Payloads {
     /// One payload that is sent repeatedly.
     Same(Vec<u8>),
-    /// Generated payloads for one batch of datagrams. Each starts with a sequence number (from 1) or a `--stamp` header, and is padded with
+    /// Generated payloads for one batch of datagrams. Each starts with a sequence number (from 1) or a [`Stamp`], and is padded with
     /// dots.
     Filler(Vec<Vec<u8>>),
     /// Lines from stdin that are not sent yet.
@@ -31,20 +42,18 @@ pub(super) enum Payloads {
 
 impl Payloads {
     /// Creates a repeated payload from `words`, joined by spaces.
-    pub(super) fn words(words: &[OsString], is_hex: bool) -> Result<Self, Failure> {
+    pub fn words(words: &[OsString], is_hex: bool) -> Result<Self, InputError> {
         let words: Vec<_> = words.iter().map(|word| word.as_bytes()).collect();
         let text = words.join(&b' ');
-        let bytes =
-            if is_hex { hex::parse(&text).map_err(|why| Failure::usage(format!("TEXT: {why}")))? } else { text };
-        Ok(Self::Same(bytes))
+        Ok(Self::Same(if is_hex { hex::parse(&text).map_err(InputError::Hex)? } else { text }))
     }
 
-    pub(super) fn filler(size: usize) -> Self {
+    pub fn filler(size: usize) -> Self {
         Self::Filler(vec![vec![b'.'; size]; UDP_SEND_BATCH])
     }
 
     /// Returns the size of each payload, or `None` if the sizes can differ.
-    pub(super) fn size(&self) -> Option<usize> {
+    pub fn size(&self) -> Option<usize> {
         match self {
             Self::Same(bytes) => Some(bytes.len()),
             Self::Filler(buffers) => Some(buffers[0].len()),
@@ -101,45 +110,29 @@ impl Payloads {
 /// Starts a thread that reads the lines of stdin. The thread blocks while its queue is full.
 ///
 /// A line is an error if it has more than `longest` bytes, or if `is_hex` is true and the line is not hexadecimal.
-pub(super) fn stdin_lines(longest: usize, is_hex: bool) -> Result<Feeder, Failure> {
+pub fn stdin_lines(longest: usize, is_hex: bool) -> io::Result<Feeder> {
     let (lines, queue) = mpsc::channel(4 * UDP_SEND_BATCH);
-    let read = move || {
-        let mut stdin = stdio::stdin();
-        for number in 1_u64.. {
-            // In hexadecimal, each byte needs two digits and an optional space. The newline needs one more byte.
-            let enough = if is_hex { 3 * longest } else { longest } as u64 + 1;
-            let mut line = Vec::new();
-            let read = match stdin.by_ref().take(enough).read_until(b'\n', &mut line) {
-                Ok(0) => return,
-                Ok(_) => Ok(()),
-                Err(error) => Err(Failure::local(format!("cannot read stdin: {error}"))),
-            };
-            if line.last() == Some(&b'\n') {
-                line.pop();
-            }
-            let line = read.and_then(|()| {
-                let line = if is_hex { hex::parse(&line).map_err(|why| bad_line(number, &why))? } else { line };
-                if line.len() > longest {
-                    return Err(bad_line(
-                        number,
-                        &format!("it is too long: a datagram to this address can have at most {longest} bytes"),
-                    ));
+    threads::spawn("stdin", move || {
+        // In hexadecimal, each byte needs two digits and an optional space.
+        for (number, line) in (1..).zip(LineReader::new(stdio::stdin(), if is_hex { 3 * longest } else { longest })) {
+            let too_long = || format!("it is too long: a datagram to this address can have at most {longest} bytes");
+            let parse = |line| match line {
+                Line::Whole(line) | Line::Unterminated(line) => {
+                    let line = if is_hex { hex::parse(&line)? } else { line };
+                    if line.len() > longest { Err(too_long()) } else { Ok(line) }
                 }
-                Ok(line)
-            });
+                Line::TooLong(_) => Err(too_long()),
+            };
+            let line = line
+                .map_err(InputError::Read)
+                .and_then(|line| parse(line).map_err(|why| InputError::Line(number, why)));
             let last = line.is_err();
             if lines.blocking_send(line).is_err() || last {
                 return;
             }
         }
-    };
-    let thread = threads::spawn("stdin", read);
-    thread.map_err(|error| Failure::local(format!("cannot start a thread to read stdin: {error}")))?;
+    })?;
     Ok(queue)
-}
-
-fn bad_line(number: u64, why: &str) -> Failure {
-    Failure::usage(format!("line {number} of stdin: {why}"))
 }
 
 #[cfg(test)]

@@ -1,8 +1,8 @@
-//! The `--state` file, which keeps the ids and the contacts of a node across restarts.
+//! The state file, which keeps the ids and the contacts of a node across restarts.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
-use std::io::{self, ErrorKind, Write};
+use std::io::{ErrorKind, Write};
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
@@ -10,10 +10,12 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 
-use crate::command::Failure;
-use crate::kademlia::{Endpoint, Family, Id, InvalidId, Kademlia};
+use crate::atomic_file::AtomicFile;
+use crate::backoff::Backoff;
+use crate::client::dht::error::Error;
+use crate::client::dht::handle::{Notice, Observer};
 use crate::net::driver::Handle;
-use crate::tools::dht::files;
+use netbelt_protocols::kademlia::{Endpoint, Family, Id, Kademlia};
 
 /// Longest interval between writes of the state file. After a crash, most contacts that were saved this recently are still online.
 const STATE_SAVE_INTERVAL: Duration = Duration::from_secs(180);
@@ -66,69 +68,60 @@ pub(super) struct StateFile {
 }
 
 impl StateFile {
-    /// Locks and reads the state file, which may be missing. A damaged file causes a warning and yields an empty state.
-    pub(super) fn open(path: &Path) -> Result<(Self, State), Failure> {
-        let failed = |error: io::Error| Failure::local(format!("cannot read --state {}: {error}", path.display()));
+    /// Locks and reads the state file, which may be missing. A damaged file is reported and yields an empty state.
+    pub(super) fn open(path: &Path, observer: &Observer) -> Result<(Self, State), Error> {
+        let failed = Error::file("read", path);
         let locked = match File::open(path) {
             Ok(file) => Some(file),
             Err(error) if error.kind() == ErrorKind::NotFound => None,
             Err(error) => return Err(failed(error)),
         };
         if let Some(Err(fs::TryLockError::WouldBlock)) = locked.as_ref().map(File::try_lock) {
-            return Err(Failure::local(format!(
-                "another node uses --state {}. Give each node its own file, because nodes with the same id do not find each other",
-                path.display()
-            )));
+            return Err(Error::StateInUse(path.to_owned()));
         }
-        let state = match &locked {
-            Some(_) => {
-                let text = fs::read(path).map_err(failed)?;
-                read(&text).or_else(|why| {
-                    // The file cannot be parsed and will be overwritten. Keep a copy, because the user may have passed an unrelated file by
-                    // mistake.
-                    let mut aside = path.as_os_str().to_owned();
-                    aside.push(".damaged");
+        let mut state = State::default();
+        if locked.is_some() {
+            let text = fs::read(path).map_err(failed)?;
+            match read(&text) {
+                Ok(read) => state = read,
+                // The file will be overwritten. Keep a copy, because the user may have passed an unrelated file by mistake.
+                Err(why) => {
+                    let aside = path.with_added_extension("damaged");
                     fs::write(&aside, &text).map_err(failed)?;
-                    tracing::warn!(
-                        "cannot use --state {}: {why}. This node starts with a new id, and the old content is in {}",
-                        path.display(),
-                        Path::new(&aside).display()
-                    );
-                    Ok::<_, Failure>(State::default())
-                })?
+                    observer(Notice::StateDamaged(&*why, &aside));
+                }
             }
-            None => State::default(),
-        };
+        }
         Ok((Self { path: path.to_owned(), locked }, state))
     }
 
     /// Replaces the file atomically, so that a crash leaves either the old or the new state.
-    pub(super) fn write(&mut self, state: &State) -> Result<(), Failure> {
-        let mut write = || {
-            let mut file = files::new_beside(&self.path)?;
-            file.write_all(text(state).as_bytes())?;
-            file.as_file().sync_all()?;
-            file.as_file().lock()?;
-            self.locked = Some(file.persist(&self.path)?);
-            Ok(())
-        };
-        let failed =
-            |error: io::Error| Failure::local(format!("cannot write --state {}: {error}", self.path.display()));
-        write().map_err(failed)
+    pub(super) fn write(&mut self, state: &State) -> Result<(), Error> {
+        let failed = Error::file("write", &self.path);
+        let mut file = AtomicFile::create(&self.path, 0o600).map_err(failed)?;
+        file.write_all(text(state).as_bytes()).and_then(|()| file.file().lock()).map_err(failed)?;
+        self.locked = Some(file.commit().map_err(failed)?);
+        Ok(())
     }
 
     /// Saves the state periodically, and a last time when `stop` is cancelled. Skips the write if the state is unchanged.
-    pub(super) async fn keep(mut self, mut written: State, node: Handle<Kademlia>, stop: CancellationToken) {
-        let (mut pause, mut has_failed) = (SHORT_PAUSE, false);
+    pub(super) async fn keep(
+        mut self,
+        mut written: State,
+        node: Handle<Kademlia>,
+        stop: CancellationToken,
+        observer: Observer,
+    ) {
+        let (mut backoff, mut has_failed) = (Backoff::new(SHORT_PAUSE..=STATE_SAVE_INTERVAL), false);
         loop {
-            let is_over = tokio::time::timeout(pause, stop.cancelled()).await.is_ok();
+            let is_over = tokio::time::timeout(backoff.next_pause(), stop.cancelled()).await.is_ok();
             let Ok(state) = node.inspect(State::of).await else { return };
             if state != written {
                 match self.write(&state) {
                     Ok(()) => (written, has_failed) = (state, false),
                     Err(_) if has_failed => {}
-                    Err(failure) => {
-                        tracing::warn!("{failure}");
+                    Err(error) => {
+                        observer(Notice::StateUnsaved(error));
                         has_failed = true;
                     }
                 }
@@ -136,11 +129,9 @@ impl StateFile {
             if is_over {
                 return;
             }
-            pause = if written.contacts.len() < ENOUGH_CONTACTS {
-                SHORT_PAUSE
-            } else {
-                (2 * pause).min(STATE_SAVE_INTERVAL)
-            };
+            if written.contacts.len() < ENOUGH_CONTACTS {
+                backoff.reset();
+            }
         }
     }
 }
@@ -152,23 +143,24 @@ fn text(state: &State) -> String {
     serde_json::to_string(&text).expect("it is JSON") + "\n"
 }
 
-fn read(text: &[u8]) -> Result<State, String> {
+fn read(text: &[u8]) -> Result<State, Box<dyn std::error::Error>> {
     let text: StateJson = serde_json::from_slice(text).map_err(|error| format!("it is damaged ({error})"))?;
     if text.format != FORMAT {
-        return Err(format!("this version does not know format {}", text.format));
+        return Err(format!("this version does not know format {}", text.format).into());
     }
     let ids =
         [(Family::V4, text.id4), (Family::V6, text.id6)].into_iter().filter_map(|(family, id)| Some((family, id?)));
-    let ids = ids.map(|(family, id)| Ok((family, id.parse().map_err(|error: InvalidId| error.to_string())?)));
-    Ok(State {
-        ids: ids.collect::<Result<_, String>>()?,
-        contacts: text.contacts.into_iter().map(Into::into).collect(),
-    })
+    let ids = ids.map(|(family, id)| id.parse().map(|id| (family, id))).collect::<Result<_, _>>()?;
+    Ok(State { ids, contacts: text.contacts.into_iter().map(Into::into).collect() })
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    fn open(path: &Path) -> Result<(StateFile, State), Error> {
+        StateFile::open(path, &(std::sync::Arc::new(|_: Notice<'_>| {}) as Observer))
+    }
 
     fn state() -> State {
         let contacts = ["127.0.0.1:7", "[::1]:7"].map(|at| at.parse::<SocketAddr>().unwrap().into());
@@ -177,7 +169,7 @@ mod tests {
 
     /// Reads the state file, and retries while it is locked. A child process of another test can hold the lock between fork and exec.
     fn reopened(path: &Path) -> State {
-        let opened = (0..1_000_000).find_map(|_| StateFile::open(path).ok());
+        let opened = (0..1_000_000).find_map(|_| open(path).ok());
         opened.expect("the file is not locked for long").1
     }
 
@@ -185,7 +177,7 @@ mod tests {
     fn state_is_restored_unless_file_is_damaged() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("dht.json");
-        let (mut file, nothing) = StateFile::open(&path).unwrap();
+        let (mut file, nothing) = open(&path).unwrap();
         assert_eq!(nothing, State::default());
         file.write(&state()).unwrap();
         drop(file);
@@ -201,10 +193,10 @@ mod tests {
     fn second_node_cannot_open_locked_state_file() {
         let dir = tempfile::tempdir().unwrap();
         let path = dir.path().join("dht.json");
-        let (mut file, _) = StateFile::open(&path).unwrap();
+        let (mut file, _) = open(&path).unwrap();
         for _ in 0..2 {
             file.write(&state()).unwrap();
-            assert!(StateFile::open(&path).unwrap_err().to_string().contains("another node uses"));
+            assert!(open(&path).unwrap_err().to_string().contains("another node uses"));
         }
         drop(file);
         reopened(&path);

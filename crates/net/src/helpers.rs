@@ -1,0 +1,29 @@
+//! Small functions that the library and the tools share.
+
+use std::time::{Duration, UNIX_EPOCH};
+
+use hdrhistogram::Histogram;
+use tokio::time::Instant;
+
+/// Sleeps until `time`, or for ever if `time` is `None`.
+pub async fn at(time: Option<Instant>) {
+    match time {
+        Some(time) => tokio::time::sleep_until(time).await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Returns the time since the Unix epoch, from the same clock as the kernel's receive timestamps.
+pub fn unix_time() -> Duration {
+    UNIX_EPOCH.elapsed().unwrap_or_default()
+}
+
+/// Formats a count with a singular or plural noun: `1 packet`, `2 packets`.
+pub fn counted(count: u64, what: &str) -> String {
+    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
+}
+
+/// Returns an empty histogram for nanoseconds. The range is 100 ns to 2 minutes, with three significant digits.
+pub fn latency_histogram() -> Histogram<u64> {
+    Histogram::new_with_bounds(100, 120_000_000_000, 3).expect("the bounds are valid")
+}
