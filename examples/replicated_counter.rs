@@ -10,6 +10,8 @@
 //! target/debug/examples/replicated_counter simulate
 //! ```
 
+#![expect(clippy::print_stdout, reason = "the example shows its result")]
+
 use std::collections::BTreeMap;
 
 use anyhow::{Context, Result, bail};

@@ -68,6 +68,8 @@ for exercise in basics failover partition persistence disaster; do
     step "exercise: $exercise"
     "scripts/raft-$exercise.sh" </dev/null
 done
+step "examples"
+EXAMPLES=target/debug/examples scripts/examples.sh
 step "exercise: dht-nat"
 scripts/dht-nat.sh </dev/null
 step "packages"

@@ -79,11 +79,11 @@ row() {
         bully_*) unit=netbelt_protocols tests=bully:: storms=protocols seeds=simulation::bully::every_seed ;;
         dht_*) unit=netbelt_protocols tests='dht:: kademlia::' storms=protocols seeds=simulation::dht::every_seed NETBELT_SEEDS=$((SEEDS / 4)) ;; # these simulations are slow
         replica_*) unit=netbelt_protocols tests=replica:: storms=protocols seeds=simulation::replica::every_seed ;;
-        wiped_*) unit=netbelt_protocols tests='founding:: raft' storms=protocols seeds=simulation::wipes::every_seed ;;
+        wiped_*) unit=netbelt_protocols tests='founding:: raft replicated::' storms=protocols seeds=simulation::wipes::every_seed ;;
         retry_* | failed_* | forgotten_* | snapshot_forgets_sessions)
-            unit=netbelt_protocols tests=kv:: storms=protocols seeds=simulation::every_seed
+            unit=netbelt_protocols tests='kv:: replicated::' storms=protocols seeds=simulation::every_seed
             ;;
-        *) unit=netbelt_protocols tests='host:: raft' storms=protocols seeds=simulation::every_seed ;;
+        *) unit=netbelt_protocols tests='host:: raft replicated::' storms=protocols seeds=simulation::every_seed ;;
     esac
     # shellcheck disable=SC2086 # several filters
     instrument unit "$MUTANTS_OUT/$unit" $tests

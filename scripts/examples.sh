@@ -1,0 +1,68 @@
+#!/bin/sh
+# Runs the five examples, and checks what they print. EXAMPLES is their directory; by default, the script builds them.
+set -eu
+name=examples
+root=$(cd "$(dirname "$0")/.." && pwd)
+# shellcheck source=scripts/lib.sh
+. "$root/scripts/lib.sh"
+need curl
+if [ -z "${EXAMPLES:-}" ]; then
+    need_cargo
+    cargo build --manifest-path "$root/Cargo.toml" --target-dir "$root/target" --locked --quiet --examples
+    EXAMPLES=$built/examples
+fi
+EXAMPLES=$(cd "$EXAMPLES" && pwd)
+begin_cluster
+dir=$(mktemp -d)
+end_all() {
+    cat "$dir"/*.pid 2>/dev/null | xargs -r kill 2>/dev/null || true
+    rm -rf "$dir"
+    end_cluster
+}
+end_with end_all
+
+# prints TEXT COMMAND...: shows the output of COMMAND, which must contain TEXT.
+prints() {
+    text=$1
+    shift
+    output=$(timeout 300 "$@") || fail "$* failed: $output"
+    echo "$output"
+    case $output in *"$text"*) pass "$text" ;; *) fail "$* did not print $text" ;; esac
+}
+
+step pool
+prints 'job 1: 9592 primes' "$EXAMPLES/pool"
+step gossip
+prints 'knows 42' "$EXAMPLES/gossip"
+step dht_put_get
+prints 'is hello' "$EXAMPLES/dht_put_get"
+step kv_client
+up
+# shellcheck disable=SC2046 # one word for each node
+prints 'watch: demo/colour = Some("blue")' "$EXAMPLES/kv_client" $(echo "$nodes" | tr , ' ')
+cluster down
+
+step replicated_counter
+counter() { echo "127.0.0.1:$((RAFT_PORT + 10 + $1))"; }
+start() {
+    (cd "$dir" && exec "$EXAMPLES/replicated_counter" "n$1" "n1=$(counter 1)" "n2=$(counter 2)" "n3=$(counter 3)" >"n$1.out") &
+    echo $! >"$dir/n$1.pid"
+}
+crash() { kill -9 "$(cat "$dir/n$1.pid")" && { wait "$(cat "$dir/n$1.pid")" 2>/dev/null || true; }; }
+# ask_counter NODE PATH BODY TEXT
+ask_counter() {
+    within 300 curl -sf -d '"visits"' "$(counter "$1")/query" || fail "n$1 does not answer"
+    prints "$4" curl -sf -d "$3" "$(counter "$1")/$2"
+}
+for node in 1 2 3; do start $node; done
+ask_counter 1 command '{"name":"visits","add":500}' 500
+crash 1
+ask_counter 2 command '{"name":"visits","add":2}' 502
+cat "$dir"/*.out
+crash 2
+crash 3
+start 1
+start 3
+ask_counter 1 query '"visits"' 502
+prints 'no fault' "$EXAMPLES/replicated_counter" simulate
+verdict
