@@ -100,8 +100,41 @@ fn unreadable_rules_are_an_error_that_names_the_file() {
 }
 
 fn rules() -> impl Strategy<Value = Vec<u8>> {
-    let parts = r"a|b|ab|d|d/|/|*|*|**|**/|/**|?|[ab]|[!a]|[^b]|[a-c]|[]a]|[z-a]|[[:digit:]]|.c|1|\*|\ | |\!|\#|#|!|ä";
-    let parts: Vec<&[u8]> = parts.split('|').map(str::as_bytes).chain([&b"\xff"[..]]).collect();
+    let parts: Vec<&[u8]> = [
+        "a",
+        "b",
+        "ab",
+        "d",
+        "d/",
+        "/",
+        "*",
+        "*",
+        "**",
+        "**/",
+        "/**",
+        "?",
+        "[ab]",
+        "[!a]",
+        "[^b]",
+        "[a-c]",
+        "[]a]",
+        "[z-a]",
+        "[[:digit:]]",
+        ".c",
+        "1",
+        "\\*",
+        "\\ ",
+        " ",
+        "\\!",
+        "\\#",
+        "#",
+        "!",
+        "ä",
+    ]
+    .map(str::as_bytes)
+    .into_iter()
+    .chain([&b"\xff"[..]])
+    .collect();
     let line = (select(vec![&b""[..], b"", b"", b"!"]), prop::collection::vec(select(parts), 1..4));
     let line = line.prop_map(|(start, parts)| [start, &parts.concat(), b"\n"].concat());
     prop::collection::vec(line, 0..5).prop_map(|lines| lines.concat())
