@@ -15,6 +15,7 @@ pub mod cli;
 mod command;
 pub mod defaults;
 pub mod echo;
+mod local_cluster;
 pub mod programs;
 pub mod service;
 pub mod tools;

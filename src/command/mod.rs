@@ -28,7 +28,6 @@ pub mod args;
 pub mod bar;
 pub mod closed;
 mod command_line;
-pub mod escape;
 pub mod events;
 pub(crate) mod failure;
 mod generate;
@@ -42,6 +41,7 @@ pub(crate) mod signals;
 
 pub(crate) use command_line::{arguments, shift_arguments};
 pub(crate) use failure::{Failure, Kind, OrFail};
+pub use netbelt_net::escape;
 pub(crate) use netbelt_net::stdio;
 pub(crate) use output::Output;
 

@@ -1,14 +1,12 @@
 //! The `health` subcommand of `raft-node` and `replica-node`. It checks a node from a script, or in a container that has no curl.
 
 use clap::{Args as _, Command};
-use hyper::body::Bytes;
-use hyper::{Method, StatusCode};
-use serde_json::{Value, json};
+use serde_json::json;
 
+use crate::client::Error;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args, escape};
-use crate::defaults::STATUS_TIMEOUT;
-use crate::http::client::{Client, ClientError};
+use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
 
 pub(super) const HEALTH: &str = "health";
@@ -32,21 +30,12 @@ pub(super) fn command(tool: &str, port: u16) -> Command {
 
 /// Prints the health of a node, and fails unless the node is healthy.
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
     let addr = &options.node;
-    let answer = interruptible(async { Ok(fetch_health(tool, addr).await) }).await?;
-    let (status, body) = answer.map_err(|error| {
-        Failure::new(if error.is_key_mismatch() { Kind::Peer } else { Kind::Unreachable }, error.to_string())
-    })?;
-    let Some(health) = body["status"].as_str() else {
-        return Err(Failure::new(Kind::Peer, format!("{addr} does not answer as a {tool}")));
+    let client = client::new(std::slice::from_ref(addr), tool, &options.keys)?;
+    let (is_healthy, health) = match interruptible(async { Ok(client.health(addr).await) }).await? {
+        Err(error @ Error::Foreign(..)) => return Err(Failure::of(Kind::Peer, error)),
+        result => result.map_err(client::status_failure)?,
     };
-    output.result(&json!({ "health": health, "addr": addr }), || escape::escaped(health).into_owned())?;
-    if status == StatusCode::OK { Ok(()) } else { Err(Failure::new(Kind::No, "")) }
-}
-
-async fn fetch_health(tool: &'static str, addr: &str) -> Result<(StatusCode, Value), ClientError> {
-    let mut client = Client::connect(addr, tool).await?;
-    let answer = client.ask(Method::GET, "/health", Bytes::new(), &[], STATUS_TIMEOUT).await?;
-    Ok((answer.status, serde_json::from_slice(&answer.body).unwrap_or_default()))
+    output.result(&json!({ "health": health, "addr": addr }), || escape::escaped(&health).into_owned())?;
+    if is_healthy { Ok(()) } else { Err(Failure::new(Kind::No, "")) }
 }

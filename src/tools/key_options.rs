@@ -48,10 +48,10 @@ impl KeyFiles {
         Self { key_file: paths.iter().map(OsString::from).collect() }
     }
 
-    /// Makes all connections of this client use the keys, if there are any.
-    pub(super) fn install(&self) -> Result<(), Failure> {
+    /// Returns the keyring of a client, if there are any keys.
+    pub(super) fn keyring(&self) -> Result<Option<Arc<Keyring>>, Failure> {
         let keys = self.read()?;
-        if keys.is_empty() { Ok(()) } else { Keyring::new(keys, None).or_fail(Kind::Local).map(Keyring::install) }
+        (!keys.is_empty()).then(|| Keyring::new(keys, None).map(Arc::new)).transpose().or_fail(Kind::Local)
     }
 
     /// The variable separates files with commas. An empty variable counts as unset, because compose files often leave variables empty.

@@ -4,6 +4,7 @@ mod append;
 mod backup_target;
 pub mod belt_view;
 pub mod bully_elect;
+mod client;
 mod dht;
 pub mod dht_get;
 pub mod dht_node;
@@ -15,7 +16,6 @@ mod keygen;
 pub(crate) mod netbelt;
 pub mod netsim;
 mod node;
-mod node_status;
 pub mod raft_ctl;
 pub mod raft_node;
 pub mod replica_node;
@@ -33,7 +33,6 @@ use std::net::SocketAddr;
 
 use hdrhistogram::Histogram;
 use netbelt_net::helpers::{at, counted};
-use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 use serde::Serialize;
 
 use crate::command::{Failure, Kind, OrFail, Output, measure};
@@ -105,11 +104,6 @@ fn join_remedy(reason: &io::Error) -> &'static str {
 /// Returns a random number from the operating system.
 fn entropy() -> Result<u64, Failure> {
     getrandom::u64().or_local(|| "cannot get random numbers from the system")
-}
-
-/// Percent-encodes a text for a path or a query.
-fn encoded(text: &str) -> String {
-    utf8_percent_encode(text, NON_ALPHANUMERIC).to_string()
 }
 
 fn interrupted(signal: u8) -> Failure {

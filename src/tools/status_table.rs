@@ -1,26 +1,23 @@
 //! `bully-elect status` and `replica-node status`: a table with a row for each node.
 
-use std::time::Duration;
+use std::fmt::Display;
 
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use super::node_status::{self, StatusError};
+use crate::client::{Client, Error, Status};
+use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, escape};
-use crate::defaults::STATUS_TIMEOUT;
+use crate::command::{Failure, Kind, Output};
 
 /// Layout of the status table of one tool.
 pub(super) struct StatusTable {
-    pub(super) tool: &'static str,
-    /// Names of the fields of `/status`. The JSON output sets these fields to null for a node that does not respond.
-    pub(super) fields: &'static [&'static str],
-    /// Name of a `/status` field that is unique to this tool. A response without this field comes from a different netbelt tool.
-    pub(super) own_field: &'static str,
+    /// Names of the fields of `/status`, separated by spaces. The JSON output sets them to null for a node that does not respond.
+    pub(super) fields: &'static str,
     pub(super) id_width: usize,
     /// Headings of the columns between LEADER and HEALTH. This string must be as wide as the strings that `cells` returns.
     pub(super) headings: &'static str,
-    pub(super) cells: fn(&Value) -> String,
+    pub(super) cells: fn(&Status) -> String,
 }
 
 /// The role that is shown for a node that does not respond.
@@ -31,14 +28,14 @@ const HEALTH_WIDTH: usize = 20;
 
 impl StatusTable {
     /// Requests the status of all nodes concurrently, and prints a row for each node.
-    pub(super) async fn print(&self, nodes: &[String], output: &Output) -> Result<(), Failure> {
+    pub(super) async fn print(&self, client: &Client, output: &Output) -> Result<(), Failure> {
         let mut requests = JoinSet::new();
-        for (place, node) in nodes.iter().cloned().enumerate() {
-            let (tool, own_field) = (self.tool, self.own_field);
-            requests.spawn(async move { (place, status_of(tool, own_field, &node, STATUS_TIMEOUT).await) });
+        for (place, addr) in client.nodes().iter().cloned().enumerate() {
+            let client = client.clone();
+            requests.spawn(async move { (place, client.status(&addr).await, addr) });
         }
         let mut answers = interruptible(async { Ok(requests.join_all().await) }).await?;
-        answers.sort_by_key(|(place, _)| *place);
+        answers.sort_by_key(|(place, ..)| *place);
         let width = self.id_width;
         if !output.is_json() {
             output.line(&format!(
@@ -46,19 +43,17 @@ impl StatusTable {
                 "NODE", "ADDRESS", "ROLE", "TERM", "LEADER", self.headings
             ))?;
         }
-        for (place, answer) in &answers {
-            let addr = &nodes[*place];
+        for (_, answer, addr) in &answers {
             output.result(&self.json(addr, answer), || self.row(addr, answer))?;
         }
-        for (place, answer) in answers.iter().filter(|_| !output.is_json()) {
-            if let Some(details) = details(&nodes[*place], answer) {
-                output.line(&details)?;
-            }
+        for details in
+            answers.iter().filter(|_| !output.is_json()).filter_map(|(_, answer, addr)| details(addr, answer))
+        {
+            output.line(&details)?;
         }
-        if answers.iter().all(|(_, answer)| answer.is_err()) {
-            let is_refused =
-                answers.iter().any(|(_, answer)| answer.as_ref().is_err_and(|error| error.is_key_mismatch));
-            let (kind, why) = if is_refused {
+        if answers.iter().all(|(_, answer, _)| answer.is_err()) {
+            let (kind, why) = if answers.iter().any(|(_, answer, _)| answer.as_ref().is_err_and(Error::is_key_mismatch))
+            {
                 (Kind::Peer, "no node accepts this client: check --key-file")
             } else {
                 (Kind::Unreachable, "no node answers: check the addresses, and whether the nodes run")
@@ -72,17 +67,13 @@ impl StatusTable {
         Ok(())
     }
 
-    pub(super) async fn fetch(&self, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
-        status_of(self.tool, self.own_field, addr, timeout).await
-    }
-
-    fn json(&self, addr: &str, answer: &Result<Value, StatusError>) -> Value {
+    fn json(&self, addr: &str, answer: &Result<Status, Error>) -> Value {
         let mut json = match answer {
-            Ok(status) => status.clone(),
-            Err(StatusError { why, .. }) => {
-                let mut json: Value = self.fields.iter().map(|field| ((*field).to_owned(), Value::Null)).collect();
+            Ok(status) => status.json.clone(),
+            Err(error) => {
+                let mut json: Value = self.fields.split(' ').map(|field| (field, Value::Null)).collect();
                 json["role"] = json!(UNREACHABLE);
-                json["health"] = json!(why);
+                json["health"] = json!(error.to_string());
                 json
             }
         };
@@ -90,53 +81,35 @@ impl StatusTable {
         json
     }
 
-    fn row(&self, addr: &str, answer: &Result<Value, StatusError>) -> String {
-        let (width, addr) = (self.id_width, escape::escaped(addr));
+    fn row(&self, addr: &str, answer: &Result<Status, Error>) -> String {
+        let (width, addr) = (self.id_width, escaped(addr));
         let Ok(status) = answer else {
             let cells = format!("{:<1$}", "-", self.headings.len());
             return format!("{:<width$} {addr:<22} {UNREACHABLE:<11} {:>6} {:<width$} {cells}  -", "-", "-", "-");
         };
-        let health = if is_short(status["health"].as_str().unwrap_or("-")) {
-            text(&status["health"])
-        } else {
-            "see below".to_owned()
-        };
-        format!(
-            "{:<width$} {addr:<22} {:<11} {:>6} {:<width$} {}  {health}",
-            text(&status["nodeId"]),
-            text(&status["role"]),
-            text(&status["term"]),
-            text(&status["leaderId"]),
-            (self.cells)(status),
-        )
+        let health = if is_long(&status.health) { "see below".to_owned() } else { cell(Some(&status.health)) };
+        let (id, role, leader) = (escaped(&status.id), escaped(&status.role), cell(status.leader.as_ref()));
+        let (term, cells) = (status.term, (self.cells)(status));
+        format!("{id:<width$} {addr:<22} {role:<11} {term:>6} {leader:<width$} {cells}  {health}")
     }
 }
 
-/// Formats a JSON string or number as a table cell. Any other value becomes `-`.
-pub(super) fn text(value: &Value) -> String {
-    match value {
-        Value::String(text) => escape::escaped(text).into_owned(),
-        Value::Number(number) => number.to_string(),
-        Value::Null | Value::Bool(_) | Value::Array(_) | Value::Object(_) => "-".to_owned(),
-    }
+/// Formats a value as a table cell. A missing or empty value becomes `-`.
+pub(super) fn cell(value: Option<impl Display>) -> String {
+    let text = value.map(|value| value.to_string()).filter(|text| !text.is_empty());
+    escaped(text.as_deref().unwrap_or("-")).into_owned()
 }
 
-fn is_short(health: &str) -> bool {
-    health.chars().count() <= HEALTH_WIDTH
+fn is_long(health: &str) -> bool {
+    health.chars().count() > HEALTH_WIDTH
 }
 
 /// Returns a line to print below the table if the node is unreachable or its health message is too long for the table.
-fn details(addr: &str, answer: &Result<Value, StatusError>) -> Option<String> {
-    let (node, why) = match answer {
-        Ok(status) => (format!("{} at {addr}", text(&status["nodeId"])), status["health"].as_str()?),
-        Err(StatusError { why, .. }) => (escape::escaped(addr).into_owned(), why.as_str()),
-    };
-    let is_shown = answer.is_err() || !is_short(why);
-    is_shown.then(|| format!("{node}: {}", escape::escaped(why)))
-}
-
-async fn status_of(tool: &'static str, own_field: &str, addr: &str, timeout: Duration) -> Result<Value, StatusError> {
-    let status = node_status::fetch(addr, tool, timeout).await?;
-    let is_one = status["role"].is_string() && status.get(own_field).is_some();
-    if is_one { Ok(status) } else { Err(StatusError::new(format!("{addr} is not a node of {tool}"))) }
+fn details(addr: &str, answer: &Result<Status, Error>) -> Option<String> {
+    match answer {
+        Ok(Status { id, health, .. }) => {
+            is_long(health).then(|| format!("{} at {addr}: {}", escaped(id), escaped(health)))
+        }
+        Err(error) => Some(format!("{}: {}", escaped(addr), cell(Some(error)))),
+    }
 }

@@ -15,6 +15,8 @@ pub mod datagram;
 #[doc(hidden)]
 pub mod duration;
 #[doc(hidden)]
+pub mod escape;
+#[doc(hidden)]
 pub mod helpers;
 pub mod http;
 #[doc(hidden)]

@@ -1,34 +1,19 @@
 //! `belt-view`: a live view of a running cluster.
-//!
-//! - `probe` polls each node and follows its events. `report` converts the status of each tool into one form.
-//! - `cluster` keeps the latest state of each node, and `event` describes the changes.
-//! - `frame` summarises the cluster at one moment. `terminal` and `web` show the frames.
 
 use std::io::{self, IsTerminal};
-use std::time::Duration;
 
 use serde_json::json;
-use tokio_util::sync::CancellationToken;
+use tokio::time::Instant;
 
+use crate::client::view::{Frame, Health, Watcher};
 use crate::command::signals::{self, Signal, Signals};
-use crate::command::{Common, Failure, Kind, Output, Tool, closed};
+use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, closed};
 
 mod args;
-mod cluster;
-mod event;
-mod frame;
-mod probe;
-mod report;
 mod terminal;
-#[cfg(test)]
-mod tests;
-mod watcher;
 mod web;
 
 pub use args::Args;
-use frame::{Frame, Health};
-use terminal::FullScreen;
-use watcher::Watcher;
 
 impl Tool for Args {
     const NAME: &'static str = "belt-view";
@@ -38,8 +23,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        self.keys.install()?;
-        let watcher = Watcher::start(&self.nodes);
+        let watcher = Watcher::start(super::client::new(&self.nodes, "node of netbelt", &self.keys)?);
         if self.web {
             return web::serve(&self, watcher, output).await;
         }
@@ -47,11 +31,17 @@ impl Tool for Args {
         if self.once {
             return signals::interruptible(once(watcher, colours, output)).await;
         }
+        let (mut signals, end) = (Signals::install()?, watcher.end_after(self.duration));
         let is_dumb = std::env::var_os("TERM").is_none_or(|term| term == "dumb");
-        if io::stdout().is_terminal() && !is_dumb && !output.is_json() {
-            return full_screen(watcher, colours, self.duration).await;
+        if !io::stdout().is_terminal() || is_dumb || output.is_json() {
+            return print_lines(watcher, signals, colours, end, output).await;
         }
-        print_lines(watcher, colours, self.duration, output).await
+        tokio::select! {
+            result = terminal::full_screen(watcher, colours, end) => {
+                result.or_local(|| "cannot use the terminal").map_err(|failure| failure.remedy(". Use --once, --json or --web"))
+            }
+            signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "")),
+        }
     }
 }
 
@@ -62,29 +52,14 @@ async fn once(mut watcher: Watcher, colours: bool, output: &Output) -> Result<()
     if frame.health == Health::Down { Err(Failure::new(kind, "")) } else { Ok(()) }
 }
 
-async fn full_screen(mut watcher: Watcher, colours: bool, duration: Option<Duration>) -> Result<(), Failure> {
-    let (mut signals, quit) = (Signals::install()?, CancellationToken::new());
-    let mut screen = FullScreen::open(quit.clone(), colours)?;
-    let end = watcher.end_after(duration);
-    loop {
-        tokio::select! {
-            frame = watcher.next_frame() => screen.draw(&frame)?,
-            () = quit.cancelled() => return Ok(()),
-            () = super::at(end) => return Ok(()),
-            signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "")),
-        }
-    }
-}
-
 /// Prints the state, and then each event and each new headline. With `--json`, the output is a recording that `netsim draw` can read.
 async fn print_lines(
     mut watcher: Watcher,
+    mut signals: Signals,
     colours: bool,
-    duration: Option<Duration>,
+    end: Option<Instant>,
     output: &Output,
 ) -> Result<(), Failure> {
-    let mut signals = Signals::install()?;
-    let end = watcher.end_after(duration);
     let mut closed = std::pin::pin!(closed::stdout());
     let (mut latest, mut events): (Option<Frame>, usize) = (None, 0);
     let stop_signal = loop {

@@ -4,40 +4,34 @@ use std::collections::VecDeque;
 use std::io;
 
 use console::{Alignment, Style, measure_text_width, pad_str};
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::frame::{Frame, Health, Row};
-use crate::command::Failure;
+use crate::client::view::{Frame, Health, Row, Watcher};
+use crate::tools::at;
 use crate::tools::screen::Screen;
 
 /// Maximum number of events that the full-screen view keeps. No terminal has more rows.
 const MAX_EVENTS: usize = 200;
 const HEADINGS: [&str; 8] = ["NODE", "ADDRESS", "STATE", "TERM", "LEADER", "COMMIT", "LAG", "FSYNC"];
 
-pub(super) struct FullScreen {
-    screen: Screen,
-    colours: bool,
-    /// The lines of the latest events, newest first.
-    events: VecDeque<String>,
-}
-
-impl FullScreen {
-    /// Opens the view. Cancels `quit` when the user presses q.
-    pub(super) fn open(quit: CancellationToken, colours: bool) -> Result<Self, Failure> {
-        let mut screen = Screen::open(quit).map_err(|error| terminal_error(&error))?;
-        screen.draw(vec!["Waiting for the nodes".to_owned()]).map_err(|error| terminal_error(&error))?;
-        Ok(Self { screen, colours, events: VecDeque::new() })
-    }
-
-    pub(super) fn draw(&mut self, frame: &Frame) -> Result<(), Failure> {
-        frame.events.iter().for_each(|event| self.events.push_front(timed_line(&event.ts, &event.text)));
-        self.events.truncate(MAX_EVENTS);
-        let mut lines = table(frame, self.colours);
+/// Shows the frames on the whole screen, until the user presses q or `end` has come.
+pub(super) async fn full_screen(mut watcher: Watcher, colours: bool, end: Option<Instant>) -> io::Result<()> {
+    let (quit, mut events) = (CancellationToken::new(), VecDeque::new());
+    let mut screen = Screen::open(quit.clone())?;
+    screen.draw(vec!["Waiting for the nodes".to_owned()])?;
+    loop {
+        let frame = tokio::select! {
+            frame = watcher.next_frame() => frame,
+            () = quit.cancelled() => return Ok(()),
+            () = at(end) => return Ok(()),
+        };
+        frame.events.iter().for_each(|event| events.push_front(timed_line(&event.ts, &event.text)));
+        events.truncate(MAX_EVENTS);
+        let mut lines = table(&frame, colours);
         lines.extend([String::new(), "Events, newest first, in UTC. q ends the view.".to_owned()]);
-        lines.extend(self.events.iter().cloned());
-        let (_, columns) = self.screen.size();
-        let lines = lines.iter().flat_map(|line| wrapped(line, columns)).collect();
-        self.screen.draw(lines).map_err(|error| terminal_error(&error))
+        let (_, columns) = screen.size();
+        screen.draw(lines.iter().chain(&events).flat_map(|line| wrapped(line, columns)).collect())?;
     }
 }
 
@@ -64,7 +58,7 @@ pub(super) fn table(frame: &Frame, colours: bool) -> Vec<String> {
 }
 
 /// Breaks `line` at spaces into lines of at most `columns` columns.
-pub(super) fn wrapped(line: &str, columns: usize) -> Vec<String> {
+fn wrapped(line: &str, columns: usize) -> Vec<String> {
     let mut lines = vec![String::new()];
     for word in line.split_inclusive(' ') {
         match lines.last_mut() {
@@ -95,6 +89,10 @@ fn cells(row: &Row) -> [String; 8] {
     ]
 }
 
-fn terminal_error(error: &io::Error) -> Failure {
-    Failure::local(format!("cannot use the terminal: {error}. Use --once, --json or --web"))
+#[cfg(test)]
+mod tests {
+    #[test]
+    fn long_line_is_wrapped_at_spaces() {
+        assert_eq!(super::wrapped("n1 leads term 2", 8), ["n1 leads ", "  term 2"]);
+    }
 }

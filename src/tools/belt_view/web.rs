@@ -11,9 +11,7 @@ use sha2::{Digest, Sha256};
 use tokio::sync::watch;
 
 use super::args::Args;
-use super::frame::Frame;
-use super::probe::POLL_INTERVAL;
-use super::watcher::Watcher;
+use crate::client::view::{Frame, POLL_INTERVAL, Watcher};
 use crate::command::{Failure, Output, ready, signals};
 use crate::http::feed::Feed;
 use crate::http::page::Page;
@@ -45,7 +43,9 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
     };
     let (listener, addr) = place.start(may_be_exposed).await?;
     let Some(first) = stop.run_until_cancelled(watcher.next_frame()).await else { return Ok(()) };
-    let mut history = History::default();
+    let feed = Feed::with_limits(HISTORY.div_duration_f64(POLL_INTERVAL) as usize, MAX_PAGES);
+    let mut history =
+        History { feed, latest: Default::default(), recent_events: VecDeque::new(), start: first.ts.clone() };
     history.push(&first);
 
     let latest = history.latest.subscribe();
@@ -75,14 +75,7 @@ struct History {
     latest: watch::Sender<Value>,
     recent_events: VecDeque<Value>,
     /// Timestamp of the first frame. The page detects from it that belt-view was restarted.
-    start: Option<String>,
-}
-
-impl Default for History {
-    fn default() -> Self {
-        let feed = Feed::with_limits(HISTORY.div_duration_f64(POLL_INTERVAL) as usize, MAX_PAGES);
-        Self { feed, latest: watch::Sender::default(), recent_events: VecDeque::new(), start: None }
-    }
+    start: String,
 }
 
 impl History {
@@ -93,7 +86,7 @@ impl History {
             .map(|event| json!({ "event": event.event, "time_us": event.time_us, "ts": event.ts, "text": event.text }));
         let events: Vec<_> = events.collect();
         let mut message = json!(frame);
-        message["start"] = json!(self.start.get_or_insert_with(|| frame.ts.clone()));
+        message["start"] = json!(self.start);
         message["events"] = json!(events);
         self.feed.tell("frame", &message);
         self.recent_events.extend(events);

@@ -10,8 +10,9 @@ use crate::bully::{Id, InvalidId};
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
+use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
-use crate::tools::status_table::StatusTable;
+use crate::tools::status_table::{StatusTable, cell};
 
 /// Print the state of each node as a table
 #[derive(Clone, Debug, clap::Args)]
@@ -61,69 +62,48 @@ fn id(text: &str) -> Result<Id, String> {
 }
 
 const TABLE: StatusTable = StatusTable {
-    tool: NAME,
-    fields: &[
-        "nodeId",
-        "role",
-        "term",
-        "leaderId",
-        "peers",
-        "netbelt",
-        "protocol",
-        "rule",
-        "quorum",
-        "sticky",
-        "heartbeatMs",
-        "timeoutMs",
-        "graceMs",
-        "command",
-        "health",
-        "warnings",
-        "leaderForMs",
-        "electionReason",
-        "lastFsyncUs",
-    ],
-    own_field: "quorum",
+    fields: "nodeId role term leaderId peers netbelt protocol rule quorum sticky heartbeatMs timeoutMs graceMs \
+             command health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 6,
     headings: "ALIVE               ",
     cells: |status| {
-        let peers = status["peers"].as_array().into_iter().flatten();
-        let alive: Vec<_> = peers.filter(|peer| peer["alive"] == true).map(|peer| peer["id"].to_string()).collect();
+        let alive = status.peers.iter().filter(|peer| peer.is_alive == Some(true));
+        let alive: Vec<_> = alive.map(|peer| cell(peer.id.as_ref())).collect();
         format!("{:<20}", if alive.is_empty() { "-".to_owned() } else { alive.join(",") })
     },
 };
 
 /// Prints a row for each node.
 pub(super) async fn status(options: &StatusOptions, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
-    TABLE.print(&options.nodes, output).await
+    TABLE.print(&client::new(&options.nodes, NAME, &options.keys)?, output).await
 }
 
 /// Waits until the node reports a leader. With `--leader`, waits for that specific leader.
 pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
+    let mut client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
     interruptible(async {
         let deadline = Instant::now() + options.timeout;
         let (mut last, mut has_answered) = ("the time was too short for an answer".to_owned(), false);
         let wanted = options.leader.map_or_else(|| "a leader".to_owned(), |id| format!("node {id} as the leader"));
         loop {
             let timeout = STATUS_TIMEOUT.min(deadline.saturating_duration_since(Instant::now()));
-            let answer = TABLE.fetch(&options.node, timeout).await;
+            client.status_timeout = timeout;
+            let answer = client.status(&options.node).await;
             has_answered |= answer.is_ok();
             match answer {
-                Ok(status) => match status["leaderId"].as_u64().map(Id) {
+                Ok(status) => match status.leader.and_then(|leader| leader.parse().ok()).map(Id) {
                     Some(leader) if options.leader.is_none_or(|wanted| wanted == leader) => {
-                        let json = json!({ "leader": leader.0, "term": status["term"] });
+                        let json = json!({ "leader": leader.0, "term": status.term });
                         return output.result(&json, || leader.to_string());
                     }
                     Some(leader) => last = format!("its leader is node {leader}"),
-                    None => {
-                        last = format!("it has no leader: {}", status["health"].as_str().unwrap_or("unknown reason"));
-                    }
+                    None => last = format!("it has no leader: {}", status.health),
                 },
-                Err(error) if error.is_key_mismatch => return Err(error.failure()),
+                Err(error) if error.is_key_mismatch() => return Err(client::status_failure(error)),
                 // Near the deadline, a request gets a very short timeout and may fail only because of that. Do not report such an error.
-                Err(error) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => last = error.why,
+                Err(error) if timeout == STATUS_TIMEOUT || timeout >= WAIT_PAUSE && !has_answered => {
+                    last = error.to_string();
+                }
                 Err(_) => {}
             }
             if Instant::now() + WAIT_PAUSE >= deadline {

@@ -1,28 +1,26 @@
 //! `raft-ctl`: the command-line client of a Raft key-value cluster.
 
+use std::env;
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
-use serde_json::{Value, json};
 
-use crate::command::escape::escaped;
+use crate::client::Condition;
 use crate::command::signals::interruptible;
 use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
-use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT};
+use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::keygen;
+use crate::tools::{client, keygen};
 
 mod backup;
 mod bench;
-mod client_name;
-mod cluster;
+mod failure;
 mod keys;
 mod members;
 mod restore;
 mod status;
 mod watch;
-
-use cluster::Cluster;
 
 /// Client for a cluster of raft-node
 #[derive(Debug, Parser)]
@@ -177,41 +175,46 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        if !matches!(self.command, Command::Keygen(_)) {
-            self.keys.install()?;
+        if let Command::Keygen(options) = &self.command {
+            return keygen::run(options, output);
         }
-        let timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
-        let cluster = &Cluster { nodes: self.nodes, timeout, given_timeout: self.timeout };
+        let mut client = client::new(&self.nodes, "raft-node", &self.keys)?;
+        client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
+        client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
+        client.state_dir = state_dir();
+        client.stale = matches!(self.command, Command::Get { stale: true, .. } | Command::List { stale: true, .. });
         match self.command {
             // These commands handle signals themselves, because they print a summary when they are interrupted.
-            Command::Bench(options) => bench::run(cluster, &options, output).await,
-            Command::Watch(options) => watch::run(cluster, &options, output).await,
-            Command::Status(options) => status::run(cluster, &options, output).await,
-            Command::Restore(options) => restore::run(cluster, &options, output).await,
-            Command::Snapshot(options) => backup::run(cluster, &options, output).await,
+            Command::Bench(options) => bench::run(&client, &options, output).await,
+            Command::Watch(options) => watch::run(&client, &options, output).await,
+            Command::Status(options) => status::run(client, &options, self.timeout, output).await,
+            Command::Restore(options) => restore::run(&client, &options, output).await,
+            Command::Snapshot(options) => backup::run(client, &options, output).await,
             Command::Set { key, value, if_absent, if_version } => {
-                let if_value = if_absent.then_some(Value::Null);
-                interruptible(keys::set(cluster, &key, value, if_value, if_version, output)).await
+                let condition = if if_absent { Some(Condition::Absent) } else { if_version.map(Condition::Version) };
+                interruptible(keys::set(&client, &key, value, condition.unwrap_or(Condition::Always), output)).await
             }
             Command::Cas { key, old, new } => {
-                interruptible(keys::set(cluster, &key, new, Some(json!(old)), None, output)).await
+                interruptible(keys::set(&client, &key, new, Condition::Value(&old), output)).await
             }
-            Command::Get { key, stale } => interruptible(keys::get(cluster, &key, stale, output)).await,
-            Command::Del { key, if_version } => interruptible(keys::delete(cluster, &key, if_version, output)).await,
-            Command::List { prefix, limit, keys, stale } => {
-                interruptible(keys::list(cluster, &prefix, limit, keys, stale, output)).await
+            Command::Get { key, .. } => interruptible(keys::get(&client, &key, output)).await,
+            Command::Del { key, if_version } => interruptible(keys::delete(&client, &key, if_version, output)).await,
+            Command::List { prefix, limit, keys, .. } => {
+                interruptible(keys::list(&client, &prefix, limit, keys, output)).await
             }
-            Command::Keygen(options) => keygen::run(&options, output),
-            Command::Leader => {
-                let leader = interruptible(status::leader(cluster)).await?;
-                let json = json!({ "leader": leader.id, "addr": leader.addr });
-                output.result(&json, || escaped(&leader.id).into_owned())
-            }
-            Command::Members(options) => interruptible(members::members(cluster, options, output)).await,
-            Command::Transfer { id } => interruptible(members::transfer(cluster, id, output)).await,
-            Command::Cut { peers } => interruptible(members::cut(cluster, &peers, output)).await,
+            Command::Keygen(_) => unreachable!("keygen needs no client"),
+            Command::Leader => interruptible(status::print_leader(&client, output)).await,
+            Command::Members(options) => interruptible(members::members(client, options, output)).await,
+            Command::Transfer { id } => interruptible(members::transfer(&client, id, output)).await,
+            Command::Cut { peers } => interruptible(members::cut(&client, &peers, output)).await,
         }
     }
+}
+
+fn state_dir() -> Option<PathBuf> {
+    let given = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
+    let dir = given.or_else(|| Some(env::home_dir().filter(|dir| dir.is_absolute())?.join(".local/state")))?;
+    Some(dir.join("netbelt/raft-ctl"))
 }
 
 fn key(text: &str) -> Result<String, String> {

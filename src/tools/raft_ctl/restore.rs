@@ -1,28 +1,20 @@
 //! `raft-ctl restore`: writes the keys of a backup into a cluster.
-//!
-//! The keys are sent as ordinary concurrent writes, so the cluster keeps serving clients and assigns new versions. Each write is safe to
-//! retry after a lost connection or a leader change. The whole command is also safe to repeat.
 
-use std::io::IsTerminal;
-use std::path::PathBuf;
+use std::fs::File;
+use std::io::{self, IsTerminal, Read};
+use std::os::unix::fs::FileTypeExt;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
-use hyper::Method;
-use hyper::body::Bytes;
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressStyle};
-use serde_json::{Value, json};
-use tokio::sync::{Mutex, mpsc};
-use tokio::task::JoinSet;
-use tokio::time::Instant;
+use serde_json::json;
 
-use super::backup::Backup;
-use super::client_name::ClientName;
-use super::cluster::{Cluster, Request, SERVER, expect_ok, failure, is_idempotency_key_rejected};
+use crate::client::Client;
+use crate::client::backup::Backup;
+use crate::client::restore::{self, Done, OnDone};
 use crate::command::signals::Signals;
-use crate::command::{Failure, Kind, Output};
-use crate::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS};
-use crate::http::client::{Client, ClientError, Response};
-use crate::tools::encoded;
+use crate::command::{Failure, Kind, OrFail, Output, stdio};
+use crate::threads;
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(after_help = "Examples:\n  \
@@ -38,249 +30,70 @@ pub(super) struct Options {
 }
 
 /// Verifies the whole backup and then writes its keys. With `--force`, also deletes the keys that are not in the backup.
-pub(super) async fn run(cluster: &Cluster, options: &Options, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
-    let backup = tokio::select! {
-        backup = Backup::open(&options.file) => backup?,
-        signal = signals.stop() => return Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
+    let mut backup = tokio::select! {
+        backup = open(&options.file) => backup?,
+        signal = signals.stop() => return Err(crate::tools::interrupted(signal)),
     };
     let total = backup.verify()?;
-    let progress = Progress::new(total, output);
-    let work = async {
-        if !options.force {
-            ensure_cluster_is_empty(cluster).await?;
-        }
-        write_all(cluster, &backup, &progress).await?;
-        if options.force { delete_others(cluster, &backup, &progress).await } else { Ok(()) }
-    };
+    let bars = [progress_bar(total, output), ProgressBar::hidden()];
+    let counters = bars.clone();
+    let on_done: OnDone = Arc::new(move |done| counters[usize::from(done == Done::Deleted)].inc(1));
     let result = tokio::select! {
-        result = work => result,
-        signal = signals.stop() => Err(Failure::new(Kind::Interrupted { signal }, "interrupted")),
+        result = restore::raft(client, &mut backup, options.force, &on_done) => result.map_err(Failure::from),
+        signal = signals.stop() => Err(crate::tools::interrupted(signal)),
     };
     // Read the counts first, because finishing a progress bar sets its position to the end.
-    let (keys, deleted) = (progress.bar.position(), progress.deleted.position());
-    progress.bar.finish_and_clear();
-    let interrupted = matches!(&result, Err(failure) if matches!(failure.kind, Kind::Interrupted { .. }));
-    if result.is_ok() || interrupted {
+    let [keys, deleted] = bars.each_ref().map(ProgressBar::position);
+    bars[0].finish_and_clear();
+    let interrupted = matches!(result, Err(Failure { kind: Kind::Interrupted { .. }, .. }));
+    if result.is_ok() || interrupted && output.is_json() {
         let summary = json!({
             "event": "summary", "keys": keys, "of": total, "deleted": deleted, "interrupted": interrupted
         });
-        if output.is_json() || !interrupted {
-            output.result(&summary, || match deleted {
-                0 => format!("{keys} keys restored"),
-                _ => format!("{keys} keys restored, {deleted} others deleted"),
-            })?;
+        output.result(&summary, || match deleted {
+            0 => format!("{keys} keys restored"),
+            _ => format!("{keys} keys restored, {deleted} others deleted"),
+        })?;
+    }
+    let remedy = format!(". {keys} of {total} keys have been restored; run the command again with --force");
+    result.map_err(|failure| if keys == 0 { failure } else { failure.remedy(remedy) })
+}
+
+fn progress_bar(total: u64, output: &Output) -> ProgressBar {
+    let shown = io::stderr().is_terminal() && !output.is_json();
+    let target = if shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
+    let style = ProgressStyle::with_template("[{bar:30}] {pos}/{len} keys, {per_sec}, {eta} left");
+    let style = style.expect("the template is valid").progress_chars("=> ");
+    ProgressBar::with_draw_target(Some(total), target).with_style(style)
+}
+
+/// Opens a file, or stdin for `-`. Stdin and pipes are first copied to a temporary file, because they can be read only once.
+async fn open(path: &Path) -> Result<Backup, Failure> {
+    if path.as_os_str() == "-" {
+        if io::stdin().is_terminal() {
+            return Err(Failure::usage("cannot read a backup from a terminal. Name a file, or use a pipe"));
         }
+        return copy_to_temp_file("stdin".to_owned(), stdio::Blocking(io::stdin())).await;
     }
-    result.map_err(|failure| match keys {
-        0 => failure,
-        _ => Failure::new(
-            failure.kind,
-            format!("{}. {keys} of {total} keys have been restored; run the command again with --force", failure),
-        ),
-    })
-}
-
-/// Counts written and deleted keys, and shows a progress bar on a terminal.
-#[derive(Clone)]
-struct Progress {
-    bar: ProgressBar,
-    deleted: ProgressBar,
-}
-
-impl Progress {
-    fn new(total: u64, output: &Output) -> Self {
-        let shown = std::io::stderr().is_terminal() && !output.is_json();
-        let target = if shown { ProgressDrawTarget::stderr() } else { ProgressDrawTarget::hidden() };
-        let style = ProgressStyle::with_template("[{bar:30}] {pos}/{len} keys, {per_sec}, {eta} left");
-        let bar = ProgressBar::with_draw_target(Some(total), target);
-        bar.set_style(style.expect("the template is valid").progress_chars("=> "));
-        Self { bar, deleted: ProgressBar::hidden() }
+    let name = path.display().to_string();
+    let opened = File::open(path).and_then(|file| Ok((file.metadata()?.file_type(), file)));
+    match opened.or_local(|| format!("cannot read the backup {name}"))? {
+        (kind, file) if kind.is_file() => Ok(Backup::new(name, file)),
+        (kind, file) if kind.is_fifo() => copy_to_temp_file(name, file).await,
+        _ => Err(Failure::usage(format!("{name} is neither a file nor a pipe"))),
     }
 }
 
-async fn ensure_cluster_is_empty(cluster: &Cluster) -> Result<(), Failure> {
-    let page = page(cluster, None, 1).await?;
-    match page["items"].as_array().and_then(|items| items.first()) {
-        None => Ok(()),
-        Some(item) => Err(Failure::new(
-            Kind::No,
-            format!(
-                "the cluster already has keys, such as {}. --force overwrites them and deletes those that are not in the backup",
-                item["key"]
-            ),
-        )),
-    }
-}
-
-async fn page(cluster: &Cluster, after: Option<&str>, limit: usize) -> Result<Value, Failure> {
-    let after = after.map(|after| format!("&after={}", encoded(after))).unwrap_or_default();
-    let answer = cluster.send(Request::get(&format!("/kv?limit={limit}{after}"), false)).await?;
-    expect_ok(&answer, "the listing")
-}
-
-async fn write_all(cluster: &Cluster, backup: &Backup, progress: &Progress) -> Result<(), Failure> {
-    let mut items = backup.items()?;
-    let mut crew = WriterPool::start(cluster, &progress.bar).await?;
-    while let Some((key, versioned)) = items.next()? {
-        let text = |bytes: &Bytes| {
-            let text = std::str::from_utf8(bytes).map(str::to_owned);
-            text.map_err(|_| {
-                Failure::new(
-                    Kind::No,
-                    "the backup contains a key or value that is not UTF-8 text, so raft-node rejects it",
-                )
-            })
-        };
-        let body = json!({ "key": text(&key)?, "value": text(&versioned.value)? });
-        crew.submit(Write { method: Method::POST, path: "/kv".to_owned(), body: Bytes::from(body.to_string()) })
-            .await?;
-    }
-    crew.finish().await
-}
-
-/// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
-async fn delete_others(cluster: &Cluster, backup: &Backup, progress: &Progress) -> Result<(), Failure> {
-    let mut items = backup.items()?;
-    let mut kept = items.next()?;
-    let mut crew = WriterPool::start(cluster, &progress.deleted).await?;
-    let mut after = None::<String>;
-    loop {
-        let page = page(cluster, after.as_deref(), MAX_LIST_LIMIT).await?;
-        for item in page["items"].as_array().into_iter().flatten() {
-            let key = item["key"].as_str().unwrap_or_default();
-            while kept.as_ref().is_some_and(|(kept, _)| kept.as_ref() < key.as_bytes()) {
-                kept = items.next()?;
-            }
-            if kept.as_ref().is_none_or(|(kept, _)| *kept != key.as_bytes()) {
-                let path = format!("/kv/{}", encoded(key));
-                crew.submit(Write { method: Method::DELETE, path, body: Bytes::new() }).await?;
-            }
-        }
-        match page["next"].as_str() {
-            Some(next) => after = Some(next.to_owned()),
-            None => return crew.finish().await,
-        }
-    }
-}
-
-struct Write {
-    method: Method,
-    path: String,
-    body: Bytes,
-}
-
-/// Concurrent writers, each with its own connection.
-struct WriterPool {
-    queue: mpsc::Sender<Write>,
-    writers: JoinSet<Result<(), Failure>>,
-}
-
-impl WriterPool {
-    async fn start(cluster: &Cluster, done: &ProgressBar) -> Result<Self, Failure> {
-        let (queue, work) = mpsc::channel(RESTORE_WRITERS);
-        let work = Arc::new(Mutex::new(work));
-        let mut names = JoinSet::new();
-        for _ in 0..RESTORE_WRITERS {
-            let cluster = cluster.clone();
-            names.spawn(async move { ClientName::lease(&cluster).await });
-        }
-        let mut writers = JoinSet::new();
-        for (number, name) in names.join_all().await.into_iter().enumerate() {
-            let writer = Writer { cluster: cluster.clone(), connection: None, node: number, name: name? };
-            writers.spawn(writer.run(Arc::clone(&work), done.clone()));
-        }
-        Ok(Self { queue, writers })
-    }
-
-    /// Queues a write for the next idle writer. Fails as soon as any writer has failed.
-    async fn submit(&mut self, write: Write) -> Result<(), Failure> {
-        tokio::select! {
-            biased;
-            Some(result) = self.writers.join_next() => {
-                result.expect("a writer does not panic").and_then(|()| Err(Failure::local("a writer ended early")))
-            }
-            given = self.queue.send(write) => given.map_err(|_| Failure::local("no writer is left")),
-        }
-    }
-
-    async fn finish(mut self) -> Result<(), Failure> {
-        drop(self.queue);
-        while let Some(result) = self.writers.join_next().await {
-            result.expect("a writer does not panic")?;
-        }
-        Ok(())
-    }
-}
-
-struct Writer {
-    cluster: Cluster,
-    connection: Option<Client>,
-    /// Index of the current node in `cluster.nodes`, modulo its length.
-    node: usize,
-    name: ClientName,
-}
-
-impl Writer {
-    async fn run(mut self, work: Arc<Mutex<mpsc::Receiver<Write>>>, done: ProgressBar) -> Result<(), Failure> {
-        loop {
-            let next = work.lock().await.recv().await;
-            let Some(write) = next else { return Ok(()) };
-            self.write(&write).await?;
-            done.inc(1);
-        }
-    }
-
-    /// Sends a write, and retries it with the same idempotency key until the timeout. Moves to the next node after a connection error.
-    async fn write(&mut self, write: &Write) -> Result<(), Failure> {
-        let end = Instant::now() + self.cluster.timeout;
-        let mut pause = *RECONNECT.start();
-        // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
-        let mut unknown = None;
-        let mut name = self.name.next_key();
-        loop {
-            let failed = match self.send(write, &name).await {
-                Ok(answer) if answer.status.is_success() => return Ok(()),
-                // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
-                // harmless because it is unconditional.
-                Ok(answer) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
-                    self.name.renew(&self.cluster).await?;
-                    name = self.name.next_key();
-                    continue;
-                }
-                Ok(answer) => {
-                    let failed = expect_ok(&answer, &write.path).expect_err("its status is not good");
-                    if !matches!(failed.kind, Kind::NoLeader | Kind::Deadline) {
-                        return Err(failed);
-                    }
-                    failed
-                }
-                Err(error) => {
-                    self.connection = None;
-                    self.node += 1;
-                    failure(&error, true)
-                }
-            };
-            if Instant::now() >= end {
-                return Err(unknown.unwrap_or(failed));
-            }
-            if failed.kind == Kind::Deadline {
-                unknown = unknown.or(Some(failed));
-            }
-            tokio::time::sleep(pause).await;
-            pause = (pause * 2).min(*RECONNECT.end());
-        }
-    }
-
-    async fn send(&mut self, write: &Write, name: &str) -> Result<Response, ClientError> {
-        let connection = match &mut self.connection {
-            Some(connection) => connection,
-            none => {
-                none.insert(Client::connect(&self.cluster.nodes[self.node % self.cluster.nodes.len()], SERVER).await?)
-            }
-        };
-        let headers = [(crate::http::kv::IDEMPOTENCY_KEY, name.to_owned())];
-        let (method, body) = (write.method.clone(), write.body.clone());
-        connection.ask(method, &write.path, body, &headers, self.cluster.timeout).await
-    }
+async fn copy_to_temp_file(name: String, mut from: impl Read + Send + 'static) -> Result<Backup, Failure> {
+    tracing::debug!("reading the backup from {name}");
+    // Copy on another thread, so that the runtime's thread can still handle signals.
+    let kept = threads::blocking("backup", move || {
+        let mut file = tempfile::tempfile()?;
+        io::copy(&mut from, &mut file).map(|_| file)
+    });
+    let what = format!("cannot store the backup from {name} in {}", std::env::temp_dir().display());
+    let kept = kept.await.or_local(|| what).map_err(|failure| failure.remedy(". Set TMPDIR to another directory"));
+    Ok(Backup::new(name, kept?))
 }

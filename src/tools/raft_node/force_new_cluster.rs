@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
 use std::path::PathBuf;
+use std::sync::Arc;
 use std::time::Duration;
 
 use netbelt_net::node::raft::{self, LogContents};
@@ -10,15 +11,16 @@ use serde_json::json;
 
 use super::args::Args;
 use super::dump;
+use crate::client::Client;
 use crate::command::{Failure, Kind, OrFail, Output, Tool};
 use crate::net::identity::data_dir::Remains;
 use crate::net::identity::random_id::{MemberAddr, RandomId};
+use crate::net::tls::Keyring;
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
 use crate::raft_kv::PROTOCOL;
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
-use crate::tools::node_status;
 
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
@@ -44,7 +46,7 @@ impl Survivor {
 }
 
 /// Converts the data directory to that of a new single-node cluster.
-pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failure> {
+pub(super) async fn run(survivor: Survivor, keyring: Option<Arc<Keyring>>, output: &Output) -> Result<(), Failure> {
     let Survivor { id, dir, addr, peer_addrs } = survivor;
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
@@ -74,7 +76,7 @@ pub(super) async fn run(survivor: Survivor, output: &Output) -> Result<(), Failu
             (*name, peer_addrs.get(name).cloned().unwrap_or_else(|| MemberAddr::of(&member.addr).addr))
         })
         .collect();
-    check_other_members(id, cluster, last, &others).await?;
+    check_other_members(id, cluster, last, &others, keyring.as_ref()).await?;
 
     let (new_cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
     let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
@@ -126,41 +128,40 @@ async fn check_other_members(
     cluster: RandomId,
     last: Position,
     others: &BTreeMap<NodeId, String>,
+    keyring: Option<&Arc<Keyring>>,
 ) -> Result<(), Failure> {
     let requests = others.iter().filter(|(_, addr)| !addr.is_empty()).map(|(name, addr)| {
-        let (name, addr) = (*name, addr.clone());
-        (name, addr.clone(), tokio::spawn(async move { node_status::fetch(&addr, Args::NAME, STATUS_TIMEOUT).await }))
+        let (name, addr, mut client) = (*name, addr.clone(), Client::new([addr]));
+        (client.status_timeout, client.keyring) = (STATUS_TIMEOUT, keyring.cloned());
+        (name, addr.clone(), tokio::spawn(async move { client.status(&addr).await }))
     });
     for (name, addr, answer) in requests.collect::<Vec<_>>() {
         let status = match answer.await {
             Ok(Ok(status)) => status,
-            Ok(Err(error)) if error.is_key_mismatch => {
-                return Err(Failure::new(
-                    Kind::Peer,
-                    format!("{name} runs, but its data cannot be compared: {}", error.why),
-                ));
+            Ok(Err(error)) if error.is_key_mismatch() => {
+                return Err(Failure::new(Kind::Peer, format!("{name} runs, but its data cannot be compared: {error}")));
             }
             Ok(Err(_)) | Err(_) => continue,
         };
-        if status["clusterId"] != json!(cluster) {
+        if status.cluster_id != Some(cluster.to_string()) {
             continue; // the node at this address is not in the old cluster
         }
-        if let Some(leader) = status["leaderId"].as_str() {
+        if let Some(leader) = &status.leader {
             return Err(rejection(format!(
                 "the cluster has a leader, {leader}, so nothing is lost ({name} at {addr} reports it). To replace a lost member ID: \
                  raft-ctl members remove ID, then raft-node --id ID --join {addr} with an empty --data-dir"
             )));
         }
         // Older netbelt versions do not report `lastTerm`.
-        let is_ahead = match (status["lastTerm"].as_u64(), status["lastIndex"].as_u64()) {
-            (Some(term), Some(index)) => (term, index) > (last.term.0, last.index.0),
-            _ => status["commitIndex"].as_u64() > Some(last.index.0),
+        let is_ahead = match status.last_entry() {
+            Some(entry) => entry > (last.term.0, last.index.0),
+            None => status.commit_index > Some(last.index.0),
         };
         if is_ahead {
             return Err(rejection(format!(
                 "{name} at {addr} has newer data: its last entry is {} of term {}, and that of {id} is {} of term {}. Force the new \
                  cluster from the directory of {name}, or stop {name} if you want to continue without these entries",
-                status["lastIndex"], status["lastTerm"], last.index.0, last.term.0
+                status.json["lastIndex"], status.json["lastTerm"], last.index.0, last.term.0
             )));
         }
         tracing::warn!("{name} at {addr} answers. Its data is not newer than that of {id}");

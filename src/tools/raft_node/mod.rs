@@ -33,8 +33,7 @@ impl Tool for Args {
         let stop = signals::stop_token()?;
         self.check()?;
         if self.force_new_cluster {
-            self.security.keys.install()?;
-            return force_new_cluster::run(Survivor::of(&self), output).await;
+            return force_new_cluster::run(Survivor::of(&self), self.security.keys.keyring()?, output).await;
         }
         let mut site = self.site(&stop).await?;
         let (id, addr) = (self.id, site.addr);

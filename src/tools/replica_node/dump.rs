@@ -1,14 +1,12 @@
 //! `replica-node dump`: prints all keys and their values.
 
-use serde_json::Value;
-
 use super::args::NAME;
-use super::status::leader_of;
+use crate::client::Error;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output, args, escape};
-use crate::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
-use crate::http::client::{Client, ClientError};
-use crate::tools::encoded;
+use crate::command::{Failure, Kind, Output, args};
+use crate::defaults::CLIENT_STALL;
+use crate::http::client::ClientError;
+use crate::tools::client::{self, status_failure};
 use crate::tools::key_options::KeyFiles;
 
 /// Print all keys and values as JSON lines, for example as a backup
@@ -37,30 +35,15 @@ pub(super) struct Options {
 }
 
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
+    let client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
     interruptible(async {
-        let addr = if options.local {
-            options.node.clone()
-        } else {
-            leader_of(&options.node).await.map_err(|failure| match failure.kind {
-                Kind::NoLeader => {
-                    Failure::new(Kind::NoLeader, format!("{}. --local prints the data of this node", failure))
-                }
-                _ => failure,
-            })?
-        };
-        let client = Client::connect(&addr, NAME).await.map_err(|error| failed(&error))?;
-        let path = format!("/keys?prefix={}", encoded(&options.prefix));
-        let mut answer = client.open(&path, &[], REQUEST_TIMEOUT).await.map_err(|error| failed(&error))?;
-        if !answer.status.is_success() {
-            let status = answer.status;
-            let body = answer.whole(REQUEST_TIMEOUT).await.map_err(|error| failed(&error))?.body;
-            let body: Value = serde_json::from_slice(&body).unwrap_or_default();
-            let why =
-                body["error"].as_str().map_or_else(|| status.to_string(), |why| escape::escaped(why).into_owned());
-            return Err(Failure::new(Kind::Peer, format!("{addr} does not list its keys: {why}")));
-        }
-        while let Some(part) = answer.next(CLIENT_STALL).await.map_err(|error| failed(&error))? {
+        let addr = if options.local { Ok(options.node.clone()) } else { client.replica_leader().await };
+        let addr = addr.map_err(|error| match error {
+            Error::Unavailable(_) => status_failure(error).remedy(". --local prints the data of this node"),
+            _ => status_failure(error),
+        })?;
+        let mut keys = client.replica_dump(&addr, &options.prefix).await.map_err(failed)?;
+        while let Some(part) = keys.next(CLIENT_STALL).await.map_err(|error| failed(error.into()))? {
             output.bytes(&part)?;
         }
         Ok(())
@@ -68,11 +51,9 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
     .await
 }
 
-fn failed(error: &ClientError) -> Failure {
-    let kind = match error {
-        ClientError::Connect { .. } if error.is_key_mismatch() => Kind::Peer,
-        ClientError::Protocol { .. } => Kind::Peer,
-        ClientError::Connect { .. } | ClientError::Lost { .. } | ClientError::TimedOut { .. } => Kind::Unreachable,
-    };
-    Failure::new(kind, error.to_string())
+fn failed(error: Error) -> Failure {
+    match error {
+        Error::Rejected(..) | Error::Connection(ClientError::Protocol { .. }) => Failure::of(Kind::Peer, error),
+        _ => status_failure(error),
+    }
 }

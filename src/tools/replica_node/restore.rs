@@ -1,34 +1,23 @@
 //! `replica-node restore`: reads a dump or a file of rolled-back writes, and sends its keys to the leader.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::IntoIter;
 use std::fs::File;
-use std::io::{self, BufRead, BufReader};
+use std::io::{BufRead, BufReader};
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
-use std::time::Duration;
 
-use hyper::body::Bytes;
-use hyper::{Method, StatusCode};
 use serde::{Deserialize, Deserializer};
+use serde_json::json;
 use serde_json::value::RawValue;
-use serde_json::{Value, json};
-use tokio::task::JoinSet;
-use tokio::time::Instant;
 
 use super::args::NAME;
-use super::status::leader_of;
+use crate::client::Error;
+use crate::client::restore::{self, OnDone};
 use crate::command::signals::interruptible;
-use crate::command::stdio;
-use crate::command::{Failure, Kind, Output, args, escape};
-use crate::defaults::{REQUEST_TIMEOUT, RESTORE_WRITERS, WAIT_PAUSE};
-use crate::http::client::Client;
+use crate::command::{Failure, Kind, OrFail, Output, args, stdio};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::{counted, encoded};
-
-/// How long `replica-node restore` retries writing a key. This is longer than a failover, which takes about one election timeout.
-const RESTORE_TIMEOUT: Duration = Duration::from_secs(30);
+use crate::tools::{client, counted};
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
@@ -77,44 +66,30 @@ fn any_value<'de, D: Deserializer<'de>>(value: D) -> Result<Option<Box<RawValue>
     Box::<RawValue>::deserialize(value).map(Some)
 }
 
-/// The last write of each key.
-type Writes = BTreeMap<String, Write>;
-
-struct Write {
-    /// Term and offset of a rolled-back write, or `(0, 0)` for a line of a dump.
-    position: (u64, u64),
-    /// `None` if the key was deleted.
-    value: Option<Box<RawValue>>,
-}
-
-/// Numbers of keys that were written, deleted or left unchanged.
-#[derive(Default)]
-struct Tally {
-    written: AtomicU64,
-    deleted: AtomicU64,
-    kept: AtomicU64,
-}
+/// The last write of each key: its term and offset, which are zero in a dump, and its value, or `None` if the key was deleted.
+type Writes = BTreeMap<String, ((u64, u64), Option<Box<RawValue>>)>;
 
 /// Reads all files first, and then writes their keys to the leader.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
+    let client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
     let mut writes = Writes::new();
     for file in &options.files {
         if file.as_os_str() == "-" {
             read(stdio::stdin(), Path::new("stdin"), &mut writes)?;
         } else {
-            read(BufReader::new(File::open(file).map_err(|error| unreadable(file, &error))?), file, &mut writes)?;
+            read(BufReader::new(File::open(file).or_local(|| unreadable(file))?), file, &mut writes)?;
         }
     }
     let total = writes.len();
-    let tally = Arc::new(Tally::default());
-    let result = interruptible(write_all(options, writes, &tally)).await;
-    let count = |count: &AtomicU64| count.load(Ordering::Relaxed);
-    let (written, deleted, kept) = (count(&tally.written), count(&tally.deleted), count(&tally.kept));
-    result.map_err(|failure| {
-        let done = written + deleted + kept;
-        Failure::new(failure.kind, format!("{}. {done} of {total} keys are done; run the command again", failure))
-    })?;
+    let writes = writes.into_iter().map(|(key, (_, value))| (key, value.map(|value| value.get().to_owned())));
+    let counts = Arc::new([0, 0, 0].map(AtomicU64::new));
+    let counters = Arc::clone(&counts);
+    let on_done: OnDone = Arc::new(move |done| _ = counters[done as usize].fetch_add(1, Ordering::Relaxed));
+    let work = async { restore::replica(&client, writes, options.force, &on_done).await.map_err(failure) };
+    let result = interruptible(work).await;
+    let [written, deleted, kept] = counts.each_ref().map(|count| count.load(Ordering::Relaxed));
+    let done = written + deleted + kept;
+    result.map_err(|failure| failure.remedy(format!(". {done} of {total} keys are done; run the command again")))?;
     let summary = json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept });
     output.result(&summary, || {
         let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
@@ -125,114 +100,43 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
 
 fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Failure> {
     for (number, line) in (1..).zip(lines.lines()) {
-        let line = line.map_err(|error| unreadable(file, &error))?;
+        let line = line.or_local(|| unreadable(file))?;
         if line.trim().is_empty() {
             continue;
         }
-        let bad = |why: &str| Failure::new(Kind::No, format!("{}, line {number}: {why}", file.display()));
+        let bad = |failure: Failure| failure.context(format!("{}, line {number}", file.display()));
         let Line { key, value, deleted, term, offset, complete } =
-            serde_json::from_str(&line).map_err(|error| bad(&error.to_string()))?;
+            serde_json::from_str(&line).or_fail(Kind::No).map_err(bad)?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
             // Keep each key's newest write, by term and offset. The files may be out of order: a shell sorts 10-5.jsonl before 9-3.jsonl.
             Some(key) if value.is_some() != deleted => {
-                if writes.get(&key).is_none_or(|known| known.position <= position) {
-                    writes.insert(key, Write { position, value });
+                if writes.get(&key).is_none_or(|(known, _)| *known <= position) {
+                    writes.insert(key, (position, value));
                 }
             }
             None if complete == Some(false) => {
                 tracing::warn!("{} is not complete: a snapshot had replaced some of the writes", file.display());
             }
-            _ => return Err(bad("expected {\"key\":..,\"value\":..} or {\"key\":..,\"deleted\":true}")),
+            _ => {
+                return Err(bad(Failure::new(
+                    Kind::No,
+                    "expected {\"key\":..,\"value\":..} or {\"key\":..,\"deleted\":true}",
+                )));
+            }
         }
     }
     Ok(())
 }
 
-fn unreadable(file: &Path, error: &io::Error) -> Failure {
-    Failure::local(format!("cannot read {}: {error}", file.display()))
+fn unreadable(file: &Path) -> String {
+    format!("cannot read {}", file.display())
 }
 
-async fn write_all(options: &Options, writes: Writes, tally: &Arc<Tally>) -> Result<(), Failure> {
-    leader_of(&options.node).await?; // fail early if the address is wrong; the writer tasks would keep retrying it
-    let queue = Arc::new(Mutex::new(writes.into_iter()));
-    let mut writers = JoinSet::new();
-    for _ in 0..RESTORE_WRITERS {
-        let writer = Writer { node: options.node.clone(), force: options.force, connection: None };
-        writers.spawn(writer.run(Arc::clone(&queue), Arc::clone(tally)));
-    }
-    while let Some(result) = writers.join_next().await {
-        result.expect("a writer does not panic")?;
-    }
-    Ok(())
-}
-
-/// One of the concurrent tasks that send writes.
-struct Writer {
-    node: String,
-    force: bool,
-    /// Connection to the leader.
-    connection: Option<Client>,
-}
-
-impl Writer {
-    async fn run(mut self, queue: Arc<Mutex<IntoIter<String, Write>>>, tally: Arc<Tally>) -> Result<(), Failure> {
-        loop {
-            let next = queue.lock().unwrap_or_else(PoisonError::into_inner).next();
-            let Some((key, Write { value, .. })) = next else { return Ok(()) };
-            let (count, is_done) = match &value {
-                None if !self.force => (&tally.kept, true),
-                None => (&tally.deleted, self.write(&key, None).await?),
-                Some(value) => (&tally.written, self.write(&key, Some(value)).await?),
-            };
-            let count = if is_done { count } else { &tally.kept };
-            count.fetch_add(1, Ordering::Relaxed);
-        }
-    }
-
-    /// Sends a write, and retries temporary failures until a deadline. Returns false if the key exists and was left unchanged.
-    async fn write(&mut self, key: &str, value: Option<&RawValue>) -> Result<bool, Failure> {
-        let end = Instant::now() + RESTORE_TIMEOUT;
-        loop {
-            let failure = match self.send(key, value).await {
-                Ok((StatusCode::OK, _)) => return Ok(true),
-                Ok((StatusCode::NOT_FOUND, _)) if value.is_none() => return Ok(true),
-                Ok((StatusCode::PRECONDITION_FAILED, _)) => return Ok(false),
-                Ok((status, why)) => {
-                    let why = format!("the leader rejected the key {}: {why}", escape::escaped(key));
-                    match status {
-                        StatusCode::SERVICE_UNAVAILABLE => Failure::new(Kind::NoLeader, why),
-                        StatusCode::GATEWAY_TIMEOUT => Failure::new(Kind::Deadline, why),
-                        _ => return Err(Failure::new(Kind::No, why)),
-                    }
-                }
-                Err(failure) => failure,
-            };
-            self.connection = None;
-            if Instant::now() >= end {
-                return Err(failure);
-            }
-            tokio::time::sleep(WAIT_PAUSE).await;
-        }
-    }
-
-    async fn send(&mut self, key: &str, value: Option<&RawValue>) -> Result<(StatusCode, String), Failure> {
-        let failed = |error: &dyn std::fmt::Display| Failure::new(Kind::Unreachable, error.to_string());
-        let connection = match &mut self.connection {
-            Some(connection) => connection,
-            none => {
-                let leader = leader_of(&self.node).await?;
-                none.insert(Client::connect(&leader, NAME).await.map_err(|error| failed(&error))?)
-            }
-        };
-        let if_absent = [("if-none-match", "*".to_owned())];
-        let headers = if self.force { &[][..] } else { &if_absent[..] };
-        let method = if value.is_some() { Method::PUT } else { Method::DELETE };
-        let body = value.map(|value| Bytes::copy_from_slice(value.get().as_bytes())).unwrap_or_default();
-        let path = format!("/key/{}", encoded(key));
-        let answer = connection.ask(method, &path, body, headers, REQUEST_TIMEOUT).await;
-        let answer = answer.map_err(|error| failed(&error))?;
-        let body: Value = serde_json::from_slice(&answer.body).unwrap_or_default();
-        Ok((answer.status, escape::escaped(body["error"].as_str().unwrap_or_default()).into_owned()))
+fn failure(error: Error) -> Failure {
+    match error {
+        Error::Rejected(..) => Failure::of(Kind::No, error),
+        Error::Undecided(_) => Failure::of(Kind::Deadline, error),
+        _ => client::status_failure(error),
     }
 }

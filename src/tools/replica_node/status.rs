@@ -1,12 +1,10 @@
-//! `replica-node status`, and the lookup of the leader's address.
-
-use serde_json::Value;
+//! `replica-node status`.
 
 use super::args::NAME;
-use crate::command::{Failure, Kind, Output, args};
-use crate::defaults::STATUS_TIMEOUT;
+use crate::command::{Failure, Output, args};
+use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
-use crate::tools::status_table::{StatusTable, text};
+use crate::tools::status_table::{StatusTable, cell};
 
 /// Print the state of each node as a table
 #[derive(Clone, Debug, clap::Args)]
@@ -26,56 +24,16 @@ pub(super) struct Options {
 }
 
 const TABLE: StatusTable = StatusTable {
-    tool: NAME,
-    fields: &[
-        "nodeId",
-        "role",
-        "term",
-        "leaderId",
-        "leaderAddr",
-        "totalKeys",
-        "offset",
-        "lastOffset",
-        "guarantee",
-        "netbelt",
-        "protocol",
-        "rule",
-        "replication",
-        "peers",
-        "rejectedWrites",
-        "health",
-        "warnings",
-        "leaderForMs",
-        "electionReason",
-        "lastFsyncUs",
-    ],
-    own_field: "replication",
+    fields: "nodeId role term leaderId leaderAddr totalKeys offset lastOffset guarantee netbelt protocol rule \
+             replication peers rejectedWrites health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 12,
     headings: "    KEYS     OFFSET REJECTED",
     cells: |status| {
-        format!(
-            "{:>8} {:>10} {:>8}",
-            text(&status["totalKeys"]),
-            text(&status["offset"]),
-            text(&status["rejectedWrites"])
-        )
+        format!("{:>8} {:>10} {:>8}", cell(status.keys), cell(status.commit_index), cell(status.rejected_writes))
     },
 };
 
 /// Prints a row for each node.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    options.keys.install()?;
-    TABLE.print(&options.nodes, output).await
-}
-
-/// Returns the address of the leader that `node` reports.
-pub(super) async fn leader_of(node: &str) -> Result<String, Failure> {
-    let status = TABLE.fetch(node, STATUS_TIMEOUT).await.map_err(|error| error.failure())?;
-    match &status["leaderAddr"] {
-        Value::String(addr) => Ok(addr.clone()),
-        _ => {
-            let why = text(&status["health"]);
-            Err(Failure::new(Kind::NoLeader, format!("{} has no leader: {why}", text(&status["nodeId"]))))
-        }
-    }
+    TABLE.print(&client::new(&options.nodes, NAME, &options.keys)?, output).await
 }

@@ -3,6 +3,7 @@
 use std::error::Error;
 use std::io;
 use std::net::SocketAddr;
+use std::sync::Arc;
 use std::time::Duration;
 
 use http_body_util::{BodyExt, Full, LengthLimitError, Limited};
@@ -23,7 +24,7 @@ pub(super) const MAX_ANSWER_BYTES: usize = 8 * (MAX_LIST_BYTES + MAX_VALUE_BYTES
 
 #[derive(Debug)]
 pub struct Client {
-    addr: String,
+    addr: Arc<str>,
     server: &'static str,
     host: HeaderValue,
     authorization: Option<HeaderValue>,
@@ -43,7 +44,7 @@ pub struct Response {
 pub struct Stream {
     pub status: StatusCode,
     pub headers: HeaderMap,
-    addr: String,
+    addr: Arc<str>,
     server: &'static str,
     body: Incoming,
 }
@@ -95,7 +96,7 @@ impl Client {
         let handshake = hyper::client::conn::http1::handshake(TokioIo::new(stream)).await;
         let (sender, connection) = handshake.map_err(|error| failed(io::Error::other(error)))?;
         tokio::spawn(connection);
-        Ok(Self { addr: addr.to_owned(), server, host, authorization, ends, sender })
+        Ok(Self { addr: addr.into(), server, host, authorization, ends, sender })
     }
 
     /// Returns the local and the remote address, or `None` if the connection failed immediately after it was opened.
@@ -115,24 +116,8 @@ impl Client {
         headers: &[(&str, String)],
         timeout: Duration,
     ) -> Result<Response, ClientError> {
-        let mut request = Request::builder().method(method).uri(path).header(HOST, self.host.clone());
-        if !body.is_empty() {
-            request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
-        }
-        for (name, value) in headers {
-            request = request.header(*name, value);
-        }
-        let request = request.body(Full::new(body)).map_err(|error| protocol(&self.addr, self.server, &error))?;
-        let exchange = async {
-            let response = self.send(request).await?;
-            let status = response.status();
-            let body = Limited::new(response.into_body(), MAX_ANSWER_BYTES).collect().await;
-            Ok(Response { status, body: body.map_err(|error| body_error(&self.addr, self.server, error))?.to_bytes() })
-        };
-        match tokio::time::timeout(timeout, exchange).await {
-            Ok(answer) => answer,
-            Err(_) => Err(ClientError::TimedOut { addr: self.addr.clone(), after: timeout }),
-        }
+        let exchange = async { self.send(method, path, body, headers).await?.collect().await };
+        tokio::time::timeout(timeout, exchange).await.map_err(|_| timed_out(&self.addr, timeout))?
     }
 
     /// Sends a GET request and returns the response as a stream.
@@ -145,37 +130,33 @@ impl Client {
         headers: &[(&str, String)],
         timeout: Duration,
     ) -> Result<Stream, ClientError> {
-        let mut request = Request::get(path).header(HOST, self.host.clone());
-        for (name, value) in headers {
-            request = request.header(*name, value);
-        }
-        let request = request.body(Full::default()).map_err(|error| protocol(&self.addr, self.server, &error))?;
-        match tokio::time::timeout(timeout, self.send(request)).await {
-            Ok(response) => {
-                let (head, body) = response?.into_parts();
-                Ok(Stream { status: head.status, headers: head.headers, addr: self.addr, server: self.server, body })
-            }
-            Err(_) => Err(ClientError::TimedOut { addr: self.addr, after: timeout }),
-        }
+        let head = self.send(Method::GET, path, Bytes::new(), headers);
+        tokio::time::timeout(timeout, head).await.map_err(|_| timed_out(&self.addr, timeout))?
     }
 
-    async fn send(&mut self, mut request: Request<Full<Bytes>>) -> Result<hyper::Response<Incoming>, ClientError> {
-        let server = self.server;
-        let failed = |addr: &str, source: hyper::Error| {
-            if source.is_parse() {
-                protocol(addr, server, &source)
-            } else {
-                ClientError::Lost { addr: addr.to_owned(), source: io::Error::other(source) }
-            }
-        };
-        let ready = self.sender.ready().await;
-        ready.map_err(|source| failed(&self.addr, source))?;
+    async fn send(
+        &mut self,
+        method: Method,
+        path: &str,
+        body: Bytes,
+        headers: &[(&str, String)],
+    ) -> Result<Stream, ClientError> {
+        let mut request = Request::builder().method(method).uri(path).header(HOST, self.host.clone());
+        if !body.is_empty() {
+            request = request.header(CONTENT_TYPE, HeaderValue::from_static("application/json"));
+        }
+        let request = headers.iter().fold(request, |request, (name, value)| request.header(*name, value));
+        let mut request = request.body(Full::new(body)).map_err(|error| protocol(&self.addr, self.server, &error))?;
         request.headers_mut().extend(self.authorization.clone().map(|header| (AUTHORIZATION, header)));
-        let response = self.sender.send_request(request).await.map_err(|source| failed(&self.addr, source))?;
-        let Some(why) = response.headers().get(NEEDS_KEY).and_then(|why| why.to_str().ok()) else {
-            return Ok(response);
+        let (addr, server) = (Arc::clone(&self.addr), self.server);
+        let failed =
+            |error: hyper::Error| if error.is_parse() { protocol(&addr, server, &error) } else { lost(&addr, error) };
+        self.sender.ready().await.map_err(failed)?;
+        let (head, body) = self.sender.send_request(request).await.map_err(failed)?.into_parts();
+        let Some(why) = head.headers.get(NEEDS_KEY).and_then(|why| why.to_str().ok()) else {
+            return Ok(Stream { status: head.status, headers: head.headers, addr, server, body });
         };
-        Err(ClientError::Connect { addr: self.addr.clone(), source: io::Error::other(KeyMismatch(why.to_owned())) })
+        Err(ClientError::Connect { addr: addr.to_string(), source: io::Error::other(KeyMismatch(why.to_owned())) })
     }
 }
 
@@ -187,11 +168,8 @@ impl Stream {
     pub async fn next(&mut self, timeout: Duration) -> Result<Option<Bytes>, ClientError> {
         loop {
             let frame = tokio::time::timeout(timeout, self.body.frame()).await;
-            let frame = frame.map_err(|_| ClientError::TimedOut { addr: self.addr.clone(), after: timeout })?;
-            let Some(frame) = frame else { return Ok(None) };
-            let frame = frame
-                .map_err(|source| ClientError::Lost { addr: self.addr.clone(), source: io::Error::other(source) })?;
-            if let Ok(data) = frame.into_data() {
+            let Some(frame) = frame.map_err(|_| timed_out(&self.addr, timeout))? else { return Ok(None) };
+            if let Ok(data) = frame.map_err(|error| lost(&self.addr, error))?.into_data() {
                 return Ok(Some(data)); // trailers are skipped
             }
         }
@@ -202,24 +180,35 @@ impl Stream {
     /// # Errors
     /// Fails if the body is too large or does not arrive within `timeout`.
     pub async fn whole(self, timeout: Duration) -> Result<Response, ClientError> {
-        let body = Limited::new(self.body, MAX_ANSWER_BYTES).collect();
-        match tokio::time::timeout(timeout, body).await {
-            Ok(body) => {
-                let body = body.map_err(|error| body_error(&self.addr, self.server, error))?;
-                Ok(Response { status: self.status, body: body.to_bytes() })
-            }
-            Err(_) => Err(ClientError::TimedOut { addr: self.addr, after: timeout }),
+        let addr = Arc::clone(&self.addr);
+        tokio::time::timeout(timeout, self.collect()).await.map_err(|_| timed_out(&addr, timeout))?
+    }
+
+    async fn collect(self) -> Result<Response, ClientError> {
+        match Limited::new(self.body, MAX_ANSWER_BYTES).collect().await {
+            Ok(body) => Ok(Response { status: self.status, body: body.to_bytes() }),
+            Err(error) if error.is::<LengthLimitError>() => Err(protocol(&self.addr, self.server, &error)),
+            Err(error) => Err(lost(&self.addr, error)),
         }
     }
 }
 
-fn body_error(addr: &str, server: &'static str, error: Box<dyn Error + Send + Sync>) -> ClientError {
-    match error.downcast_ref() {
-        Some(LengthLimitError { .. }) => protocol(addr, server, &error),
-        None => ClientError::Lost { addr: addr.to_owned(), source: io::Error::other(error) },
+impl Response {
+    /// Returns the body as JSON, or null if it is something else.
+    #[doc(hidden)]
+    pub fn json(&self) -> serde_json::Value {
+        serde_json::from_slice(&self.body).unwrap_or_default()
     }
 }
 
-fn protocol(addr: &str, server: &'static str, why: &dyn std::fmt::Display) -> ClientError {
+fn lost(addr: &str, error: impl Into<Box<dyn Error + Send + Sync>>) -> ClientError {
+    ClientError::Lost { addr: addr.to_owned(), source: io::Error::other(error) }
+}
+
+pub(super) fn timed_out(addr: &str, after: Duration) -> ClientError {
+    ClientError::TimedOut { addr: addr.to_owned(), after }
+}
+
+pub(super) fn protocol(addr: &str, server: &'static str, why: &dyn std::fmt::Display) -> ClientError {
     ClientError::Protocol { addr: addr.to_owned(), server, why: why.to_string() }
 }

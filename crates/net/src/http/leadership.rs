@@ -31,6 +31,14 @@ pub(super) struct TimedStatus<S> {
     last_fsync_us: Option<u64>,
 }
 
+/// The start of the health message of a node that lacks nothing but a leader.
+pub(super) const NO_LEADER: &str = "no leader";
+
+/// Returns the field `healthCode`, by which clients recognise that state.
+pub(super) fn health_code(health: &str) -> Option<&'static str> {
+    health.starts_with(NO_LEADER).then_some("no_leader")
+}
+
 impl Leadership {
     pub(super) fn on_role_event(&mut self, event: &Value) {
         let (leader, term) = (&event["leader"], &event["term"]);

@@ -11,10 +11,10 @@ use bytes::BytesMut;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::time::{Instant, Sleep};
 
-use super::client::ClientError;
-use super::client::MAX_ANSWER_BYTES;
+use super::client::{ClientError, MAX_ANSWER_BYTES, protocol, timed_out};
 use super::dial::{self, ClientStream, Dialled};
 use super::request::MAX_HEADER_BYTES;
+use crate::net::tls::Keyring;
 
 #[derive(Debug)]
 pub struct Connection {
@@ -57,19 +57,20 @@ struct Head {
     body_len: usize,
 }
 
-/// The cause of a failed request, without the server address. `Connection` adds the address when it reports the error.
-enum ExchangeError {
-    Lost(io::Error),
-    Protocol(String),
-}
-
 impl Connection {
     /// Connects to `addr` (`host:port`). `server` names the expected program, such as `raft-node`. `timeout` applies to each response.
     pub async fn open(addr: &str, server: &'static str, timeout: Duration) -> Result<Self, ClientError> {
-        let dialled = dial::as_client(addr, crate::net::tls::Keyring::installed())
-            .await
-            .map_err(|source| ClientError::Connect { addr: addr.to_owned(), source });
-        let Dialled { stream, host, authorization, .. } = dialled?;
+        Self::open_with(addr, server, timeout, Keyring::installed()).await
+    }
+
+    pub(crate) async fn open_with(
+        addr: &str,
+        server: &'static str,
+        timeout: Duration,
+        keys: Option<&Keyring>,
+    ) -> Result<Self, ClientError> {
+        let failed = |source| ClientError::Connect { addr: addr.to_owned(), source };
+        let Dialled { stream, host, authorization, .. } = dial::as_client(addr, keys).await.map_err(failed)?;
         let authorization = authorization.map(|value| format!("authorization: {value}\r\n")).unwrap_or_default();
         let headers = format!("host: {host}\r\n{authorization}");
         let wire = Socket { stream, headers, request: Vec::new(), response: BytesMut::with_capacity(4 << 10) };
@@ -81,10 +82,7 @@ impl Connection {
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn get(&mut self, path: &str, now: Instant) -> Result<Response<'_>, ClientError> {
-        let Socket { request, headers, .. } = &mut self.wire;
-        request.clear();
-        write_head(request, format_args!("GET {path} HTTP/1.1\r\n{headers}\r\n"));
-        self.exchange(now).await
+        self.send("GET", path, None, now).await
     }
 
     /// Sends a POST request with a JSON `body` to `path`. The timeout starts at `now`.
@@ -92,7 +90,7 @@ impl Connection {
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn post(&mut self, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
-        self.send("POST", path, body, now).await
+        self.send("POST", path, Some(body), now).await
     }
 
     /// Sends a PUT request with a JSON `body` to `path`. The timeout starts at `now`.
@@ -100,77 +98,68 @@ impl Connection {
     /// # Errors
     /// Fails if no complete response arrives in time. The connection is then unusable.
     pub async fn put(&mut self, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
-        self.send("PUT", path, body, now).await
+        self.send("PUT", path, Some(body), now).await
     }
 
-    async fn send(&mut self, method: &str, path: &str, body: &[u8], now: Instant) -> Result<Response<'_>, ClientError> {
-        let Socket { request, headers, .. } = &mut self.wire;
+    async fn send(
+        &mut self,
+        method: &str,
+        path: &str,
+        body: Option<&[u8]>,
+        now: Instant,
+    ) -> Result<Response<'_>, ClientError> {
+        let Self { addr, server, wire, timeout, timer } = self;
+        let (Socket { request, headers, .. }, deadline) = (&mut *wire, now + *timeout);
         request.clear();
-        let len = body.len();
-        write_head(
-            request,
-            format_args!(
-                "{method} {path} HTTP/1.1\r\n{headers}content-type: application/json\r\ncontent-length: {len}\r\n\r\n"
-            ),
-        );
-        request.extend_from_slice(body);
-        self.exchange(now).await
-    }
-
-    async fn exchange(&mut self, now: Instant) -> Result<Response<'_>, ClientError> {
-        let (wire, timer, deadline) = (&mut self.wire, &mut self.timer, now + self.timeout);
-        let exchanged = {
-            let mut exchange = pin!(wire.exchange());
+        let _ = write!(request, "{method} {path} HTTP/1.1\r\n{headers}"); // writing to a `Vec` cannot fail
+        if let Some(body) = body {
+            let _ = write!(request, "content-type: application/json\r\ncontent-length: {}\r\n", body.len());
+        }
+        request.extend_from_slice(b"\r\n");
+        request.extend_from_slice(body.unwrap_or_default());
+        let Head { status, head_len, body_len } = {
+            let mut exchange = pin!(wire.exchange(addr, server));
             loop {
                 tokio::select! {
                     biased;
-                    exchanged = &mut exchange => break Some(exchanged),
+                    head = &mut exchange => break head?,
                     () = timer.as_mut() => {
                         if Instant::now() >= deadline {
-                            break None;
+                            return Err(timed_out(addr, *timeout));
                         }
                         timer.as_mut().reset(deadline); // the timer was set for an earlier request
                     }
                 }
             }
         };
-        let addr = || self.addr.clone();
-        match exchanged {
-            Some(Ok(Head { status, head_len, body_len })) => {
-                Ok(Response { status, body: &self.wire.response[head_len..head_len + body_len] })
-            }
-            Some(Err(ExchangeError::Lost(source))) => Err(ClientError::Lost { addr: addr(), source }),
-            Some(Err(ExchangeError::Protocol(why))) => {
-                Err(ClientError::Protocol { addr: addr(), server: self.server, why })
-            }
-            None => Err(ClientError::TimedOut { addr: addr(), after: self.timeout }),
-        }
+        Ok(Response { status, body: &wire.response[head_len..head_len + body_len] })
     }
 }
 
 impl Socket {
     /// Sends the request and reads the complete response. Extra bytes after the response are an error.
-    async fn exchange(&mut self) -> Result<Head, ExchangeError> {
+    async fn exchange(&mut self, addr: &str, server: &'static str) -> Result<Head, ClientError> {
+        let lost = |source| ClientError::Lost { addr: addr.to_owned(), source };
         self.response.clear();
-        self.stream.write_all(&self.request).await.map_err(ExchangeError::Lost)?;
-        self.stream.flush().await.map_err(ExchangeError::Lost)?;
+        self.stream.write_all(&self.request).await.map_err(lost)?;
+        self.stream.flush().await.map_err(lost)?;
         let mut head = None;
         loop {
             self.response.reserve(
                 head.map_or(1 << 10, |Head { head_len, body_len, .. }| head_len + body_len - self.response.len()),
             );
-            if self.stream.read_buf(&mut self.response).await.map_err(ExchangeError::Lost)? == 0 {
-                return Err(ExchangeError::Lost(io::ErrorKind::UnexpectedEof.into()));
+            if self.stream.read_buf(&mut self.response).await.map_err(lost)? == 0 {
+                return Err(lost(io::ErrorKind::UnexpectedEof.into()));
             }
             if head.is_none() {
-                head = parse(&self.response).map_err(ExchangeError::Protocol)?;
+                head = parse(&self.response).map_err(|why| protocol(addr, server, &why))?;
             }
             let Some(whole @ Head { head_len, body_len, .. }) = head else { continue };
             match self.response.len().cmp(&(head_len + body_len)) {
                 std::cmp::Ordering::Less => {}
                 std::cmp::Ordering::Equal => return Ok(whole),
                 std::cmp::Ordering::Greater => {
-                    return Err(ExchangeError::Protocol("more bytes than the answer has".to_owned()));
+                    return Err(protocol(addr, server, &"more bytes than the answer has"));
                 }
             }
         }
@@ -205,10 +194,6 @@ fn parse(bytes: &[u8]) -> Result<Option<Head>, String> {
         Some(body_len) => Err(format!("a body of {body_len} bytes, more than {MAX_ANSWER_BYTES}")),
         None => Err(format!("status {status} without a content-length")),
     }
-}
-
-fn write_head(request: &mut Vec<u8>, head: std::fmt::Arguments<'_>) {
-    request.write_fmt(head).expect("memory takes whatever is written");
 }
 
 #[cfg(test)]

@@ -2,9 +2,10 @@
 
 use std::path::PathBuf;
 
-use clap::{Subcommand, ValueEnum};
+use clap::Subcommand;
 
 use crate::command::args;
+use crate::local_cluster::directory::{NodeKind, SIZES};
 use crate::tools::key_options::KeyFiles;
 
 #[derive(Debug, clap::Args)]
@@ -37,27 +38,7 @@ pub(in crate::tools::netbelt) struct Options {
     pub(super) action: Action,
 }
 
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub(super) enum NodeKind {
-    Raft,
-    Replica,
-}
-
 impl NodeKind {
-    pub(super) const fn name(self) -> &'static str {
-        match self {
-            Self::Raft => "raft",
-            Self::Replica => "replica",
-        }
-    }
-
-    pub(super) const fn tool(self) -> &'static str {
-        match self {
-            Self::Raft => "raft-node",
-            Self::Replica => "replica-node",
-        }
-    }
-
     /// Returns the command that starts a cluster of this kind.
     pub(super) const fn up(self) -> &'static str {
         match self {
@@ -116,23 +97,6 @@ pub(super) enum Action {
     Nodes,
 }
 
-impl Action {
-    pub(super) const fn targets(&self) -> Option<&Targets> {
-        match self {
-            Self::Kill(targets)
-            | Self::Stop(targets)
-            | Self::Restart(targets)
-            | Self::Pause(targets)
-            | Self::Resume(targets)
-            | Self::Cut(targets)
-            | Self::Wipe(targets) => Some(targets),
-            Self::Up(_) | Self::Down | Self::Heal | Self::Join { .. } | Self::Leader | Self::Status | Self::Nodes => {
-                None
-            }
-        }
-    }
-}
-
 #[derive(Debug, clap::Args)]
 pub(super) struct Up {
     /// Number of nodes, from 1 to 9 [default: 3]
@@ -154,6 +118,6 @@ pub(super) struct Targets {
 }
 
 pub(super) fn size(text: &str) -> Result<u16, String> {
-    let size = text.parse().ok().filter(|size| (1..=9).contains(size));
+    let size = text.parse().ok().filter(|size| SIZES.contains(size));
     size.ok_or_else(|| format!("'{text}' is no number of nodes from 1 to 9"))
 }

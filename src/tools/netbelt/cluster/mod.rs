@@ -1,10 +1,6 @@
-//! `netbelt cluster`: runs the nodes of a cluster as processes on this machine. No process supervises them, so each command finds the nodes
-//! through the cluster's directory.
+//! `netbelt cluster`: runs the nodes of a cluster as processes on this machine.
 
 mod args;
-mod directory;
-mod process;
-mod requests;
 mod up;
 
 use std::os::unix::process::CommandExt;
@@ -16,11 +12,13 @@ use serde_json::json;
 
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output};
+use crate::local_cluster::directory::{Cluster, KEYS, Launcher, Node, NodeKind, names, read_list};
+use crate::local_cluster::error::{Error, cannot};
+use crate::local_cluster::process::{self, Started};
+use crate::local_cluster::requests;
 use crate::tools::key_options::KeyFiles;
 pub(super) use args::Options;
-use args::{Action, NodeKind, Targets};
-use directory::{Cluster, KEYS, Node, cannot, names, read_list};
-use process::{Launcher, Started};
+use args::{Action, Targets};
 
 const LEADER: &str = "leader";
 
@@ -28,21 +26,50 @@ pub(super) async fn run(Options { kind, dir, bin, keys, action }: Options, outpu
     let likely = kind.unwrap_or_else(|| if matches!(action, Action::Up(_)) { NodeKind::Raft } else { kind_in_use() });
     let (kind, dir) = dir.map_or_else(|| (Some(likely), likely.default_dir()), |dir| (kind, dir));
     let keys = key_paths(&keys, &dir)?;
-    KeyFiles::new(&keys).install()?;
-    let launcher = Launcher { bin: bin.as_ref().filter(|bin| !bin.is_empty()).map(Path::new), keys: &keys };
+    let keyring = KeyFiles::new(&keys).keyring()?;
+    let launcher = Launcher { bin: bin.filter(|bin| !bin.is_empty()).map(Into::into), keys, keyring };
     if let Action::Up(up) = &action {
         return up::run(kind, &dir, launcher, up, output).await;
     }
     let cluster = Cluster::load(kind, &dir)?
         .ok_or_else(|| no(format!("no cluster in {}. Start one with {}", dir.display(), likely.up())))?;
-    interruptible(act(&cluster, launcher, action, output)).await
+    interruptible(act(&Cluster { launcher, ..cluster }, action, output)).await
+}
+
+impl From<Error> for Failure {
+    fn from(mut error: Error) -> Self {
+        let (kind, remedy) = match &mut error {
+            Error::Io(..) | Error::Unkillable => (Kind::Local, String::new()),
+            Error::Damaged(_) => (Kind::Local, ". Choose another directory with --dir".into()),
+            Error::OtherKind(..) => (Kind::No, ". Choose another --dir".into()),
+            Error::Locked(_) => (Kind::No, String::new()),
+            Error::OptionsInUse => (Kind::No, ". Run `down` first".into()),
+            Error::NotStarted { cause, .. } => {
+                // The node suggests its own option, which the cluster sets.
+                *cause = cause.replace("with --listen", "with `netbelt cluster up --port`, for a new cluster");
+                (Kind::Local, String::new())
+            }
+            Error::PortsTaken { pids, .. } => {
+                (Kind::Local, format!(". Run `down` in its directory, or `kill {}`", pids.join(" ")))
+            }
+            Error::NoneRunning { is_raft } => {
+                let kind = if *is_raft { NodeKind::Raft } else { NodeKind::Replica };
+                (Kind::NoLeader, format!(". Start them with {}", kind.up()))
+            }
+            Error::NoLeader(..) => (Kind::NoLeader, String::new()),
+            Error::WrongKey(_) => (Kind::Peer, ". Pass its key to `netbelt cluster --key-file`".into()),
+            Error::NotCut(..) => (Kind::Peer, String::new()),
+            Error::Silent(..) | Error::Request(..) => (Kind::Unreachable, String::new()),
+        };
+        Self::of(kind, error).remedy(remedy)
+    }
 }
 
 /// Returns the kind of the default cluster that runs, or else of the one that exists. Raft has priority.
 fn kind_in_use() -> NodeKind {
     let rank = |kind: &NodeKind| {
         let cluster = Cluster::load(Some(*kind), &kind.default_dir()).ok().flatten();
-        cluster.map(|cluster| cluster.nodes().any(|node| process::find(&cluster, node).is_some()))
+        cluster.map(|cluster| process::running(&cluster).next().is_some())
     };
     if rank(&NodeKind::Replica) > rank(&NodeKind::Raft) { NodeKind::Replica } else { NodeKind::Raft }
 }
@@ -54,13 +81,19 @@ fn key_paths(given: &KeyFiles, dir: &Path) -> Result<Vec<String>, Failure> {
         text.ok_or_else(|| Failure::usage(format!("the path of the key file {} is not UTF-8", path.display())))
     };
     let paths: Vec<_> = given.paths().map(absolute).collect::<Result<_, _>>()?;
-    if paths.is_empty() { read_list(dir, KEYS) } else { Ok(paths) }
+    Ok(if paths.is_empty() { read_list(dir, KEYS)? } else { paths })
 }
 
-async fn act(cluster: &Cluster, launcher: Launcher<'_>, action: Action, output: &Output) -> Result<(), Failure> {
-    let (nodes, names_leader) = match action.targets() {
-        Some(targets) => (select(cluster, targets).await?, targets.ids.iter().any(|id| id == LEADER)),
-        None => (cluster.nodes().collect(), false),
+async fn act(cluster: &Cluster, action: Action, output: &Output) -> Result<(), Failure> {
+    let (nodes, names_leader) = match &action {
+        Action::Kill(targets)
+        | Action::Stop(targets)
+        | Action::Restart(targets)
+        | Action::Pause(targets)
+        | Action::Resume(targets)
+        | Action::Cut(targets)
+        | Action::Wipe(targets) => (select(cluster, targets).await?, targets.ids.iter().any(|id| id == LEADER)),
+        _ => (cluster.nodes().collect(), false),
     };
     let (event, nodes) = match action {
         Action::Up(_) => unreachable!("`up` needs no existing cluster"),
@@ -72,21 +105,21 @@ async fn act(cluster: &Cluster, launcher: Launcher<'_>, action: Action, output: 
         Action::Stop(_) => process::end(&running(cluster, &nodes)?, Signal::TERM).await.map(|()| ("stopped", nodes))?,
         Action::Pause(_) => signal(cluster, &nodes, Signal::STOP).map(|()| ("paused", nodes))?,
         Action::Resume(_) => signal(cluster, &nodes, Signal::CONT).map(|()| ("resumed", nodes))?,
-        Action::Restart(_) => start(cluster, launcher, &nodes, None).await.map(|()| ("restarted", nodes))?,
+        Action::Restart(_) => start(cluster, &nodes, None).await.map(|()| ("restarted", nodes))?,
         Action::Wipe(_) => wipe(cluster, &nodes).map(|()| ("wiped", nodes))?,
         Action::Cut(_) if nodes.len() == usize::from(cluster.size) => {
             return Err(no("these are all the nodes. Name the nodes on one side of the cut".to_owned()));
         }
         Action::Cut(_) => requests::cut(cluster, &nodes).await.map(|()| ("cut", nodes))?,
         Action::Heal => requests::cut(cluster, &[]).await.map(|()| ("healed", nodes))?,
-        Action::Join { id, at } => ("joined", vec![join(cluster, launcher, &id, &at).await?]),
+        Action::Join { id, at } => ("joined", vec![join(cluster, &id, &at).await?]),
         Action::Leader => {
             let leaders = names(&requests::leaders(cluster).await?);
             let first = leaders.first().ok_or_else(|| Failure::new(Kind::NoLeader, "there is no leader"))?;
             return output.result(&json!({ "leader": first, "leaders": leaders }), || leaders.join(" "));
         }
         Action::Nodes => return output.result(&json!({ "addrs": cluster.addrs() }), || cluster.addrs().join(",")),
-        Action::Status => return Err(exec_status(cluster, launcher, output)),
+        Action::Status => return Err(exec_status(cluster, output).into()),
     };
     if output.is_json() || names_leader {
         let nodes = names(&nodes);
@@ -99,12 +132,17 @@ fn no(message: String) -> Failure {
     Failure::new(Kind::No, message)
 }
 
+fn named(cluster: &Cluster, name: &str) -> Result<Node, Failure> {
+    let node = cluster.nodes().find(|node| node.to_string() == name);
+    node.ok_or_else(|| no(format!("no node '{name}' in this cluster: it has n1 to n{}", cluster.size)))
+}
+
 /// Returns the named nodes. For `leader`, waits until there is one.
 async fn select(cluster: &Cluster, targets: &Targets) -> Result<Vec<Node>, Failure> {
     let mut nodes = Vec::new();
     for id in &targets.ids {
         if id != LEADER {
-            nodes.push(cluster.node(id)?);
+            nodes.push(named(cluster, id)?);
             continue;
         }
         match requests::wait_for_leaders(cluster, || Ok(())).await?[..] {
@@ -128,13 +166,13 @@ fn require_stopped(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
 }
 
 fn signal(cluster: &Cluster, nodes: &[Node], signal: Signal) -> Result<(), Failure> {
-    running(cluster, nodes)?.into_iter().try_for_each(|pid| process::signal(pid, signal))
+    Ok(running(cluster, nodes)?.into_iter().try_for_each(|pid| process::signal(pid, signal))?)
 }
 
-async fn start(cluster: &Cluster, launcher: Launcher<'_>, nodes: &[Node], join: Option<Node>) -> Result<(), Failure> {
+async fn start(cluster: &Cluster, nodes: &[Node], join: Option<Node>) -> Result<(), Failure> {
     require_stopped(cluster, nodes)?;
     for node in nodes {
-        Started::new(cluster, launcher, *node, join)?.wait_until_ready(cluster).await?;
+        Started::new(cluster, *node, join)?.wait_until_ready(cluster).await?;
     }
     Ok(())
 }
@@ -143,12 +181,12 @@ fn wipe(cluster: &Cluster, nodes: &[Node]) -> Result<(), Failure> {
     require_stopped(cluster, nodes)?;
     nodes.iter().map(|node| cluster.file(*node, "")).try_for_each(|data| match fs::remove_dir_all(&data) {
         Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
-        result => result.map_err(cannot("delete", &data)),
+        result => Ok(result.map_err(cannot("delete", &data))?),
     })
 }
 
-async fn join(cluster: &Cluster, launcher: Launcher<'_>, id: &str, at: &str) -> Result<Node, Failure> {
-    let (node, member) = (cluster.node(id)?, cluster.node(at)?);
+async fn join(cluster: &Cluster, id: &str, at: &str) -> Result<Node, Failure> {
+    let (node, member) = (named(cluster, id)?, named(cluster, at)?);
     if cluster.kind != NodeKind::Raft {
         return Err(Failure::usage("only a raft-node can join. Use `restart`"));
     }
@@ -162,20 +200,20 @@ async fn join(cluster: &Cluster, launcher: Launcher<'_>, id: &str, at: &str) -> 
     if requests::is_member(cluster, member, node).await {
         tracing::warn!("{node} is still a member, so the others reject it. Run `raft-ctl members remove {node}`");
     }
-    start(cluster, launcher, &[node], Some(member)).await.map(|()| node)
+    start(cluster, &[node], Some(member)).await.map(|()| node)
 }
 
 /// Replaces this process with the tool that prints the table. Returns only after a failure.
-fn exec_status(cluster: &Cluster, launcher: Launcher<'_>, output: &Output) -> Failure {
+fn exec_status(cluster: &Cluster, output: &Output) -> Error {
     let (tool, addrs) = match cluster.kind {
         NodeKind::Raft => ("raft-ctl", vec!["--nodes".to_owned(), cluster.addrs().join(",")]),
         NodeKind::Replica => ("replica-node", cluster.addrs()),
     };
-    match (Launcher { bin: None, ..launcher }).command(tool, &["status"]) {
+    match (Launcher { bin: None, ..cluster.launcher.clone() }).command(tool, &["status"]) {
         Ok(mut command) => {
             let error = command.args(addrs).args(output.is_json().then_some("--json")).exec();
             cannot("run", Path::new(tool))(error)
         }
-        Err(failure) => failure,
+        Err(error) => error,
     }
 }

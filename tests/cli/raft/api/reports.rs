@@ -156,6 +156,7 @@ fn leaderless_node_returns_503_for_key_requests() {
     assert_eq!(node.get("/health").expect(503).json(), json!({ "status": "no leader" }));
     let status = node.get("/status").expect(200).json();
     assert_eq!((&status["leaderId"], &status["health"]), (&Value::Null, &json!("no leader")));
+    assert_eq!(status["healthCode"], "no_leader");
     assert_eq!(status["members"][1], json!({ "id": "n2", "addr": "127.0.0.1:1", "voter": true, "connected": false }));
 }
 

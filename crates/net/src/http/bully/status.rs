@@ -8,6 +8,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 
 use super::protocol::{BullyProtocol, PROTOCOL, name_of};
+use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored, ms};
 use crate::http::roster::Roster;
@@ -67,6 +68,8 @@ pub(in crate::http) struct Status {
     promised: Option<Promised>,
     command: Option<CommandState>,
     health: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health_code: Option<&'static str>,
     /// Problems that need an operator's attention even if a leader is known.
     warnings: Vec<String>,
 }
@@ -102,6 +105,7 @@ impl Monitored<Bully> for NodeInfo {
                 connected: report.is_some_and(|report| report.is_connected),
             }
         };
+        let health = self.health_of(machine, None);
         Status {
             node_id: self.id.0,
             role: machine.role().as_str(),
@@ -118,7 +122,8 @@ impl Monitored<Bully> for NodeInfo {
             grace_ms: ms(config.grace),
             promised: machine.promise().map(|promise| Promised { term: promise.term.0, to: promise.to.0 }),
             command: *self.command.borrow(),
-            health: self.health_of(machine, None),
+            health_code: health_code(&health),
+            health,
             warnings: self.warnings(),
         }
     }
@@ -128,7 +133,7 @@ impl Monitored<Bully> for NodeInfo {
         match (machine.leader(), stands_still) {
             (_, Some(why)) => why,
             (Some(_), None) => HEALTHY.to_owned(),
-            (None, None) => self.roster.refusal().unwrap_or_else(|| "no leader".to_owned()),
+            (None, None) => self.roster.refusal().unwrap_or_else(|| NO_LEADER.to_owned()),
         }
     }
 

@@ -9,6 +9,7 @@ use serde::Serialize;
 
 use super::member_rows::{Member, rows};
 use super::members_table::Members;
+use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored};
 use crate::net::disk::Reserve;
@@ -67,6 +68,8 @@ pub struct Status {
     incarnation: RandomId,
     members: Vec<Member>,
     health: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health_code: Option<&'static str>,
     /// Problems that need an operator's attention, but do not stop the node from serving requests.
     warnings: Vec<String>,
     keys: usize,
@@ -108,6 +111,7 @@ impl NodeInfo {
         let (state_machine, state_machine_truncated) = store.filter(|_| with_store).map(store_of).unzip();
         // After a fatal error, the state machine still has its last role. Report "halted" instead of that outdated role.
         let (state, leader) = if halted.is_some() { ("halted", None) } else { (raft.role().as_str(), raft.leader()) };
+        let health = self.health(machine, halted);
         Status {
             node_id: name(self.id),
             netbelt: data_dir::VERSION,
@@ -127,7 +131,8 @@ impl NodeInfo {
             cluster_id: machine.application().cluster().map(RandomId).or(self.members.known_peers().cluster()),
             incarnation: self.members.known_peers().incarnation(),
             members: rows(machine, &self.members, &self.addr),
-            health: self.health(machine, halted),
+            health_code: health_code(&health),
+            health,
             warnings: self.warnings(machine),
             keys: store.map_or(0, |state| state.store().len()),
             version: machine.application().version(),
@@ -214,7 +219,7 @@ impl NodeInfo {
                     format!("not a member of a cluster yet: {}", self.join_hint())
                 }
                 None if !configuration.contains(self.id) => format!("{} was removed from the cluster", self.id),
-                None => "no leader".to_owned(),
+                None => NO_LEADER.to_owned(),
             },
         }
     }

@@ -10,6 +10,7 @@ use tokio::time::Instant;
 use super::ReplicaProtocol;
 use super::rejected::RejectedFiles;
 use super::values::text;
+use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored, ms};
 use crate::http::roster::Roster;
@@ -99,6 +100,8 @@ pub(in crate::http) struct Status {
     /// Number of writes that this node has rolled back since it started.
     rejected_writes: u64,
     health: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    health_code: Option<&'static str>,
     /// A split-brain warning. Set if this node became the leader without a vote and is not connected to a majority.
     #[serde(skip_serializing_if = "Option::is_none")]
     warning: Option<String>,
@@ -181,6 +184,7 @@ impl Monitored<Replica> for NodeInfo {
         let keys = machine.store().first_keys(STATUS_KEYS).map(|key| text(key).into_owned()).collect::<Vec<_>>();
         let behind =
             || Behind { entries: machine.lag_entries(), bytes: machine.lag_bytes(), ms: machine.lag(now).map(ms) };
+        let health = self.health_of(machine, halted);
         Status {
             node_id: name(self.id),
             role,
@@ -208,7 +212,8 @@ impl Monitored<Replica> for NodeInfo {
                 .then(|| machine.in_sync().iter().copied().map(name).collect()),
             peers: self.peers(machine),
             rejected_writes: machine.counters().rejected,
-            health: self.health_of(machine, halted),
+            health_code: health_code(&health),
+            health,
             warning: self.minority_warning(machine),
             warnings: self.warnings(machine),
         }
@@ -225,7 +230,7 @@ impl Monitored<Replica> for NodeInfo {
             }
             Some(_) => HEALTHY.to_owned(),
             None => {
-                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| "no leader".to_owned())
+                self.roster.refusal().or_else(|| self.unnamed_peers_message()).unwrap_or_else(|| NO_LEADER.to_owned())
             }
         }
     }
@@ -278,7 +283,7 @@ impl NodeInfo {
     fn unnamed_peers_message(&self) -> Option<String> {
         let unnamed: Vec<_> = self.roster.unnamed().into_keys().collect();
         (!unnamed.is_empty())
-            .then(|| format!("no leader, and the node at {} has not reported its name", unnamed.join(", ")))
+            .then(|| format!("{NO_LEADER}, and the node at {} has not reported its name", unnamed.join(", ")))
     }
 
     pub(super) fn warnings(&self, machine: &Replica) -> Vec<String> {

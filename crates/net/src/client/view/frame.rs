@@ -9,36 +9,35 @@ use serde_json::{Value, json};
 use super::cluster::{Cluster, Node};
 use super::event::{Event, Moment, explain, failure_text, spoken};
 use super::probe::POLL_INTERVAL;
-use super::report::{Report, Role};
-use crate::tools::counted;
+use crate::client::Status;
 
 /// Maximum number of notes in a frame. More would push the events off the screen.
 const MAX_NOTES: usize = 12;
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Frame {
-    pub(super) time_us: u64,
-    pub(super) ts: String,
-    pub(super) tool: Option<&'static str>,
-    pub(super) headline: String,
-    pub(super) health: Health,
-    pub(super) leader: Option<String>,
-    pub(super) term: Option<u64>,
+pub struct Frame {
+    pub time_us: u64,
+    pub ts: String,
+    pub tool: Option<&'static str>,
+    pub headline: String,
+    pub health: Health,
+    pub leader: Option<String>,
+    pub term: Option<u64>,
     /// Number of further voters that may fail. `None` if the cluster has no leader or too few healthy voters.
-    pub(super) may_fail: Option<usize>,
+    pub may_fail: Option<usize>,
     /// A sentence about how long the leader has led, and why it was elected.
-    pub(super) tenure: Option<String>,
-    pub(super) nodes: Vec<Row>,
+    pub tenure: Option<String>,
+    pub nodes: Vec<Row>,
     /// Sentences about the nodes that do not answer, disagree or warn.
-    pub(super) notes: Vec<String>,
+    pub notes: Vec<String>,
     /// The events since the previous frame.
     #[serde(skip)]
-    pub(super) events: Vec<Event>,
+    pub events: Vec<Event>,
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
-pub(super) enum Health {
+pub enum Health {
     /// All members answer and follow one leader.
     Ok,
     /// The cluster works, but a member does not answer, is not healthy, or disagrees.
@@ -49,20 +48,20 @@ pub(super) enum Health {
 
 /// One node. A node that does not answer keeps its last values.
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Row {
-    pub(super) name: String,
-    pub(super) addr: String,
+pub struct Row {
+    pub name: String,
+    pub addr: String,
     /// The node's role, or `down` if it does not answer.
-    pub(super) state: String,
-    pub(super) term: Option<u64>,
-    pub(super) leader: Option<String>,
-    pub(super) commit: Option<u64>,
+    pub state: String,
+    pub term: Option<u64>,
+    pub leader: Option<String>,
+    pub commit: Option<u64>,
     /// Number of committed entries that the node lacks.
-    pub(super) lag: Option<u64>,
-    pub(super) last_fsync_us: Option<u64>,
+    pub lag: Option<u64>,
+    pub last_fsync_us: Option<u64>,
     /// Time since the last answer of a node that is down.
-    pub(super) silent_ms: Option<u64>,
-    pub(super) disagrees: bool,
+    pub silent_ms: Option<u64>,
+    pub disagrees: bool,
     #[serde(skip)]
     is_member: bool,
     #[serde(skip)]
@@ -80,8 +79,8 @@ impl Frame {
         let agreed = agreed_role(&nodes);
         let leader = agreed.and_then(|role| role.leader.clone());
         let leader_report = nodes.iter().filter_map(|node| node.report()).find(|own| Some(&own.id) == leader.as_ref());
-        let newest =
-            leader_report.or_else(|| nodes.iter().filter_map(|node| node.last_report()).max_by_key(|one| one.commit));
+        let newest = leader_report
+            .or_else(|| nodes.iter().filter_map(|node| node.last_report()).max_by_key(|one| one.commit_index));
         let rows: Vec<_> =
             nodes.iter().map(|node| Row { lag: lag(node, newest), ..Row::of(node, cluster, agreed, now) }).collect();
         let working_voters = rows.iter().filter(|row| row.is_working_voter).count();
@@ -89,13 +88,13 @@ impl Frame {
         let mut frame = Self {
             time_us: now.time_us(),
             ts: now.timestamp(),
-            tool: nodes.iter().find_map(|node| Some(node.last_report()?.tool)),
+            tool: nodes.iter().find_map(|node| node.last_report()?.program),
             headline: String::new(),
             health: Health::Down,
             leader,
             term: agreed.map(|role| role.term),
             may_fail: agreed.and(working_voters.checked_sub(needed)),
-            tenure: leader_report.filter(|report| report.role.is_leader()).and_then(tenure),
+            tenure: leader_report.filter(|report| report.is_leader()).and_then(tenure),
             notes: notes(&nodes, &rows),
             nodes: rows,
             events,
@@ -109,7 +108,7 @@ impl Frame {
     }
 
     /// Returns the frame as a JSON line with the name `event`.
-    pub(super) fn json(&self, event: &str) -> Value {
+    pub fn json(&self, event: &str) -> Value {
         let mut json = json!(self);
         json.as_object_mut().map(|fields| fields.shift_insert(0, "event".to_owned(), event.into()));
         json
@@ -143,7 +142,8 @@ impl Frame {
         };
         let answering: Vec<_> = self.members().filter(|row| row.state != DOWN).map(|row| spoken(&row.name)).collect();
         let verb = if answering.len() == 1 { "answers" } else { "answer" };
-        let count = format!("{} of {} {verb}", answering.len(), counted(self.members().count() as u64, "node"));
+        let members = self.members().count();
+        let count = format!("{} of {members} node{} {verb}", answering.len(), if members == 1 { "" } else { "s" });
         let margin = match self.may_fail {
             Some(0) => ", no more may fail".to_owned(),
             Some(more) => format!(", {more} more may fail"),
@@ -167,7 +167,7 @@ impl Frame {
 }
 
 impl Row {
-    fn of(node: &Node, cluster: &Cluster, agreed: Option<&Role>, now: Moment) -> Self {
+    fn of(node: &Node, cluster: &Cluster, agreed: Option<&Status>, now: Moment) -> Self {
         let (reference, last) = (cluster.reference(), node.last_report());
         let member = reference.and_then(|report| report.members.iter().find(|member| node.is(member)));
         let is_member = member.is_some() || reference.is_none();
@@ -175,23 +175,22 @@ impl Row {
         let state = match node.report() {
             None => DOWN,
             Some(_) if !is_member => "non-member",
-            Some(report) if report.role.name == "follower" && is_learner => "learner",
-            Some(report) => &report.role.name,
+            Some(report) if report.role == "follower" && is_learner => "learner",
+            Some(report) => &report.role,
         };
-        let differs =
-            |(own, agreed): (&Report, &Role)| (own.role.term, &own.role.leader) != (agreed.term, &agreed.leader);
+        let differs = |(own, agreed): (&Status, &Status)| (own.term, &own.leader) != (agreed.term, &agreed.leader);
         let silence = node.last_answer.as_ref().map(|(_, at)| now.elapsed - at.elapsed);
         // The last status of a node that has begun to hang is outdated, although its poll has not timed out yet.
         let is_current = silence.is_some_and(|silence| silence < 2 * POLL_INTERVAL);
         let disagrees = is_member && is_current && node.report().zip(agreed).is_some_and(differs);
-        let is_healthy = node.report().is_some_and(|report| report.is_healthy);
+        let is_healthy = node.report().is_some_and(|report| report.can_work);
         Self {
             name: node.name().to_owned(),
             addr: node.addr.clone(),
             state: state.to_owned(),
-            term: last.map(|report| report.role.term),
-            leader: last.and_then(|report| report.role.leader.clone()),
-            commit: last.and_then(|report| report.commit),
+            term: last.map(|report| report.term),
+            leader: last.and_then(|report| report.leader.clone()),
+            commit: last.and_then(|report| report.commit_index),
             lag: None,
             last_fsync_us: last.and_then(|report| report.last_fsync_us),
             silent_ms: silence.filter(|_| state == DOWN).map(|silence| silence.as_millis() as u64),
@@ -203,30 +202,31 @@ impl Row {
     }
 }
 
-/// Returns the role that names the leader of the newest term. If one term has several leaders, the leader with the most followers wins. A
+/// Returns the status that names the leader of the newest term. If one term has several leaders, the leader with the most followers wins. A
 /// leader does not count if it reports that it has stepped down, or if most nodes are in a newer term.
-fn agreed_role<'a>(nodes: &[&'a Node]) -> Option<&'a Role> {
+fn agreed_role<'a>(nodes: &[&'a Node]) -> Option<&'a Status> {
     let reports = || nodes.iter().filter_map(|node| node.report());
-    let count = |is_it: &dyn Fn(&Role) -> bool| reports().filter(|report| is_it(&report.role)).count();
-    let is_deposed = |role: &Role| {
+    let count = |is_it: &dyn Fn(&Status) -> bool| reports().filter(|report| is_it(report)).count();
+    let is_deposed = |role: &Status| {
         let own = reports().find(|report| Some(&report.id) == role.leader.as_ref());
-        own.is_some_and(|own| own.role.term >= role.term && !own.role.is_leader())
+        own.is_some_and(|own| own.term >= role.term && !own.is_leader())
             || 2 * count(&|other| other.term > role.term) > reports().count()
     };
-    let support = |role: &Role| count(&|other| (other.term, &other.leader) == (role.term, &role.leader));
-    let roles = reports().map(|report| &report.role).filter(|role| role.leader.is_some() && !is_deposed(role));
+    let support = |role: &Status| count(&|other| (other.term, &other.leader) == (role.term, &role.leader));
+    let roles = reports().filter(|role| role.leader.is_some() && !is_deposed(role));
     roles.min_by_key(|role| Reverse((role.term, support(role))))
 }
 
 /// Compares the node with `newest`, which is the leader or else the node that has committed the most. A follower learns of a commit later
 /// than its leader, so entries that the leader knows to be on the follower do not count as lag.
-fn lag(node: &Node, newest: Option<&Report>) -> Option<u64> {
-    let match_index = newest?.member(node.name()).and_then(|member| member.match_index);
-    let own = node.last_report()?.commit?.max(match_index.unwrap_or(0));
-    Some(newest?.commit?.saturating_sub(own))
+fn lag(node: &Node, newest: Option<&Status>) -> Option<u64> {
+    let member = newest?.members.iter().find(|member| member.id.as_deref() == Some(node.name()));
+    let match_index = member.and_then(|member| member.match_index);
+    let own = node.last_report()?.commit_index?.max(match_index.unwrap_or(0));
+    Some(newest?.commit_index?.saturating_sub(own))
 }
 
-fn tenure(leader: &Report) -> Option<String> {
+fn tenure(leader: &Status) -> Option<String> {
     let fact = format!("{} has led for {}", spoken(&leader.id), duration(leader.leader_for_ms?));
     Some(match &leader.election_reason {
         Some(reason) => format!("{fact}. It was elected because {}.", explain(reason)),
@@ -238,7 +238,7 @@ fn notes(nodes: &[&Node], rows: &[Row]) -> Vec<String> {
     let states = nodes.iter().zip(rows).filter_map(|(node, row)| state_note(node, row));
     let mut problems: BTreeMap<&str, Vec<String>> = BTreeMap::new();
     for report in nodes.iter().filter_map(|node| node.report()) {
-        report.problems.iter().for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
+        report.warnings.iter().for_each(|problem| problems.entry(problem).or_default().push(spoken(&report.id)));
     }
     let problems = problems.into_iter().map(|(problem, ids)| {
         format!("{} {}: {problem}", ids.join(", "), if ids.len() == 1 { "warns" } else { "warn" })

@@ -3,7 +3,7 @@
 use std::time::{Duration, SystemTime};
 
 use serde::Serialize;
-use serde_json::{Map, Value, json};
+use serde_json::{Value, json};
 
 use super::report::{self, Role};
 
@@ -25,14 +25,14 @@ impl Moment {
 }
 
 #[derive(Clone, Debug, Serialize)]
-pub(super) struct Event {
-    pub(super) event: String,
-    pub(super) time_us: u64,
-    pub(super) ts: String,
-    pub(super) node: String,
+pub struct Event {
+    pub event: String,
+    pub time_us: u64,
+    pub ts: String,
+    pub node: String,
     #[serde(flatten)]
-    fields: Map<String, Value>,
-    pub(super) text: String,
+    fields: Value,
+    pub text: String,
 }
 
 impl Event {
@@ -46,7 +46,7 @@ impl Event {
             (other, _) => format!("is {other} in term {term}"),
         };
         // The sentence about a follower omits the reason, because the sentence about its leader has it.
-        let fact = match reason.filter(|_| role.is_leader() || leader.is_none()) {
+        let fact = match reason.filter(|_| name == "leader" || leader.is_none()) {
             Some(reason) => format!("{fact}: {}", explain(reason)),
             None => fact,
         };
@@ -73,13 +73,8 @@ impl Event {
     }
 
     pub(super) fn skipped(now: Moment, node: &str, count: usize) -> Self {
-        Self::new(
-            "skipped",
-            now,
-            node,
-            json!({ "count": count }),
-            &format!("sent too many events: {count} are not shown"),
-        )
+        let fact = format!("sent too many events: {count} are not shown");
+        Self::new("skipped", now, node, json!({ "count": count }), &fact)
     }
 
     /// Converts an event of a node's stream, other than `role`. Returns `None` if the event has no name.
@@ -100,15 +95,8 @@ impl Event {
     /// `fact` is the sentence without its subject, which is the node.
     fn new(event: &str, now: Moment, node: &str, fields: Value, fact: &str) -> Self {
         let text = format!("{} {fact}", spoken(node));
-        let fields = if let Value::Object(fields) = fields { fields } else { Map::new() };
-        Self {
-            event: event.to_owned(),
-            time_us: now.time_us(),
-            ts: now.timestamp(),
-            node: node.to_owned(),
-            fields,
-            text,
-        }
+        let (event, node) = (event.to_owned(), node.to_owned());
+        Self { event, time_us: now.time_us(), ts: now.timestamp(), node, fields, text }
     }
 }
 

@@ -1,20 +1,19 @@
 //! One task per node, which polls `/status` and follows `/events`. A node that hangs does not delay the other nodes.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use hyper::StatusCode;
 use serde_json::Value;
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, MissedTickBehavior};
-use tokio_util::sync::{CancellationToken, DropGuard};
 
-use super::report::Report;
-use crate::http::client::Client;
-use crate::tools::node_status::{self, StatusError};
-use crate::wire::sse;
+use super::report;
+use crate::client::error::Cause;
+use crate::client::{Client, Error, Status};
+use netbelt_protocols::wire::sse;
 
-pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(250);
+pub const POLL_INTERVAL: Duration = Duration::from_millis(250);
 pub(super) const POLL_TIMEOUT: Duration = Duration::from_secs(1);
 /// Time before `/events` is requested again from a node that rejected the request. An upgrade may add the route.
 const REJECTED_PAUSE: Duration = Duration::from_secs(10);
@@ -22,61 +21,40 @@ const REJECTED_PAUSE: Duration = Duration::from_secs(10);
 const STREAM_TIMEOUT: Duration = Duration::from_secs(60);
 /// Maximum length of a line of an event stream. The events of a node have a few hundred bytes.
 const MAX_LINE_BYTES: usize = 64 << 10;
-const SERVER: &str = "node of netbelt";
 
 pub(super) enum Update {
     /// The result of a poll. The error describes why the poll failed.
-    Status(Result<Box<Report>, StatusError>),
+    Status(Result<Box<Status>, Error>),
     Event(Value),
 }
 
-type Updates = mpsc::Sender<(String, Update)>;
+pub(super) type Updates = mpsc::Sender<(String, Update)>;
 
-pub(super) struct Probes {
-    updates: Updates,
-    /// Time of the first poll. All nodes are polled at the same instants, so that their values can be compared.
-    start: Instant,
-    tasks: BTreeMap<String, DropGuard>,
+/// Probes a node until the result is dropped. The polls of all nodes begin at `start`, so that their values can be compared.
+pub(super) fn start(client: &Client, addr: &str, updates: &Updates, start: Instant) -> JoinSet<()> {
+    let mut tasks = JoinSet::new();
+    tasks.spawn(follow(client.clone(), addr.to_owned(), updates.clone()));
+    tasks.spawn(poll(client.clone(), addr.to_owned(), updates.clone(), start));
+    tasks
 }
 
-impl Probes {
-    pub(super) const fn new(updates: Updates, start: Instant) -> Self {
-        Self { updates, start, tasks: BTreeMap::new() }
-    }
-
-    /// Starts and stops tasks, so that exactly the nodes at `addrs` are probed.
-    pub(super) fn set<'a>(&mut self, addrs: impl Iterator<Item = &'a str>) {
-        let addrs: BTreeSet<_> = addrs.collect();
-        self.tasks.retain(|addr, _| addrs.contains(addr.as_str()));
-        for addr in addrs {
-            self.tasks.entry(addr.to_owned()).or_insert_with(|| {
-                let stop = CancellationToken::new();
-                let (addr, updates) = (addr.to_owned(), self.updates.clone());
-                tokio::spawn(stop.clone().run_until_cancelled_owned(follow(addr.clone(), updates.clone())));
-                tokio::spawn(stop.clone().run_until_cancelled_owned(poll(addr, updates, self.start)));
-                stop.drop_guard()
-            });
-        }
-    }
-}
-
-async fn poll(addr: String, updates: Updates, start: Instant) {
+async fn poll(client: Client, addr: String, updates: Updates, start: Instant) {
     let mut polls = tokio::time::interval_at(start, POLL_INTERVAL);
     polls.set_missed_tick_behavior(MissedTickBehavior::Skip);
     let mut connection = None;
     while !updates.is_closed() {
         polls.tick().await;
-        let status = node_status::fetch_again(&mut connection, &addr, SERVER, POLL_TIMEOUT).await;
-        let is_foreign = || StatusError::new(format!("{addr} is not a node of raft-node, replica-node or bully-elect"));
-        let report = status.and_then(|status| Report::of(&status).ok_or_else(is_foreign));
+        let status = client.any_status(&addr, POLL_TIMEOUT, &mut connection).await;
+        let foreign = || format!("{addr} is not a node of raft-node, replica-node or bully-elect");
+        let report = status.and_then(|status| report::of(status.json).ok_or_else(|| Error::Foreign(foreign(), None)));
         let _ = updates.send((addr.clone(), Update::Status(report.map(Box::new)))).await; // the loop ends if this fails
     }
 }
 
 /// Follows the events of a node. Events that occur between two streams are lost, and the polls then show the new state.
-async fn follow(addr: String, updates: Updates) {
+async fn follow(client: Client, addr: String, updates: Updates) {
     while !updates.is_closed() {
-        let pause = match read_events(&addr, &updates).await {
+        let pause = match read_events(&client, &addr, &updates).await {
             Ok(StatusCode::OK) => POLL_INTERVAL,
             Ok(StatusCode::SERVICE_UNAVAILABLE) => POLL_TIMEOUT,
             Ok(status) => {
@@ -93,8 +71,8 @@ async fn follow(addr: String, updates: Updates) {
 }
 
 /// Forwards the events of one stream until it ends. Returns the status of the response.
-async fn read_events(addr: &str, updates: &Updates) -> Result<StatusCode, Box<dyn std::error::Error + Send + Sync>> {
-    let mut stream = Client::connect(addr, SERVER).await?.open("/events", &[], STREAM_TIMEOUT).await?;
+async fn read_events(client: &Client, addr: &str, updates: &Updates) -> Result<StatusCode, Cause> {
+    let mut stream = client.connect(addr).await?.open("/events", &[], STREAM_TIMEOUT).await?;
     let mut parser = sse::Parser::new(MAX_LINE_BYTES);
     while stream.status == StatusCode::OK
         && let Some(bytes) = stream.next(STREAM_TIMEOUT).await?

@@ -10,11 +10,10 @@ use std::{env, io};
 use rustix::process::{Pid, Signal, kill_process};
 use tokio::time::{Instant, sleep};
 
-use super::args::NodeKind;
-use super::directory::{Cluster, Node, OPTIONS, cannot, read_list};
-use crate::command::Failure;
+use super::directory::{Cluster, Launcher, Node, NodeKind, OPTIONS, read_list};
+use super::error::{Error, cannot};
 
-pub(super) const POLL: Duration = Duration::from_millis(20);
+pub(crate) const POLL: Duration = Duration::from_millis(20);
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 /// Longer than the 5 s in which a node finishes its work after SIGTERM.
 const STOP_TIMEOUT: Duration = Duration::from_secs(8);
@@ -23,19 +22,10 @@ const STOP_TIMEOUT: Duration = Duration::from_secs(8);
 const NODE_VARIABLES: [&str; 9] =
     ["NODE_ID", "LISTEN", "PORT", "PEER_IDS", "PEERS", "JOIN", "ADVERTISE", "DATA_DIR", "NOTIFY_SOCKET"];
 
-/// How to run the tools for a cluster.
-#[derive(Clone, Copy, Debug)]
-pub(super) struct Launcher<'a> {
-    /// The directory of the tools, or `None` for this executable.
-    pub(super) bin: Option<&'a Path>,
-    /// Absolute paths of the key files.
-    pub(super) keys: &'a [String],
-}
-
-impl Launcher<'_> {
+impl Launcher {
     /// Returns a command that runs `tool` with `words`, and with the keys.
-    pub(super) fn command(self, tool: &str, words: &[&str]) -> Result<Command, Failure> {
-        let mut command = match self.bin {
+    pub(crate) fn command(&self, tool: &str, words: &[&str]) -> Result<Command, Error> {
+        let mut command = match &self.bin {
             Some(bin) => Command::new(bin.join(tool)),
             None => Command::new(env::current_exe().map_err(cannot("find", Path::new("netbelt")))?),
         };
@@ -47,7 +37,7 @@ impl Launcher<'_> {
 
 /// A node that this process has started.
 #[derive(Debug)]
-pub(super) struct Started {
+pub(crate) struct Started {
     node: Node,
     child: Child,
     /// Length of the node's log before this start.
@@ -56,13 +46,8 @@ pub(super) struct Started {
 
 impl Started {
     /// Starts `node`. With `join`, the node joins through that member instead of founding the cluster.
-    pub(super) fn new(
-        cluster: &Cluster,
-        launcher: Launcher<'_>,
-        node: Node,
-        join: Option<Node>,
-    ) -> Result<Self, Failure> {
-        let mut command = launcher.command(cluster.kind.tool(), &[])?;
+    pub(crate) fn new(cluster: &Cluster, node: Node, join: Option<Node>) -> Result<Self, Error> {
+        let mut command = cluster.launcher.command(cluster.kind.tool(), &[])?;
         let [ready, log, pid] = ["ready", "log", "pid"].map(|extension| cluster.file(node, extension));
         command.args(["--id", &node.to_string(), "--listen", &cluster.addr(node), "--cut"]);
         command.arg("--data-dir").arg(cluster.file(node, "")).arg("--ready-file").arg(&ready);
@@ -96,16 +81,16 @@ impl Started {
         Ok(Self { node, child, log_start })
     }
 
-    pub(super) fn pid(&self) -> Pid {
+    pub(crate) fn pid(&self) -> Pid {
         Pid::from_child(&self.child)
     }
 
     /// Fails with the node's last log lines if the node has exited.
-    pub(super) fn check(&self, cluster: &Cluster) -> Result<(), Failure> {
+    pub(crate) fn check(&self, cluster: &Cluster) -> Result<(), Error> {
         if has_exited(self.pid()) { Err(self.failure(cluster, "did not start")) } else { Ok(()) }
     }
 
-    pub(super) async fn wait_until_ready(&self, cluster: &Cluster) -> Result<(), Failure> {
+    pub(crate) async fn wait_until_ready(&self, cluster: &Cluster) -> Result<(), Error> {
         let ready = cluster.file(self.node, "ready");
         if !within(START_TIMEOUT, || ready.exists() || has_exited(self.pid())).await {
             return Err(self.failure(cluster, &format!("is not ready after {START_TIMEOUT:?}")));
@@ -113,28 +98,30 @@ impl Started {
         self.check(cluster)
     }
 
-    fn failure(&self, cluster: &Cluster, what: &str) -> Failure {
+    fn failure(&self, cluster: &Cluster, what: &str) -> Error {
         let log = fs::read(cluster.file(self.node, "log")).unwrap_or_default();
         let log = String::from_utf8_lossy(log.get(self.log_start as usize..).unwrap_or_default());
         let lines: Vec<_> = log.lines().filter(|line| !line.is_empty()).collect();
         // A usage error begins with its cause, and any other failure ends with it.
         let cause = lines.iter().find(|line| line.starts_with("error: ")).or(lines.last()).unwrap_or(&"no message");
-        let others = of_other_cluster(cluster);
-        if !others.is_empty() {
-            let what = format!("{} {what}: another cluster has its ports", self.node);
-            return Failure::local(format!("{what}. Run `down` in its directory, or `kill {}`", others.join(" ")));
+        let (what, pids) = (format!("{} {what}", self.node), of_other_cluster(cluster));
+        if pids.is_empty() {
+            Error::NotStarted { what, cause: (*cause).to_owned() }
+        } else {
+            Error::PortsTaken { what, pids }
         }
-        // The node suggests its own option, which the cluster sets.
-        let cause = cause.replace("with --listen", "with `netbelt cluster up --port`, for a new cluster");
-        Failure::local(format!("{} {what}: {cause}", self.node))
     }
 }
 
 /// Returns the process of `node` if it runs. Checks the command line, because another process may have reused the ID.
-pub(super) fn find(cluster: &Cluster, node: Node) -> Option<Pid> {
+pub(crate) fn find(cluster: &Cluster, node: Node) -> Option<Pid> {
     let pid = fs::read_to_string(cluster.file(node, "pid")).ok()?.trim().parse().ok().filter(|pid| *pid > 0)?;
     let line = fs::read(format!("/proc/{pid}/cmdline")).ok()?;
     Pid::from_raw(pid).filter(|_| is_node(&line, cluster, node))
+}
+
+pub(crate) fn running(cluster: &Cluster) -> impl Iterator<Item = Node> {
+    cluster.nodes().filter(|node| find(cluster, *node).is_some())
 }
 
 /// Returns the IDs of the nodes that another `netbelt cluster` has started on the addresses of `cluster`.
@@ -154,15 +141,15 @@ fn is_node(command_line: &[u8], cluster: &Cluster, node: Node) -> bool {
     memchr::memmem::find(command_line, words.as_bytes()).is_some()
 }
 
-pub(super) fn signal(pid: Pid, signal: Signal) -> Result<(), Failure> {
+pub(crate) fn signal(pid: Pid, signal: Signal) -> Result<(), Error> {
     match kill_process(pid, signal) {
         Ok(()) | Err(rustix::io::Errno::SRCH) => Ok(()),
-        Err(error) => Err(Failure::local(format!("cannot signal process {}: {error}", pid.as_raw_pid()))),
+        Err(error) => Err(Error::Io(format!("signal process {}", pid.as_raw_pid()), error.into())),
     }
 }
 
 /// Sends `first` to the processes, and waits until they have exited. Kills those that take too long.
-pub(super) async fn end(pids: &[Pid], first: Signal) -> Result<(), Failure> {
+pub(crate) async fn end(pids: &[Pid], first: Signal) -> Result<(), Error> {
     for next in [first, Signal::KILL] {
         for pid in pids.iter().filter(|pid| !has_exited(**pid)) {
             signal(*pid, next)?;
@@ -172,7 +159,7 @@ pub(super) async fn end(pids: &[Pid], first: Signal) -> Result<(), Failure> {
             return Ok(());
         }
     }
-    Err(Failure::local("a node is still running after SIGKILL. Check its disk"))
+    Err(Error::Unkillable)
 }
 
 /// Returns true if all threads of the process have exited, so that its port and its lock are free.

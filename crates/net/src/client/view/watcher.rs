@@ -1,44 +1,59 @@
 //! Produces a frame of the cluster at a fixed interval, from the updates that the probes send.
 
+use std::collections::BTreeMap;
 use std::time::{Duration, SystemTime};
 
 use tokio::sync::mpsc;
+use tokio::task::JoinSet;
 use tokio::time::{Instant, Interval, MissedTickBehavior};
 
 use super::cluster::Cluster;
 use super::event::Moment;
 use super::frame::Frame;
-use super::probe::{POLL_INTERVAL, POLL_TIMEOUT, Probes, Update};
+use super::probe::{self, POLL_INTERVAL, POLL_TIMEOUT, Update, Updates};
+use crate::client::{Client, Error};
 
 /// Maximum number of updates that wait. A node that sends events faster than they are handled is slowed down.
 const QUEUE: usize = 256;
 /// Time between the polls and the frame that shows their results.
 const FRAME_DELAY: Duration = Duration::from_millis(50);
 
-pub(super) struct Watcher {
+pub struct Watcher {
     cluster: Cluster,
-    probes: Probes,
+    client: Client,
+    probes: BTreeMap<String, JoinSet<()>>,
+    sender: Updates,
     updates: mpsc::Receiver<(String, Update)>,
     frames: Interval,
     start: Instant,
     /// True if a node has refused this client because of its key.
-    pub(super) is_key_refused: bool,
+    pub is_key_refused: bool,
 }
 
 impl Watcher {
-    /// Starts to poll the nodes at `addrs`.
-    pub(super) fn start(addrs: &[String]) -> Self {
+    /// Starts to poll the nodes of `client`.
+    pub fn start(client: Client) -> Self {
         let start = Instant::now();
         let (sender, updates) = mpsc::channel(QUEUE);
-        let (cluster, mut probes) = (Cluster::new(addrs), Probes::new(sender, start));
-        probes.set(cluster.addrs());
+        let (cluster, probes) = (Cluster::new(client.nodes()), BTreeMap::new());
         let mut frames = tokio::time::interval_at(start + FRAME_DELAY, POLL_INTERVAL);
         frames.set_missed_tick_behavior(MissedTickBehavior::Skip);
-        Self { cluster, probes, updates, frames, start, is_key_refused: false }
+        let mut watcher = Self { cluster, client, probes, sender, updates, frames, start, is_key_refused: false };
+        watcher.update_probes();
+        watcher
+    }
+
+    /// Starts and stops tasks, so that exactly the nodes of the cluster are probed.
+    fn update_probes(&mut self) {
+        self.probes.retain(|probed, _| self.cluster.addrs().any(|addr| addr == probed));
+        for addr in self.cluster.addrs() {
+            let start = || probe::start(&self.client, addr, &self.sender, self.start);
+            self.probes.entry(addr.to_owned()).or_insert_with(start);
+        }
     }
 
     /// Waits for the next frame. The first frame waits until each node has answered or timed out. Cancelling the future loses nothing.
-    pub(super) async fn next_frame(&mut self) -> Frame {
+    pub async fn next_frame(&mut self) -> Frame {
         loop {
             tokio::select! {
                 biased;
@@ -51,9 +66,9 @@ impl Watcher {
                 }
                 Some((addr, update)) = self.updates.recv() => match update {
                     Update::Status(status) => {
-                        self.is_key_refused |= status.as_ref().is_err_and(|error| error.is_key_mismatch);
-                        self.cluster.on_status(&addr, status.map_err(|error| error.why), self.now());
-                        self.probes.set(self.cluster.addrs());
+                        self.is_key_refused |= status.as_ref().is_err_and(Error::is_key_mismatch);
+                        self.cluster.on_status(&addr, status.map_err(|error| error.to_string()), self.now());
+                        self.update_probes();
                     }
                     Update::Event(event) => self.cluster.on_event(&addr, &event, self.now()),
                 },
@@ -61,12 +76,12 @@ impl Watcher {
         }
     }
 
-    pub(super) fn elapsed(&self) -> Duration {
+    pub fn elapsed(&self) -> Duration {
         self.start.elapsed()
     }
 
-    /// Returns the instant at which `--duration` expires.
-    pub(super) fn end_after(&self, duration: Option<Duration>) -> Option<Instant> {
+    /// Returns the instant at which `duration` has passed since the start.
+    pub fn end_after(&self, duration: Option<Duration>) -> Option<Instant> {
         self.start.checked_add(duration?)
     }
 

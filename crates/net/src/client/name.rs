@@ -1,30 +1,28 @@
-//! Client names for idempotency keys (`NAME:NUMBER`), which make the writes of raft-ctl safe to retry.
+//! Client names for idempotency keys (`NAME:NUMBER`), which make writes safe to retry.
 //!
-//! A cluster remembers a limited number of client names, and each new name can evict an old one. raft-ctl therefore reuses its names. It
-//! stores each name in a file under `$XDG_STATE_HOME` or `~/.local/state`, and locks the file while the name is in use. Consecutive runs
-//! share a name, and concurrent runs use different names. If no file is available, a run uses a new name.
+//! A cluster remembers a limited number of client names, and each new name can evict an old one. A client therefore reuses its names. It
+//! stores each name in a file in its state directory, and locks the file while the name is in use. Consecutive processes share a name, and
+//! concurrent processes use different names. If no file is available, a process uses a new name.
 //!
 //! NUMBER is the current time in nanoseconds. If the clock was set back, NUMBER is the previous number plus one. So a number never repeats,
 //! even after a crash or after the file was copied or restored. A write with a new number cannot have been applied before, even if the
 //! cluster has evicted the name. A stored name can therefore be used with any cluster.
 
 use std::fs::{DirBuilder, File, OpenOptions};
-use std::io::Read;
+use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
-use std::path::PathBuf;
-use std::time::Duration;
-use std::time::SystemTime;
+use std::path::Path;
+use std::sync::PoisonError;
+use std::time::{Duration, SystemTime};
 
 use tokio::task::JoinSet;
 
-use super::cluster::{Cluster, Request, is_idempotency_key_rejected};
-use super::status;
-use crate::command::Failure;
-use crate::defaults::MAX_CLIENT_BYTES;
+use super::request::{Request, is_idempotency_key_rejected};
+use super::{Client, Error};
 use crate::http::client::Response;
-use crate::tools::entropy;
+use netbelt_protocols::defaults::MAX_CLIENT_BYTES;
 
-/// Maximum number of client names that raft-ctl stores for reuse. A run uses one name, except that `restore` uses one per writer.
+/// Maximum number of client names in a state directory. Each concurrent write uses one.
 const MAX_KEPT_NAMES: usize = 256;
 /// Timeout for fetching the version of the key-value store. After a timeout, a new client name is created without the version.
 const VERSION_TIMEOUT: Duration = Duration::from_secs(1);
@@ -43,29 +41,6 @@ pub(super) struct ClientName {
 }
 
 impl ClientName {
-    /// Reserves a client name that an earlier run saved and no other process is using. Creates a new name if there is none.
-    pub(super) async fn lease(cluster: &Cluster) -> Result<Self, Failure> {
-        let file = lock_free_file();
-        match file.as_ref().and_then(read_stored_name) {
-            Some((name, last_number)) => Ok(Self { name, last_number, file }),
-            None => {
-                let mut name = Self { name: String::new(), last_number: 0, file };
-                name.renew(cluster).await?;
-                Ok(name)
-            }
-        }
-    }
-
-    /// Replaces the name with a new random name.
-    pub(super) async fn renew(&mut self, cluster: &Cluster) -> Result<(), Failure> {
-        let random = entropy()?;
-        // A cluster evicts old client names, and must distinguish a new name from an evicted one. So each name ends with the current
-        // version of the key-value store, which shows the cluster when the name was created.
-        let since = store_version(cluster).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
-        (self.name, self.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
-        Ok(())
-    }
-
     /// Returns the next idempotency key, `NAME:NUMBER`.
     pub(super) fn next_key(&mut self) -> String {
         #[expect(clippy::disallowed_methods, reason = "a number that was used before must not come again")]
@@ -85,27 +60,48 @@ impl ClientName {
     }
 }
 
-/// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
-pub(super) async fn write(cluster: &Cluster, mut request: Request) -> Result<Response, Failure> {
-    let mut name = ClientName::lease(cluster).await?;
-    request.idempotency_key = Some(name.next_key());
-    let answer = cluster.send(request.clone()).await?;
-    if !is_idempotency_key_rejected(&answer) {
-        return Ok(answer);
+impl Client {
+    /// Sends a write with an idempotency key. If the node rejects the key, retries once with a new client name.
+    pub(super) async fn write(&self, mut request: Request) -> Result<Response, Error> {
+        let idle = || self.idle_names.lock().unwrap_or_else(PoisonError::into_inner);
+        let name = idle().pop();
+        let mut name = if let Some(name) = name { name } else { self.lease_name().await? };
+        request.idempotency_key = Some(name.next_key());
+        let mut result = self.send(&request).await;
+        if result.as_ref().is_ok_and(is_idempotency_key_rejected) {
+            self.renew_name(&mut name).await?;
+            request.idempotency_key = Some(name.next_key());
+            result = self.send(&request).await;
+        }
+        idle().extend(name.name.contains(SINCE).then_some(name));
+        result
     }
-    name.renew(cluster).await?;
-    request.idempotency_key = Some(name.next_key());
-    cluster.send(request).await
+
+    /// Reserves a client name that an earlier process saved and no other process is using. Creates a new name if there is none.
+    pub(super) async fn lease_name(&self) -> Result<ClientName, Error> {
+        let file = self.state_dir.as_deref().and_then(lock_free_file);
+        let (name, last_number) = file.as_ref().and_then(read_stored_name).unwrap_or_default();
+        let mut name = ClientName { name, last_number, file };
+        if name.name.is_empty() {
+            self.renew_name(&mut name).await?;
+        }
+        Ok(name)
+    }
+
+    /// Replaces the name with a new random name.
+    pub(super) async fn renew_name(&self, name: &mut ClientName) -> Result<(), Error> {
+        let random = getrandom::u64().map_err(|error| Error::Entropy(io::Error::other(error)))?;
+        // A cluster evicts old client names, and must distinguish a new name from an evicted one. So each name ends with the current
+        // version of the key-value store, which shows the cluster when the name was created.
+        let since = store_version(self).await.map(|version| format!("{SINCE}{version}")).unwrap_or_default();
+        (name.name, name.last_number) = (format!("{PREFIX}{random:016x}{since}"), 0);
+        Ok(())
+    }
 }
 
 /// Opens and locks a file for storing a client name. Picks the first such file that no other process has locked.
-fn lock_free_file() -> Option<File> {
-    let dir = match std::env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute()) {
-        Some(dir) => dir,
-        None => std::env::home_dir().filter(|dir| dir.is_absolute())?.join(".local/state"),
-    };
-    let dir = dir.join("netbelt/raft-ctl");
-    DirBuilder::new().recursive(true).mode(0o700).create(&dir).ok()?;
+fn lock_free_file(dir: &Path) -> Option<File> {
+    DirBuilder::new().recursive(true).mode(0o700).create(dir).ok()?;
     let mut files = (0..MAX_KEPT_NAMES).filter_map(|number| {
         let path = dir.join(number.to_string());
         OpenOptions::new().read(true).write(true).create(true).truncate(false).mode(0o600).open(path).ok()
@@ -126,20 +122,17 @@ fn read_stored_name(file: &File) -> Option<(String, u64)> {
 
 /// Returns the version of the key-value store, as reported by the first node that responds. A stale version is safe. At worst, the cluster
 /// rejects a client name that contains the stale version, because the name seems too old.
-async fn store_version(cluster: &Cluster) -> Option<u64> {
+async fn store_version(client: &Client) -> Option<u64> {
     let mut answers = JoinSet::new();
-    for node in &cluster.nodes {
-        let node = node.clone();
-        answers.spawn(async move { status::fetch(&node, VERSION_TIMEOUT).await });
+    for node in client.nodes.clone() {
+        let client = client.clone();
+        answers.spawn(async move { client.any_status(&node, VERSION_TIMEOUT, &mut None).await.ok()?.version });
     }
-    while let Some(answer) = answers.join_next().await {
-        if let Ok(Ok(version)) = answer.map(|status| status.map(|status| status["version"].as_u64()))
-            && version.is_some()
-        {
-            return version;
+    loop {
+        if let Ok(Some(version)) = answers.join_next().await? {
+            return Some(version);
         }
     }
-    None
 }
 
 #[cfg(test)]
@@ -153,7 +146,7 @@ mod tests {
         let kept_in = |text: &str| {
             let mut file = tempfile::tempfile().unwrap();
             file.write_all(text.as_bytes()).unwrap();
-            std::io::Seek::rewind(&mut file).unwrap();
+            io::Seek::rewind(&mut file).unwrap();
             read_stored_name(&file)
         };
         assert_eq!(kept_in("raft-ctl-1;since=7:12\n"), Some(("raft-ctl-1;since=7".to_owned(), 12)));

@@ -6,7 +6,8 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 
 use super::event::{Event, Moment};
-use super::report::{self, MAX_NODES, Member, Report, Role};
+use super::report::{self, MAX_NODES, Role};
+use crate::client::{Member, Status};
 
 /// Maximum number of events from one node's stream in one frame. An election causes about five. Further events are only counted.
 const MAX_EVENTS_PER_FRAME: usize = 16;
@@ -26,7 +27,7 @@ pub(super) struct Node {
     /// True if the user gave the address. Such a node is shown even if it is not a member.
     is_given: bool,
     /// The latest status, and the time at which it arrived.
-    pub(super) last_answer: Option<(Report, Moment)>,
+    pub(super) last_answer: Option<(Status, Moment)>,
     /// Why the latest poll failed. `None` if it succeeded, and before the first poll.
     pub(super) failure: Option<String>,
     /// The role in the latest event about this node.
@@ -44,12 +45,12 @@ impl Node {
     }
 
     /// Returns the latest status, which is outdated if the node does not answer.
-    pub(super) fn last_report(&self) -> Option<&Report> {
+    pub(super) fn last_report(&self) -> Option<&Status> {
         self.last_answer.as_ref().map(|(report, _)| report)
     }
 
     /// Returns the status if the node answers.
-    pub(super) fn report(&self) -> Option<&Report> {
+    pub(super) fn report(&self) -> Option<&Status> {
         self.last_report().filter(|_| self.failure.is_none())
     }
 
@@ -71,20 +72,21 @@ impl Node {
         Some(Event::role(now, self.name(), role, reason))
     }
 
-    fn on_report(&mut self, report: Report, now: Moment, events: &mut Vec<Event>) {
+    fn on_report(&mut self, report: Status, now: Moment, events: &mut Vec<Event>) {
         // The stream reports a new role with its reason, and usually before a poll does. A poll causes an event only if the previous poll
         // found the same role and the stream was silent since then. A late response therefore cannot undo an event of the stream.
-        let is_repeated = self.polled_role.replace(report.role.clone()).is_some_and(|role| role == report.role);
+        let role = Role { name: report.role.clone(), term: report.term, leader: report.leader.clone() };
+        let is_repeated = self.polled_role.replace(role.clone()).as_ref() == Some(&role);
         self.id = Some(report.id.clone());
         if self.failure.take().is_some() {
             events.push(Event::up(now, self.name()));
             self.shown_role = None;
         }
         if self.shown_role.is_none() {
-            self.shown_role = Some(report.role.clone());
-            events.push(Event::first_role(now, self.name(), &report.role));
+            self.shown_role = Some(role.clone());
+            events.push(Event::first_role(now, self.name(), &role));
         } else if is_repeated {
-            events.extend(self.show_role(&report.role, report.election_reason.as_deref(), now));
+            events.extend(self.show_role(&role, report.election_reason.as_deref(), now));
         }
         self.last_answer = Some((report, now));
     }
@@ -123,17 +125,16 @@ impl Cluster {
     }
 
     /// Returns the status whose list of members is the most reliable: that of a node that answers, has the highest term, and leads.
-    pub(super) fn reference(&self) -> Option<&Report> {
+    pub(super) fn reference(&self) -> Option<&Status> {
         let reports = self.nodes.iter().filter_map(|node| Some((node.report().is_some(), node.last_report()?)));
         let with_members = reports.filter(|(_, report)| !report.members.is_empty());
         let best = with_members.min_by_key(|(answers, report)| {
-            let Report { role, commit, .. } = report;
-            Reverse((*answers && role.leader.is_some(), role.term, role.is_leader(), *commit))
+            Reverse((*answers && report.leader.is_some(), report.term, report.is_leader(), report.commit_index))
         });
         best.map(|(_, report)| report)
     }
 
-    pub(super) fn on_status(&mut self, addr: &str, status: Result<Box<Report>, String>, now: Moment) {
+    pub(super) fn on_status(&mut self, addr: &str, status: Result<Box<Status>, String>, now: Moment) {
         let Some(place) = self.nodes.iter().position(|node| node.addr == addr) else { return };
         match status.and_then(|report| self.check(&self.nodes[place], *report)) {
             Ok(report) => self.on_report(place, report, now),
@@ -148,7 +149,7 @@ impl Cluster {
         if node.stream_events > MAX_EVENTS_PER_FRAME {
             return;
         }
-        self.events.extend(match Role::of(event, "leader").filter(|_| event["event"] == "role") {
+        self.events.extend(match Role::of(event).filter(|_| event["event"] == "role") {
             Some(role) => {
                 node.polled_role = None;
                 node.show_role(&role, report::text(&event["reason"]).as_deref(), now)
@@ -178,14 +179,14 @@ impl Cluster {
     }
 
     /// Rejects the status if it comes from another node than expected, or from another cluster than the nodes that answer.
-    fn check(&self, node: &Node, report: Report) -> Result<Report, String> {
+    fn check(&self, node: &Node, report: Status) -> Result<Status, String> {
         let addr = &node.addr;
         if let Some(id) = node.id.as_ref().filter(|id| !node.is_given && **id != report.id) {
             return Err(format!("{addr} is {}, not {id}", report.id));
         }
         for other in self.nodes.iter().filter(|other| other.addr != *addr).filter_map(Node::report) {
-            if other.tool != report.tool {
-                return Err(format!("{addr} runs {}, but {} runs {}", report.tool, other.id, other.tool));
+            if let Some((own, others)) = report.program.zip(other.program).filter(|(own, others)| own != others) {
+                return Err(format!("{addr} runs {own}, but {} runs {others}", other.id));
             }
             if other.cluster_id.as_ref().zip(report.cluster_id.as_ref()).is_some_and(|(one, two)| one != two) {
                 return Err(format!("{addr} belongs to another cluster than {}", other.id));
@@ -194,7 +195,7 @@ impl Cluster {
         Ok(report)
     }
 
-    fn on_report(&mut self, place: usize, report: Report, now: Moment) {
+    fn on_report(&mut self, place: usize, report: Status, now: Moment) {
         // A node can have two addresses, for example in a container with a published port. Keep the address that the user gave.
         let is_twin = |(at, other): &(usize, &Node)| *at != place && other.id.as_ref() == Some(&report.id);
         match self.nodes.iter().enumerate().find(is_twin) {

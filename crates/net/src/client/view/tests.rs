@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use super::cluster::Cluster;
 use super::event::Moment;
 use super::frame::{Frame, Health};
-use super::report::Report;
+use super::report;
 
 const NOW: Moment = Moment { wall_clock: SystemTime::UNIX_EPOCH, elapsed: Duration::ZERO };
 
@@ -25,7 +25,7 @@ fn raft(number: u64, term: u64, leader: Option<u64>) -> Value {
 }
 
 fn answer(cluster: &mut Cluster, addr: &str, status: &Value) {
-    cluster.on_status(addr, Ok(Box::new(Report::of(status).unwrap())), NOW);
+    cluster.on_status(addr, Ok(Box::new(report::of(status.clone()).unwrap())), NOW);
 }
 
 /// Returns a cluster whose nodes 1, 2, .. have answered with `statuses`. Only the address of node 1 is given.
@@ -92,7 +92,7 @@ fn needed_nodes_depend_on_rule_and_replication() {
             "nodeId": "a", "role": "leader", "term": 1, "guarantee": "", "peers": [{}, {}, {}, {}], "rule": rule,
             "replication": replication, "minReplicas": min_replicas,
         });
-        Report::of(&status).unwrap().quorum_size
+        report::of(status).unwrap().quorum_size
     };
     let found = [
         needed("lowest", "async", 1),
@@ -190,9 +190,4 @@ fn node_that_is_down_from_the_start_gets_its_name() {
     cluster.on_status(&addr(1), Err("refused".to_owned()), NOW);
     answer(&mut cluster, &addr(2), &raft(2, 2, Some(2)));
     assert_eq!(cluster.take_events(NOW)[0].node, "n1");
-}
-
-#[test]
-fn long_line_is_wrapped_at_spaces() {
-    assert_eq!(super::terminal::wrapped("n1 leads term 2", 8), ["n1 leads ", "  term 2"]);
 }

@@ -1,0 +1,114 @@
+//! The error of a request to a cluster.
+
+use std::io;
+use std::time::Duration;
+
+use hyper::StatusCode;
+
+use crate::escape::escaped;
+use crate::http::client::{ClientError, Response};
+
+pub(super) type Cause = Box<dyn std::error::Error + Send + Sync>;
+
+/// The reason why a request failed. A write has not been applied, unless [`Error::is_outcome_unknown`] returns true.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum Error {
+    /// The connection to a node failed.
+    #[error("{0}")]
+    Connection(ClientError),
+    /// The node at this address did not report its status within this time.
+    #[error("{} did not answer within {}", .0, humantime::format_duration(*.1))]
+    Silent(String, Duration),
+    /// The node answered the request for its status with this HTTP status.
+    #[error("{1}")]
+    NoStatus(u16, String),
+    /// The node has no leader, is overloaded or is stopping.
+    #[error("{0}")]
+    Unavailable(String),
+    /// A write was sent, and no valid response arrived.
+    #[error("{0}. The change may or may not have been done")]
+    Unanswered(ClientError),
+    /// The node accepted a write, and did not learn its outcome in time.
+    #[error("{0}")]
+    Undecided(String),
+    /// The key is not in the state that the write requires.
+    #[error("{0}")]
+    ConditionFailed(String),
+    /// The node rejected the request with this HTTP status.
+    #[error("{1}")]
+    Rejected(u16, String),
+    /// The cluster no longer has the changes that a watch needs. Start a new watch, and then list the keys.
+    #[error("{0}")]
+    Gone(String),
+    /// The response does not come from the expected program.
+    #[error("{0}")]
+    Foreign(String, #[source] Option<Cause>),
+    /// No idempotency key could be created.
+    #[error("cannot get random numbers from the system")]
+    Entropy(#[source] io::Error),
+}
+
+/// The message of a `ClientError` includes its cause, so it is not repeated as a source.
+impl From<ClientError> for Error {
+    fn from(error: ClientError) -> Self {
+        Self::Connection(error)
+    }
+}
+
+impl Error {
+    /// Returns true if the write may have been applied. Read the key to find out.
+    pub const fn is_outcome_unknown(&self) -> bool {
+        matches!(self, Self::Unanswered(_) | Self::Undecided(_))
+    }
+
+    /// Returns true if the node and this client have no key in common.
+    pub fn is_key_mismatch(&self) -> bool {
+        matches!(self, Self::Rejected(401, _) | Self::NoStatus(401, _))
+            || matches!(self, Self::Connection(error) if error.is_key_mismatch())
+    }
+
+    /// Returns true if the cause may pass by itself, such as a restart or an election.
+    pub fn is_temporary(&self) -> bool {
+        match self {
+            Self::Connection(error) | Self::Unanswered(error) => {
+                !error.is_key_mismatch() && !matches!(error, ClientError::Protocol { .. })
+            }
+            _ => matches!(self, Self::Silent(..) | Self::Unavailable(_) | Self::Undecided(_)),
+        }
+    }
+
+    pub(super) fn of_write(error: ClientError) -> Self {
+        if matches!(error, ClientError::Connect { .. }) { Self::Connection(error) } else { Self::Unanswered(error) }
+    }
+
+    /// Classifies an error response by its status. `describe` turns the node's escaped reason into the message.
+    pub(super) fn of(response: &Response, describe: impl FnOnce(&str) -> String) -> Self {
+        let message = describe(&escaped(response.json()["error"].as_str().unwrap_or("no reason given")));
+        match response.status {
+            StatusCode::SERVICE_UNAVAILABLE => Self::Unavailable(message),
+            StatusCode::GATEWAY_TIMEOUT => Self::Undecided(message),
+            StatusCode::PRECONDITION_FAILED => Self::ConditionFailed(message),
+            status => Self::Rejected(status.as_u16(), message),
+        }
+    }
+
+    /// Converts an error response of the store to a request for `key`.
+    pub(super) fn of_store(response: &Response, key: &str) -> Self {
+        let (key, body) = (escaped(key), response.json());
+        let state = match (body["value"].as_str(), body["version"].as_u64()) {
+            (Some(value), Some(version)) => format!("is '{}' at version {version}", escaped(value)),
+            (None, Some(version)) => format!("is at version {version}"),
+            _ if body["earlier"] == true => "had another value when the request first arrived".to_owned(),
+            _ => "does not exist".to_owned(),
+        };
+        Self::of(response, |why| match response.status {
+            StatusCode::SERVICE_UNAVAILABLE => why.to_owned(),
+            StatusCode::GATEWAY_TIMEOUT => {
+                format!("{why}: the write to {key} may or may not have been done. Read the key")
+            }
+            StatusCode::PRECONDITION_FAILED => format!("condition failed: {key} {state}"),
+            status => format!("rejected with {status}: {why}"),
+        })
+    }
+}

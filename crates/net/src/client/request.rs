@@ -1,0 +1,143 @@
+//! Sends a request to one node, or to the nodes of a cluster in turn.
+
+use std::time::Duration;
+
+use hyper::body::Bytes;
+use hyper::{Method, StatusCode};
+use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use serde_json::{Value, json};
+use tokio::time::Instant;
+
+use super::{Client, Error};
+use crate::http::client::{Client as Connection, ClientError, Response};
+use crate::http::kv::IDEMPOTENCY_KEY;
+
+#[doc(hidden)]
+#[derive(Clone, Debug, Default)]
+pub struct Request {
+    pub(super) method: Method,
+    pub(super) path: String,
+    pub(super) body: Bytes,
+    /// Makes a write safe to retry: the cluster applies a write with this key only once.
+    pub(super) idempotency_key: Option<String>,
+    /// The header of a conditional write.
+    pub(super) condition: Option<(&'static str, String)>,
+}
+
+impl Request {
+    pub fn new(method: Method, path: impl Into<String>) -> Self {
+        Self { method, path: path.into(), ..Self::default() }
+    }
+
+    /// Makes a node ignore `peers`, to simulate a network partition.
+    pub fn cut(peers: &[impl serde::Serialize]) -> Self {
+        Self::post("/cut", &json!({ "peers": peers }))
+    }
+
+    pub(super) fn post(path: &str, body: &Value) -> Self {
+        Self { body: body.to_string().into(), ..Self::new(Method::POST, path) }
+    }
+
+    pub(super) fn on_key(method: Method, key: &str) -> Self {
+        Self::new(method, format!("/kv/{}", encoded(key)))
+    }
+
+    pub(super) fn with_parameter(mut self, parameter: &str) -> Self {
+        self.path.extend([if self.path.contains('?') { "&" } else { "?" }, parameter]);
+        self
+    }
+
+    pub(super) async fn send(&self, connection: &mut Connection, timeout: Duration) -> Result<Response, ClientError> {
+        let key = self.idempotency_key.clone().map(|key| (IDEMPOTENCY_KEY, key));
+        let headers: Vec<_> = key.into_iter().chain(self.condition.clone()).collect();
+        connection.ask(self.method.clone(), &self.path, self.body.clone(), &headers, timeout).await
+    }
+}
+
+impl Client {
+    pub(super) async fn connect(&self, node: &str) -> Result<Connection, ClientError> {
+        Connection::connect_with(node, self.server, self.keyring.as_deref()).await
+    }
+
+    /// Sends the request to `node` only. `timeout` includes the time to connect. Uses `kept` if it is open, and leaves a connection in it.
+    #[doc(hidden)]
+    pub async fn ask(
+        &self,
+        node: &str,
+        request: &Request,
+        timeout: Duration,
+        kept: &mut Option<Connection>,
+    ) -> Result<Response, Error> {
+        let exchange = async {
+            // The node may have closed a connection that is kept open. In that case, a new connection decides whether the node is down.
+            if let Some(mut connection) = kept.take()
+                && let Ok(response) = request.send(&mut connection, timeout).await
+            {
+                *kept = Some(connection);
+                return Ok(response);
+            }
+            let mut connection = self.connect(node).await?;
+            request.send(&mut connection, timeout).await.inspect(|_| *kept = Some(connection))
+        };
+        match tokio::time::timeout(timeout, exchange).await {
+            Ok(Err(ClientError::TimedOut { .. })) | Err(_) => Err(Error::Silent(node.to_owned(), timeout)),
+            Ok(result) => Ok(result?),
+        }
+    }
+
+    pub(super) async fn read(&self, request: Request) -> Result<Response, Error> {
+        self.send(&if self.stale { request.with_parameter("consistency=stale") } else { request }).await
+    }
+
+    /// Sends the request to each node in turn, and returns the first definite response. Tries the next node if a node is unreachable, has
+    /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
+    pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
+        let (mut last, mut unknown) = (None, None);
+        let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET);
+        for (place, node) in self.nodes.iter().enumerate() {
+            let left = end.saturating_duration_since(Instant::now());
+            if left.is_zero() && place > 0 {
+                break;
+            }
+            // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
+            match self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await {
+                Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
+                Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
+                // This node rejected the idempotency key, but an earlier attempt may have applied the write. Report the outcome as unknown.
+                Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
+                Ok(answer) => return Ok(answer),
+                Err(error) if error.is_key_mismatch() && !matches!(last, Some(Ok(_))) => last = Some(Err(error.into())),
+                Err(error @ ClientError::Connect { .. }) => {
+                    tracing::debug!("{error}");
+                    last = last.or(Some(Err(error.into())));
+                }
+                Err(error @ ClientError::Protocol { .. }) if is_write => return Err(Error::Unanswered(error)),
+                Err(error) if is_write => unknown = unknown.or(Some(Err(Error::Unanswered(error)))),
+                Err(error) => last = Some(Err(error.into())),
+            }
+        }
+        unknown.or(last).expect("there is a node to ask")
+    }
+
+    async fn attempt(&self, node: &str, mut request: Request, timeout: Duration) -> Result<Response, ClientError> {
+        // Give the node a slightly shorter timeout than this client uses, so that the node has time to report why it timed out.
+        if ["/kv", "/members", "/leader"].iter().any(|path| request.path.starts_with(path)) {
+            request = request.with_parameter(&timeout_parameter(timeout));
+        }
+        request.send(&mut self.connect(node).await?, timeout + Duration::from_millis(500)).await
+    }
+}
+
+/// Returns true if the node rejected the write's idempotency key. If this was the first use of the key, the write was not applied.
+pub(super) fn is_idempotency_key_rejected(answer: &Response) -> bool {
+    matches!(answer.status, StatusCode::CONFLICT | StatusCode::UNPROCESSABLE_ENTITY)
+}
+
+pub(super) fn timeout_parameter(timeout: Duration) -> String {
+    format!("timeout={}ms", timeout.as_millis().max(1))
+}
+
+/// Percent-encodes a text for a path or a query.
+pub(super) fn encoded(text: &str) -> PercentEncode<'_> {
+    utf8_percent_encode(text, NON_ALPHANUMERIC)
+}

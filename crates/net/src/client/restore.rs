@@ -1,0 +1,211 @@
+//! Writes many keys into a cluster of raft-node or replica-node.
+//!
+//! The keys are sent as ordinary concurrent writes, so the cluster keeps serving clients and assigns new versions. Each write is safe to
+//! retry after a lost connection or a leader change. A whole restore is also safe to repeat.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use hyper::{Method, StatusCode};
+use serde_json::json;
+use tokio::sync::{Mutex, mpsc};
+use tokio::task::JoinSet;
+use tokio::time::Instant;
+
+use super::backup::{Backup, BackupError};
+use super::name::ClientName;
+use super::request::{Request, encoded, is_idempotency_key_rejected};
+use super::status::RAFT;
+use super::{Client, Error};
+use crate::backoff::Backoff;
+use crate::escape::escaped;
+use crate::http::client::{Client as Connection, Response};
+use netbelt_protocols::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
+
+/// How long a write to a replica-node is retried. This is longer than a failover, which takes about one election timeout.
+const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
+
+/// What has happened to one key.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Done {
+    Written,
+    Deleted,
+    Kept,
+}
+
+pub type OnDone = Arc<dyn Fn(Done) + Send + Sync>;
+
+/// Writes a backup into a Raft cluster. The cluster must be empty, or with `force` loses the keys that are not in the backup.
+pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &OnDone) -> Result<(), BackupError> {
+    if !force && let Some(item) = client.page("", None, 1).await?.items.pop() {
+        return Err(BackupError::NotEmpty(item.key));
+    }
+    backup.rewind()?;
+    let mut writers = Writers::start(client, on_done);
+    while let Some((key, value)) = backup.next_item()? {
+        let (Ok(key), Ok(value)) = (str::from_utf8(&key), str::from_utf8(&value)) else {
+            return Err(BackupError::NotText);
+        };
+        writers.submit(String::new(), Request::post("/kv", &json!({ "key": key, "value": value }))).await?;
+    }
+    writers.finish().await?;
+    if force { delete_others(client, backup, on_done).await } else { Ok(()) }
+}
+
+/// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
+async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -> Result<(), BackupError> {
+    backup.rewind()?;
+    let (mut kept, mut after) = (backup.next_item()?, None);
+    let mut writers = Writers::start(client, on_done);
+    loop {
+        let page = client.page("", after.as_deref(), MAX_LIST_LIMIT).await?;
+        for item in page.items {
+            while kept.as_ref().is_some_and(|(kept, _)| *kept < item.key) {
+                kept = backup.next_item()?;
+            }
+            if kept.as_ref().is_none_or(|(kept, _)| *kept != item.key) {
+                writers.submit(String::new(), Request::on_key(Method::DELETE, &item.key)).await?;
+            }
+        }
+        after = page.next;
+        if after.is_none() {
+            return Ok(writers.finish().await?);
+        }
+    }
+}
+
+/// Writes JSON values to the leader of replica-nodes. `None` deletes a key. Without `force`, keys that exist are kept.
+pub async fn replica(
+    client: &Client,
+    writes: impl Iterator<Item = (String, Option<String>)>,
+    force: bool,
+    on_done: &OnDone,
+) -> Result<(), Error> {
+    client.replica_leader().await?; // fail early if the address is wrong; the writers would keep retrying it
+    let mut writers = Writers::start(client, on_done);
+    for (key, value) in writes {
+        let (path, condition) = (format!("/key/{}", encoded(&key)), (!force).then(|| ("if-none-match", "*".into())));
+        match value {
+            Some(value) => {
+                writers
+                    .submit(key, Request { body: value.into(), condition, ..Request::new(Method::PUT, path) })
+                    .await?;
+            }
+            None if force => writers.submit(key, Request::new(Method::DELETE, path)).await?,
+            None => on_done(Done::Kept),
+        }
+    }
+    writers.finish().await
+}
+
+/// Concurrent writers, each with its own connection.
+struct Writers {
+    /// Each request has the key for the error message of a replica-node.
+    queue: mpsc::Sender<(String, Request)>,
+    tasks: JoinSet<Result<(), Error>>,
+}
+
+impl Writers {
+    fn start(client: &Client, on_done: &OnDone) -> Self {
+        let (queue, work) = mpsc::channel::<(String, Request)>(RESTORE_WRITERS);
+        let (work, mut tasks) = (Arc::new(Mutex::new(work)), JoinSet::new());
+        for node in 0..RESTORE_WRITERS {
+            let (client, work, on_done) = (client.clone(), Arc::clone(&work), Arc::clone(on_done));
+            tasks.spawn(async move {
+                let name = if client.server == RAFT { Some(client.lease_name().await?) } else { None };
+                let mut writer = Writer { client, connection: None, node, name };
+                loop {
+                    let Some((key, request)) = work.lock().await.recv().await else { return Ok(()) };
+                    on_done(writer.write(&key, request).await?);
+                }
+            });
+        }
+        Self { queue, tasks }
+    }
+
+    /// Queues a write for the next idle writer. Fails as soon as any writer has failed.
+    async fn submit(&mut self, key: String, request: Request) -> Result<(), Error> {
+        tokio::select! {
+            biased;
+            Some(result) = self.tasks.join_next() => result.expect("a writer does not panic"),
+            Ok(()) = self.queue.send((key, request)) => Ok(()),
+        }
+    }
+
+    async fn finish(mut self) -> Result<(), Error> {
+        drop(self.queue);
+        while let Some(result) = self.tasks.join_next().await {
+            result.expect("a writer does not panic")?;
+        }
+        Ok(())
+    }
+}
+
+struct Writer {
+    client: Client,
+    connection: Option<Connection>,
+    /// Index of the current raft-node, modulo the number of nodes.
+    node: usize,
+    /// `None` for a replica-node, which has no idempotency keys.
+    name: Option<ClientName>,
+}
+
+impl Writer {
+    /// Sends a write, and retries it with the same idempotency key until the timeout.
+    async fn write(&mut self, key: &str, mut request: Request) -> Result<Done, Error> {
+        let is_raft = self.name.is_some();
+        let (timeout, pauses) =
+            if is_raft { (self.client.timeout, RECONNECT) } else { (REPLICA_TIMEOUT, WAIT_PAUSE..=WAIT_PAUSE) };
+        let (end, mut backoff) = (Instant::now() + timeout, Backoff::new(pauses));
+        let done = if request.method == Method::DELETE { Done::Deleted } else { Done::Written };
+        // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
+        let mut unknown = None;
+        request.idempotency_key = self.name.as_mut().map(ClientName::next_key);
+        loop {
+            let result = self.send(&request).await;
+            if result.is_err() || !is_raft && !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
+                (self.connection, self.node) = (None, self.node + 1);
+            }
+            let (is_answered, error) = match (result, &mut self.name) {
+                (Ok(answer), _) if answer.status.is_success() => return Ok(done),
+                (Ok(answer), None) if answer.status == StatusCode::NOT_FOUND && done == Done::Deleted => {
+                    return Ok(done);
+                }
+                (Ok(answer), None) if answer.status == StatusCode::PRECONDITION_FAILED => return Ok(Done::Kept),
+                // The cluster rejected the idempotency key, so retry under a new client name. The write may then be applied twice, which is
+                // harmless because it is unconditional.
+                (Ok(answer), Some(name)) if is_idempotency_key_rejected(&answer) && Instant::now() < end => {
+                    self.client.renew_name(name).await?;
+                    request.idempotency_key = Some(name.next_key());
+                    continue;
+                }
+                (Ok(answer), Some(_)) => (true, Error::of_store(&answer, &request.path)),
+                (Ok(answer), None) => {
+                    (true, Error::of(&answer, |why| format!("the leader rejected the key {}: {why}", escaped(key))))
+                }
+                (Err(Error::Connection(error)), Some(_)) => (false, Error::of_write(error)),
+                (Err(error), _) => (false, error),
+            };
+            if is_answered && !error.is_temporary() {
+                return Err(error);
+            } else if Instant::now() >= end {
+                return Err(unknown.unwrap_or(error));
+            } else if is_raft && error.is_outcome_unknown() && error.is_temporary() {
+                unknown.get_or_insert(error);
+            }
+            backoff.wait().await;
+        }
+    }
+
+    async fn send(&mut self, request: &Request) -> Result<Response, Error> {
+        let Self { client, connection, node, name } = self;
+        let connection = match connection {
+            Some(connection) => connection,
+            None if name.is_some() => {
+                connection.insert(client.connect(&client.nodes[*node % client.nodes.len()]).await?)
+            }
+            None => connection.insert(client.connect(&client.replica_leader().await?).await?),
+        };
+        Ok(request.send(connection, client.timeout).await?)
+    }
+}

@@ -1,0 +1,55 @@
+//! Gives the errors of the client their exit codes and remedies. These name raft-ctl, so other tools must not convert with `?`.
+
+use crate::client::Error;
+use crate::client::backup::BackupError;
+use crate::command::{Failure, Kind};
+use crate::http::client::ClientError::{Connect, Lost, Protocol, TimedOut};
+
+impl From<Error> for Failure {
+    fn from(error: Error) -> Self {
+        let (kind, remedy) = match &error {
+            _ if error.is_key_mismatch() => (Kind::Peer, ""),
+            Error::Connection(Connect { .. }) => {
+                (Kind::Unreachable, ". Start raft-node there, or name others with --nodes")
+            }
+            Error::Connection(Lost { .. }) => (Kind::Unreachable, ""),
+            Error::Unanswered(Protocol { .. }) => (Kind::Peer, ""),
+            Error::Connection(TimedOut { .. }) | Error::Unanswered(_) | Error::Undecided(_) => (Kind::Deadline, ""),
+            Error::Unavailable(_) => (Kind::NoLeader, " (raft-ctl status shows which nodes run)"),
+            Error::ConditionFailed(_) => (Kind::No, ""),
+            Error::Gone(_) => (Kind::No, " (watch without --after, then list the keys)"),
+            Error::Entropy(_) => (Kind::Local, ""),
+            _ => (Kind::Peer, ""),
+        };
+        Self::of(kind, error).remedy(remedy)
+    }
+}
+
+impl From<BackupError> for Failure {
+    fn from(error: BackupError) -> Self {
+        match error {
+            BackupError::Client(error) => error.into(),
+            BackupError::Interrupted(_) => Self::of(Kind::Peer, error),
+            BackupError::Read(..) => Self::of(Kind::Local, error),
+            BackupError::Invalid(..) | BackupError::NotText => Self::of(Kind::No, error),
+            BackupError::NotEmpty(_) => Self::of(Kind::No, error)
+                .remedy(". --force overwrites them and deletes those that are not in the backup"),
+        }
+    }
+}
+
+pub(super) fn of_write(error: Error) -> Failure {
+    let remedy = if matches!(error, Error::Unavailable(_)) { "; nothing was done" } else { "" };
+    Failure::from(error).remedy(remedy)
+}
+
+/// A node's rejection of such a request already includes the remedy.
+pub(super) fn of_members(error: Error) -> Failure {
+    let (kind, remedy) = match error {
+        Error::Rejected(404, _) => (Kind::No, " (raft-ctl members lists the members)"),
+        Error::Unavailable(_) => (Kind::NoLeader, " (raft-ctl status shows which nodes run; name others with --nodes)"),
+        Error::Undecided(_) => (Kind::Deadline, " (raft-ctl members and raft-ctl leader show the result)"),
+        _ => return error.into(),
+    };
+    Failure::of(kind, error).remedy(remedy)
+}
