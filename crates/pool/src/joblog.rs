@@ -5,11 +5,12 @@
 
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
-use std::io::{self, BufRead, BufReader, Read, Write};
+use std::io::{self, BufRead, BufReader, Write};
 use std::os::fd::AsFd;
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use netbelt_net::line_reader::{Line, LineReader};
 use rustix::fs::{FlockOperation, flock};
 use sha2::{Digest, Sha256};
 
@@ -101,7 +102,7 @@ impl Joblog {
     /// Creates a new log. Fails if the file is not empty or is locked.
     pub fn create(path: &Path) -> Result<Self, Error> {
         let mut log = Self::open(path)?;
-        if log.length()? > 0 {
+        if log.file.metadata().map_err(|error| Error::Io { path: path.to_owned(), error })?.len() > 0 {
             return Err(Error::Exists { path: log.path });
         }
         log.write(HEADER.as_bytes())?;
@@ -115,7 +116,7 @@ impl Joblog {
         if !log.file.metadata().map_err(failed)?.is_file() {
             return Err(Error::NoFile { path: log.path });
         }
-        let (whole, seen) = read(&mut BufReader::new(&log.file), skip).map_err(|error| error.at(path))?;
+        let (whole, seen) = read(BufReader::new(&log.file), path, skip)?;
         log.file.set_len(whole).map_err(failed)?;
         if whole == 0 {
             log.write(HEADER.as_bytes())?;
@@ -146,10 +147,6 @@ impl Joblog {
             }
         }
         Ok(Self { file, path: path.to_owned() })
-    }
-
-    fn length(&self) -> Result<u64, Error> {
-        Ok(self.file.metadata().map_err(|error| Error::Io { path: self.path.clone(), error })?.len())
     }
 
     /// Appends a line for a local job. Uses a single write, so that killing this process does not leave half a line.
@@ -205,7 +202,7 @@ impl Seen {
     /// Reads a log without changing it. A missing file counts as an empty log.
     pub fn read(path: &Path, skip: Skip) -> Result<Self, Error> {
         match File::open(path) {
-            Ok(file) => Ok(read(&mut BufReader::new(file), skip).map_err(|error| error.at(path))?.1),
+            Ok(file) => Ok(read(BufReader::new(file), path, skip)?.1),
             Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::default()),
             Err(error) => Err(Error::Io { path: path.to_owned(), error }),
         }
@@ -254,45 +251,25 @@ fn key(command: &[u8]) -> [u8; 16] {
     hash[..16].try_into().expect("half of it")
 }
 
-#[derive(Debug)]
-enum ReadError {
-    Io(io::Error),
-    Format { line: u64, what: &'static str },
-}
-
-impl ReadError {
-    fn at(self, path: &Path) -> Error {
-        let path = path.to_owned();
-        match self {
-            Self::Io(error) => Error::Io { path, error },
-            Self::Format { line, what } => Error::Format { path, line, what },
-        }
-    }
-}
-
 /// Parses a log. Returns the total length of its complete lines in bytes, and the commands to skip.
-fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
-    let mut seen = Seen::default();
-    let (mut whole, mut number) = (0, 0);
-    let mut line = Vec::new();
-    loop {
-        line.clear();
-        number += 1;
-        let length = log.take(MAX_JOBLOG_LINE as u64).read_until(b'\n', &mut line).map_err(ReadError::Io)?;
-        let wrong = |what| Err(ReadError::Format { line: number, what });
-        if length == MAX_JOBLOG_LINE {
-            return wrong("it is too long");
-        }
-        let Some(text) = line.strip_suffix(b"\n") else {
+fn read(log: impl BufRead, path: &Path, skip: Skip) -> Result<(u64, Seen), Error> {
+    let (mut whole, mut seen) = (0, Seen::default());
+    for (number, line) in (1..).zip(LineReader::new(log, MAX_JOBLOG_LINE - 2)) {
+        let wrong = |what| Err(Error::Format { path: path.to_owned(), line: number, what });
+        let line = match line.map_err(|error| Error::Io { path: path.to_owned(), error })? {
+            Line::Whole(line) => line,
+            Line::TooLong(_) => return wrong("it is too long"),
             // The header can be incomplete if `worker-pool` was killed while writing it.
-            if whole == 0 && !HEADER.as_bytes().starts_with(&line) {
+            Line::Unterminated(line) if whole == 0 && !HEADER.as_bytes().starts_with(&line) => {
                 return wrong(why_no_header(&line));
             }
-            seen.is_torn = whole > 0 && !line.trim_ascii().is_empty();
-            return Ok((whole, seen));
+            Line::Unterminated(line) => {
+                seen.is_torn = whole > 0 && !line.trim_ascii().is_empty();
+                break;
+            }
         };
         // An editor may have added carriage returns, a byte-order mark and blank lines.
-        let text = text.strip_suffix(b"\r").unwrap_or(text);
+        let text = line.strip_suffix(b"\r").unwrap_or(&line);
         let text = text.strip_prefix("\u{feff}".as_bytes()).unwrap_or(text);
         match Entry::parse(text) {
             Ok(entry) if (entry.exit, entry.signal) == (0, 0) => {
@@ -305,8 +282,9 @@ fn read(log: &mut impl BufRead, skip: Skip) -> Result<(u64, Seen), ReadError> {
             Err(_) if number == 1 => return wrong(why_no_header(text)),
             Err(what) => return wrong(what),
         }
-        whole += length as u64;
+        whole += line.len() as u64 + 1;
     }
+    Ok((whole, seen))
 }
 
 fn is_header(line: &[u8]) -> bool {
@@ -395,7 +373,7 @@ mod tests {
             let lines: Vec<_> = commands.iter().map(|command| line(&entry(command, 0))).collect();
             let text = format!("{HEADER}{}", lines.concat());
             let cut = (cut * text.len() as f64) as usize;
-            let (whole, seen) = read(&mut &text.as_bytes()[..cut], Skip::Finished).unwrap();
+            let (whole, seen) = read(&text.as_bytes()[..cut], Path::new("log"), Skip::Finished).unwrap();
             let wanted = text[..cut].rfind('\n').map_or(0, |end| end + 1);
             prop_assert_eq!(whole, wanted as u64);
             prop_assert_eq!(seen.remaining.values().map(|lines| lines.ok).sum::<u64>() as usize, text[..wanted].lines().count().saturating_sub(1));
@@ -404,12 +382,12 @@ mod tests {
         #[test]
         fn parsing_random_bytes_never_panics(bytes in prop::collection::vec(any::<u8>(), 0..200), header: bool) {
             let text = if header { [HEADER.as_bytes(), &bytes].concat() } else { bytes };
-            let _ = read(&mut text.as_slice(), Skip::Finished);
+            let _ = read(text.as_slice(), Path::new("log"), Skip::Finished);
         }
 
         #[test]
         fn parsing_random_columns_never_panics(text in "((1|-1|1e999|NaN| 0.5|\u{feff}|'|\\$'\\\\3|)\t){6,9}[\r\n]{0,2}") {
-            let _ = read(&mut text.as_bytes(), Skip::Finished);
+            let _ = read(text.as_bytes(), Path::new("log"), Skip::Finished);
         }
 
         #[test]

@@ -1,24 +1,35 @@
-//! A worker pool with a bounded queue and optionally ordered results, and the modules that run commands as its jobs.
+//! A worker pool with a bounded queue and optionally ordered results.
 //!
-//! In reading order:
+//! Configure a [`Pool`] and start it with an async function. Submit jobs of any type through [`Jobs`], and read a [`Done`] for each from
+//! [`Results`]. [`Size`] changes the number of workers while the pool runs.
 //!
-//! - [`Pool`]: N workers take jobs of any type from a bounded queue;
-//! - [`reorder`]: sorts results into submission order;
-//! - [`size`]: the number of active workers, which can change at run time;
-//! - [`lines`] splits a stream into lines, [`list`] and `csv` parse lines into rows, and [`inputs`] combines rows into jobs;
-//! - `blocks` splits a stream into blocks for the stdin of jobs;
-//! - [`template`] builds the command of a job, [`parts`] extracts parts of paths, and [`quote`] quotes commands for a shell;
-//! - `placeholders` parses a command, `substitution` has their values, and `refusal` has the reasons to reject a command or a job;
-//! - `shell` analyses a script, `script` passes a job to it, and [`functions`] runs exported bash functions;
-//! - [`process`] runs a command with a timeout, and [`capture`] stores its output;
-//! - [`family`] finds the processes that a command started, and [`groups`] pauses and resumes all commands;
-//! - [`files`] raises the limit of open files for the pool, but not for its commands;
-//! - [`process_limit`] computes how many jobs and threads fit into `ulimit -u`;
-//! - [`joblog`] records finished commands, so that a later run can skip them.
+//! ```
+//! use std::num::NonZeroUsize;
+//! use netbelt_pool::Pool;
+//!
+//! # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
+//! let three = NonZeroUsize::new(3).unwrap();
+//! let (mut jobs, mut results) = Pool::new(three).keep_order().start(|_worker, n: u32| async move { n * 2 })?;
+//! tokio::spawn(async move {
+//!     for n in 1..=5 {
+//!         jobs.submit(n).await.unwrap(); // waits while the queue is full
+//!     }
+//! }); // the pool stops when `jobs` is dropped and all jobs have finished
+//! let mut doubled = Vec::new();
+//! while let Some(done) = results.next().await {
+//!     doubled.push(done.result);
+//! }
+//! assert_eq!(doubled, [2, 4, 6, 8, 10]);
+//! # Ok::<(), std::io::Error>(())
+//! # })?;
+//! # Ok::<(), std::io::Error>(())
+//! ```
 //!
 //! Memory use is bounded, because a slow consumer of results slows down the producer of jobs. `submit` waits while the job queue is full,
 //! and a worker waits while the result queue is full. With ordered results, a window limits how far the workers can run ahead of the oldest
 //! unfinished job.
+
+#![warn(missing_docs)]
 
 use std::future::Future;
 use std::io;
@@ -36,37 +47,67 @@ use netbelt_net::threads;
 use netbelt_protocols::defaults::WINDOW_PER_WORKER;
 
 use reorder::Reorder;
-use size::Size;
+#[doc(inline)]
+pub use size::Size;
 
+// The modules run commands as jobs, for netbelt's tools. Start reading at `runner`, or at `guard` for a command under a lease.
 #[doc(hidden)]
 pub mod blocks;
+#[doc(hidden)]
 pub mod capture;
 mod csv;
 #[doc(hidden)]
 pub mod exit;
+#[doc(hidden)]
 pub mod family;
+#[doc(hidden)]
 pub mod files;
+#[doc(hidden)]
 pub mod functions;
+#[doc(hidden)]
 pub mod groups;
+#[doc(hidden)]
+pub mod guard;
+#[doc(hidden)]
 pub mod inputs;
+#[doc(hidden)]
 pub mod joblog;
+#[doc(hidden)]
 pub mod lines;
+#[doc(hidden)]
 pub mod list;
+#[doc(hidden)]
 pub mod parts;
 #[doc(hidden)]
 pub mod placeholders;
+#[doc(hidden)]
 pub mod process;
+#[doc(hidden)]
 pub mod process_limit;
+#[cfg(feature = "nats")]
+#[doc(hidden)]
+pub mod queue;
+#[doc(hidden)]
+pub mod queue_url;
+#[doc(hidden)]
 pub mod quote;
 #[doc(hidden)]
 pub mod refusal;
+#[doc(hidden)]
+pub mod remote;
+#[doc(hidden)]
 pub mod reorder;
+#[doc(hidden)]
+pub mod runner;
 mod script;
 #[doc(hidden)]
 pub mod shell;
+#[doc(hidden)]
 pub mod size;
 mod substitution;
+#[doc(hidden)]
 pub mod template;
+mod termination;
 
 /// Number of queued jobs per worker. Two are enough to keep each worker busy, without reading far ahead in the input.
 const QUEUE_PER_WORKER: usize = 2;
@@ -78,28 +119,6 @@ const THREADS_PER_PROCESSOR: usize = 4;
 /// The workers share a few threads per processor, and each thread has its own tokio runtime. A single thread would be too slow, because
 /// spawning a process blocks the thread until the new program is loaded. One thread per worker would use up the threads and file
 /// descriptors that the jobs need.
-///
-/// ```
-/// use std::num::NonZeroUsize;
-/// use netbelt::pool::Pool;
-///
-/// # tokio::runtime::Builder::new_current_thread().build()?.block_on(async {
-/// let three = NonZeroUsize::new(3).unwrap();
-/// let (mut jobs, mut results) = Pool::new(three).keep_order().start(|_worker, n: u32| async move { n * 2 })?;
-/// tokio::spawn(async move {
-///     for n in 1..=5 {
-///         jobs.submit(n).await.unwrap(); // waits while the queue is full
-///     }
-/// }); // the pool stops when `jobs` is dropped and all jobs have finished
-/// let mut doubled = Vec::new();
-/// while let Some(done) = results.next().await {
-///     doubled.push(done.result);
-/// }
-/// assert_eq!(doubled, [2, 4, 6, 8, 10]);
-/// # Ok::<(), std::io::Error>(())
-/// # })?;
-/// # Ok::<(), std::io::Error>(())
-/// ```
 #[derive(Clone, Debug)]
 pub struct Pool {
     workers: NonZeroUsize,
@@ -152,6 +171,7 @@ impl Pool {
         self
     }
 
+    /// Sets the number of jobs that can wait for a worker.
     #[must_use]
     pub fn queue(mut self, jobs: NonZeroUsize) -> Self {
         self.queue = jobs;
@@ -201,43 +221,39 @@ impl Pool {
         let (result_sender, results) = mpsc::channel(self.workers.get());
         let window = self.window.map(|window| Arc::new(Semaphore::new(window.get().min(Semaphore::MAX_PERMITS))));
         let (queue, size, stop) = (Arc::new(Mutex::new(queue)), self.size.clone(), self.stop.clone());
-        let spawner =
-            WorkerSpawner { context: WorkerContext { queue, window, size, stop, results: result_sender }, work };
+        let shared = Shared { queue, window, size, stop, results: result_sender, work };
         let order = self.in_order.then(Reorder::default);
-        let (_, thread) = threads::with_runtime("workers-1", move |runtime| spawner.run_first_thread(runtime, &self))?;
+        let (_, thread) = threads::with_runtime("workers-1", move |runtime| shared.run_first_thread(runtime, &self))?;
         Ok((Jobs { submit, submitted: 0 }, Results { results, order, thread: Some(thread) }))
     }
 }
 
-/// Spawns workers that call `work` for each job.
-struct WorkerSpawner<J, R, W> {
-    context: WorkerContext<J, R>,
-    work: W,
-}
-
-/// Channels and limits that all workers share.
-struct WorkerContext<J, R> {
-    queue: Arc<Mutex<mpsc::Receiver<(u64, J)>>>,
+/// Channels and limits that all workers share, and the function that they call for each job.
+struct Shared<J, R, W> {
+    queue: Arc<Queue<J>>,
     window: Option<Arc<Semaphore>>,
     size: Size,
     stop: CancellationToken,
     results: mpsc::Sender<PendingResult<R>>,
+    work: W,
 }
 
-impl<J, R> Clone for WorkerContext<J, R> {
+impl<J, R, W: Clone> Clone for Shared<J, R, W> {
     fn clone(&self) -> Self {
         let (queue, window, size) = (Arc::clone(&self.queue), self.window.clone(), self.size.clone());
-        Self { queue, window, size, stop: self.stop.clone(), results: self.results.clone() }
+        Self { queue, window, size, stop: self.stop.clone(), results: self.results.clone(), work: self.work.clone() }
     }
 }
 
-/// A job's result, with a semaphore permit that limits the number of unread results. Reading the result releases the permit.
-type PendingResult<R> = (Done<R>, Option<OwnedSemaphorePermit>);
+type Queue<J> = Mutex<mpsc::Receiver<(u64, J)>>;
+/// Limits the number of unread results. Reading a result releases its permit.
+type Permit = Option<OwnedSemaphorePermit>;
+type PendingResult<R> = (Done<R>, Permit);
 
 /// Outcome of the workers on one thread. `Err` contains the panic of a job.
 type ThreadResult = thread::Result<()>;
 
-impl<J, R, W, F> WorkerSpawner<J, R, W>
+impl<J, R, W, F> Shared<J, R, W>
 where
     J: Send + 'static,
     R: Send + 'static,
@@ -247,7 +263,7 @@ where
     /// Runs the pool's first thread. It starts worker 1, then spawns the other threads, and then starts its own remaining workers.
     fn run_first_thread(self, runtime: &Runtime, pool: &Pool) -> ThreadResult {
         let mut workers = JoinSet::new();
-        workers.spawn_on(self.context.clone().work(1, self.work.clone()), runtime.handle());
+        workers.spawn_on(self.clone().run_jobs(1), runtime.handle());
         let alone = async {
             tokio::select! {
                 () = pool.alone_until.cancelled() => Ok(()),
@@ -259,8 +275,8 @@ where
         let numbers = move |thread| (thread..=count).step_by(threads);
         let (mut own, mut others): (Vec<_>, _) = (numbers(1).skip(1).collect(), Vec::new());
         for number in 2..=threads {
-            let spawner = Self { context: self.context.clone(), work: self.work.clone() };
-            let run = move |runtime: &Runtime| spawner.run_workers(runtime, numbers(number), JoinSet::new());
+            let shared = self.clone();
+            let run = move |runtime: &Runtime| shared.run_workers(runtime, numbers(number), JoinSet::new());
             match threads::with_runtime(&format!("workers-{number}"), run) {
                 Ok((_, thread)) => others.push(thread),
                 Err(error) => {
@@ -282,7 +298,7 @@ where
         mut workers: JoinSet<()>,
     ) -> ThreadResult {
         for number in numbers {
-            workers.spawn_on(self.context.clone().work(number, self.work.clone()), runtime.handle());
+            workers.spawn_on(self.clone().run_jobs(number), runtime.handle());
         }
         drop(self); // the result channel closes only when all senders are dropped
         runtime.block_on(async {
@@ -293,33 +309,31 @@ where
             all
         })
     }
-}
 
-impl<J, R> WorkerContext<J, R> {
     /// Runs jobs one at a time until there are no more jobs or the pool stops.
-    async fn work<F: Future<Output = R>>(self, worker: usize, work: impl Fn(usize, J) -> F) {
-        let mut gate = self.size.gate_for(worker);
-        while let Some((number, job, permit)) =
-            self.stop.run_until_cancelled(gate.run_while_active(|| self.next())).await.flatten()
-        {
+    async fn run_jobs(self, worker: usize) {
+        let Self { queue, window, size, stop, results, work } = self;
+        let mut gate = size.gate_for(worker);
+        let next = || next_job(&queue, window.as_ref());
+        while let Some((number, job, permit)) = stop.run_until_cancelled(gate.run_while_active(next)).await.flatten() {
             let running = Box::pin(work(worker, job)); // boxed, so that idle workers need no memory for this future
             let done = Done { number, worker, result: running.await };
-            if self.results.send((done, permit)).await.is_err() {
+            if results.send((done, permit)).await.is_err() {
                 return; // the receiver was dropped
             }
         }
     }
+}
 
-    /// Returns the next job, with a permit from the semaphore that limits unread results. Taking the permit before the job avoids a
-    /// deadlock: later jobs could otherwise hold all permits, while their results wait for an older job that cannot get one.
-    async fn next(&self) -> Option<(u64, J, Option<OwnedSemaphorePermit>)> {
-        let permit = match &self.window {
-            Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
-            None => None,
-        };
-        let (number, job) = self.queue.lock().await.recv().await?;
-        Some((number, job, permit))
-    }
+/// Returns the next job, with a permit from the semaphore that limits unread results. Taking the permit before the job avoids a
+/// deadlock: later jobs could otherwise hold all permits, while their results wait for an older job that cannot get one.
+async fn next_job<J>(queue: &Queue<J>, window: Option<&Arc<Semaphore>>) -> Option<(u64, J, Permit)> {
+    let permit = match window {
+        Some(window) => Some(Arc::clone(window).acquire_owned().await.expect("the window is never closed")),
+        None => None,
+    };
+    let (number, job) = queue.lock().await.recv().await?;
+    Some((number, job, permit))
 }
 
 /// Handle for submitting jobs. After it is dropped, the pool finishes the queued jobs and stops.
@@ -342,12 +356,14 @@ impl<J> Jobs<J> {
     }
 }
 
+/// A finished job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Done<R> {
     /// Position in submission order, starting at 1.
     pub number: u64,
     /// Number of the worker that ran the job, starting at 1.
     pub worker: usize,
+    /// The value that the job has returned.
     pub result: R,
 }
 

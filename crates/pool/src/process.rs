@@ -11,7 +11,6 @@
 //! If a job reads from the terminal in the background, the kernel suspends it. The job would never finish, so the pool terminates it. A job
 //! that is allowed to use the terminal runs in the pool's own process group, so it also receives Ctrl-C and Ctrl-Z.
 
-use std::collections::HashSet;
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::future;
@@ -19,13 +18,14 @@ use std::io;
 use std::mem;
 use std::os::unix::ffi::OsStrExt;
 use std::os::unix::process::CommandExt;
+use std::path::PathBuf;
 use std::process::{Child, Command, ExitStatus, Stdio};
 use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::{Buf, Bytes};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, kill_process, kill_process_group, waitid};
+use rustix::process::{Pid, Signal, WaitId, WaitIdOptions, waitid};
 use tokio::io::AsyncWriteExt;
 use tokio::net::unix::pipe;
 use tokio::sync::watch;
@@ -35,7 +35,9 @@ use tokio_util::sync::CancellationToken;
 use super::capture::{self, Capture, Live, Spill};
 use super::exit::ExitWatch;
 use super::groups::{Groups, Pause};
+use super::termination::Family;
 use super::{family, files};
+use netbelt_net::backoff::Backoff;
 use netbelt_protocols::defaults::GROUP_PAUSE;
 
 /// The pool polls for the exit of a process group at growing intervals, because each poll reads all of `/proc`. This is the maximum.
@@ -43,6 +45,7 @@ const MAX_GROUP_PAUSE: Duration = Duration::from_millis(160);
 /// Interval between checks whether the kernel has suspended a job for accessing the terminal. Each check costs one system call per running
 /// job.
 const TERMINAL_PAUSE: Duration = Duration::from_secs(1);
+pub(crate) const NOT_EXECUTABLE: &str = "it is not executable, or you have no access to its directory";
 
 #[derive(Clone, Debug)]
 pub struct Limits {
@@ -122,7 +125,7 @@ fn reason(program: &OsStr, error: &io::Error) -> String {
         }
         io::ErrorKind::NotFound => "command not found".to_owned(),
         io::ErrorKind::ArgumentListTooLong => "the job is too long for an argument of a command".to_owned(),
-        io::ErrorKind::PermissionDenied => "it is not executable, or you have no access to its directory".to_owned(),
+        io::ErrorKind::PermissionDenied => NOT_EXECUTABLE.to_owned(),
         _ => error.to_string(),
     }
 }
@@ -227,11 +230,11 @@ pub fn start_with(
     command.stdin(stdin).stdout(out).stderr(err);
     let child = groups.start(|| files::starting(|| command.spawn())).map_err(failed)?;
     drop(command); // closes the parent's copies of the pipes' write ends
+    let group = Pid::from_child(&child);
     let mut running = Running {
-        group: Pid::from_child(&child),
+        group,
         child: Some(child),
-        has_terminal,
-        mark,
+        family: Family { mark, group: Some(group), shares_group: has_terminal, ..Family::default() },
         groups: Arc::clone(groups),
         pauses: groups.pauses(),
         paused: groups.paused(),
@@ -242,17 +245,23 @@ pub fn start_with(
         stage: Stage::Running,
         deadline: limits.timeout.and_then(after),
         signalled_at: Instant::now(),
-        signalled: HashSet::new(),
     };
     match ExitWatch::new(running.group) {
         Ok(exit) => running.exit = Some(exit),
         Err(error) => {
-            running.signal(Signal::KILL); // no grace period, because the command has only just started
+            running.family.kill(); // no grace period, because the command has only just started
             running.reap();
             return Err(Error::Watch { program: program.clone(), error });
         }
     }
     Ok(running)
+}
+
+/// Returns the files that `exec` tries for `program`: those in `PATH`, unless the name contains a slash.
+pub fn locations(program: &OsStr) -> Vec<PathBuf> {
+    let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
+    let in_path = std::env::split_paths(&path).map(|dir| dir.join(program));
+    if program.as_bytes().contains(&b'/') { vec![program.into()] } else { in_path.collect() }
 }
 
 /// Path of this process's controlling terminal.
@@ -264,10 +273,7 @@ pub struct Running {
     child: Option<Child>,
     /// The command's PID, which is also its process group ID. The ID cannot be reused until the command is reaped.
     group: Pid,
-    /// True if the command uses the terminal. It then runs in the pool's process group and has no group of its own.
-    has_terminal: bool,
-    /// Value in the environment that identifies the command's descendants.
-    mark: String,
+    family: Family,
     groups: Arc<Groups>,
     pauses: watch::Receiver<Pause>,
     /// Total time that the pool had been paused by Ctrl-Z when `deadline` was last updated. Later pauses extend the deadline.
@@ -282,8 +288,6 @@ pub struct Running {
     deadline: Option<Instant>,
     /// Time when SIGTERM or SIGKILL was last sent.
     signalled_at: Instant,
-    /// Descendants outside the process group that were already signalled.
-    signalled: HashSet<Pid>,
 }
 
 /// The pipe to the stdin of a command, and the bytes that are not yet written.
@@ -318,8 +322,8 @@ impl Running {
     /// Waits for the command to finish. Terminates the command on timeout or cancellation.
     pub async fn until_over(mut self, limits: &Limits, cancel: &Cancel) -> Outcome {
         let mut left_behind = false;
-        let mut poll_interval = TERMINAL_PAUSE;
-        let mut next_poll = Instant::now() + poll_interval;
+        let mut backoff = Backoff::new(GROUP_PAUSE..=MAX_GROUP_PAUSE);
+        let mut next_poll = Instant::now() + TERMINAL_PAUSE;
         loop {
             let is_signalled = matches!(self.stage, Stage::Terminated(_) | Stage::Killed(_));
             let is_finished = self.exit.is_none() && self.stdout.pipe.is_none() && self.stderr.pipe.is_none();
@@ -331,16 +335,10 @@ impl Running {
                 biased;
                 () = cancel.end.cancelled(), if !is_signalled => self.terminate(End::Cancelled, limits),
                 () = cancel.kill.cancelled(), if matches!(self.stage, Stage::Terminated(_)) => self.kill(limits),
-                result = self.stdout.fill() => {
-                    self.stdout.pipe = None;
-                    self.check_capture(result, limits);
-                }
-                result = self.stderr.fill() => {
-                    self.stderr.pipe = None;
-                    self.check_capture(result, limits);
-                }
-                () = Feed::write(self.feed.as_mut()), if self.feed.is_some() => self.feed = None,
-                () = wait_for_exit(self.exit.as_mut()), if self.exit.is_some() => {
+                result = self.stdout.fill() => self.check_capture(result, limits),
+                result = self.stderr.fill() => self.check_capture(result, limits),
+                () = or_never(self.feed.as_mut().map(Feed::write)) => self.feed = None,
+                () = or_never(self.exit.as_mut().map(ExitWatch::exited)) => {
                     self.exit = None;
                     if !is_signalled {
                         self.extend_deadline();
@@ -348,7 +346,7 @@ impl Running {
                         self.deadline = after(limits.grace).into_iter().chain(self.deadline).min();
                     }
                 }
-                () = at(deadline) => {
+                () = or_never(deadline.map(sleep_until)) => {
                     // Time spent paused by Ctrl-Z does not count towards the deadline. If a pause is still in progress, wait for its end,
                     // so that its length is known.
                     let _ = self.pauses.wait_for(|pause| !pause.now).await;
@@ -371,20 +369,17 @@ impl Running {
                 // Poll, because no event reports that descendants have exited or that the command was suspended.
                 () = sleep_until(next_poll) => {
                     if is_signalled {
-                        let alone = !self.has_family();
-                        if alone && is_finished {
+                        if self.family.sweep(self.signalled_at) == Some(false) && is_finished {
                             break;
                         }
                     } else if matches!(self.stage, Stage::Running) && self.is_blocked_on_terminal() {
                         self.terminate(End::Stopped, limits);
                     }
-                    poll_interval = if is_signalled { (poll_interval * 2).min(MAX_GROUP_PAUSE) } else { TERMINAL_PAUSE };
-                    next_poll = Instant::now() + poll_interval;
+                    next_poll = Instant::now() + if is_signalled { backoff.next_pause() } else { TERMINAL_PAUSE };
                 }
             }
             if !is_signalled && matches!(self.stage, Stage::Terminated(_)) {
-                poll_interval = GROUP_PAUSE;
-                next_poll = Instant::now() + poll_interval;
+                next_poll = Instant::now() + backoff.next_pause();
             }
         }
         let status = self.reap();
@@ -427,35 +422,13 @@ impl Running {
 
     /// Returns true if the kernel suspended the command for accessing the terminal (SIGTTIN or SIGTTOU). Other stop signals do not count.
     fn is_blocked_on_terminal(&self) -> bool {
-        if self.has_terminal {
+        if self.family.shares_group {
             return false;
         }
         let options = WaitIdOptions::STOPPED | WaitIdOptions::NOHANG | WaitIdOptions::NOWAIT;
         let stopped =
             waitid(WaitId::Pid(self.group), options).ok().flatten().and_then(|status| status.stopping_signal());
         [Signal::TTIN, Signal::TTOU].map(Signal::as_raw).map(Some).contains(&stopped)
-    }
-
-    /// Returns true if the command or any descendant is alive. Also signals the descendants that have left the process group.
-    fn has_family(&mut self) -> bool {
-        let Some(processes) = family::processes(self.signalled_at) else { return true };
-        let mut alive = false;
-        for process in processes.iter().filter(|process| process.is_in(self.group) || process.has(&self.mark)) {
-            alive = true;
-            if process.is_in(self.group) {
-                continue; // this process already got the signal that was sent to the group
-            }
-            let new = self.signalled.insert(process.pid());
-            match self.stage {
-                Stage::Killed(_) => process.signal(Signal::KILL),
-                Stage::Terminated(_) if new => {
-                    process.signal(Signal::TERM);
-                    process.signal(Signal::CONT);
-                }
-                Stage::Running | Stage::Exited | Stage::Terminated(_) => {}
-            }
-        }
-        alive
     }
 
     /// Terminates the job if its output could not be read or stored.
@@ -466,34 +439,24 @@ impl Running {
     }
 
     fn terminate(&mut self, end: End, limits: &Limits) {
-        self.signal(Signal::TERM);
-        self.signal(Signal::CONT); // a suspended process cannot handle SIGTERM
+        self.family.ask_to_exit();
         self.stage = Stage::Terminated(end);
         self.set_deadline(limits.grace);
     }
 
     fn kill(&mut self, limits: &Limits) {
-        self.signal(Signal::KILL);
+        self.family.kill();
         if let Stage::Terminated(end) = mem::replace(&mut self.stage, Stage::Running) {
             self.stage = Stage::Killed(end);
         }
         self.set_deadline(limits.grace);
-        self.has_family();
+        self.family.sweep(self.signalled_at);
     }
 
     fn set_deadline(&mut self, time: Duration) {
         self.signalled_at = Instant::now();
         self.deadline = after(time);
         self.paused = self.pauses.borrow().total;
-    }
-
-    fn signal(&self, signal: Signal) {
-        // Normally the whole process group is signalled. But a command that uses the terminal is in the pool's own group, so only the
-        // command's process is signalled. The method `has_family` signals the descendants of such a command.
-        let send = if self.has_terminal { kill_process } else { kill_process_group };
-        if let Err(error) = send(self.group, signal) {
-            tracing::debug!("cannot send {signal:?} to {}: {error}", self.group.as_raw_pid());
-        }
     }
 }
 
@@ -506,9 +469,8 @@ impl Feed {
     }
 
     /// Writes until all bytes are written or the command has closed its stdin. Cancel-safe.
-    async fn write(feed: Option<&mut Self>) {
-        let Some(Self { pipe, rest }) = feed else { return };
-        while rest.has_remaining() && pipe.write_buf(rest).await.is_ok() {}
+    async fn write(&mut self) {
+        while self.rest.has_remaining() && self.pipe.write_buf(&mut self.rest).await.is_ok() {}
     }
 }
 
@@ -537,17 +499,16 @@ impl Stream {
 
     /// Captures output until the pipe closes. Never returns if there is no pipe. Cancel-safe.
     async fn fill(&mut self) -> Result<(), capture::Error> {
-        match &mut self.pipe {
-            Some(pipe) => self.capture.fill(pipe).await,
-            None => future::pending().await,
-        }
+        let result = or_never(self.pipe.as_mut().map(|pipe| self.capture.fill(pipe))).await;
+        self.pipe = None;
+        result
     }
 }
 
-/// Waits until the process exits. Never returns for `None`.
-async fn wait_for_exit(exit: Option<&mut ExitWatch>) {
-    match exit {
-        Some(exit) => exit.exited().await,
+/// Waits for `event`, or for ever if there is none.
+pub(crate) async fn or_never<T>(event: Option<impl Future<Output = T>>) -> T {
+    match event {
+        Some(event) => event.await,
         None => future::pending().await,
     }
 }
@@ -555,12 +516,4 @@ async fn wait_for_exit(exit: Option<&mut ExitWatch>) {
 /// Returns the instant that is `duration` from now, or `None` on overflow.
 fn after(duration: Duration) -> Option<Instant> {
     Instant::now().checked_add(duration)
-}
-
-/// Sleeps until `time`, or for ever if `time` is `None`.
-async fn at(time: Option<Instant>) {
-    match time {
-        Some(time) => sleep_until(time).await,
-        None => future::pending().await,
-    }
 }

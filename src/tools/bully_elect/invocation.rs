@@ -3,10 +3,11 @@
 use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use super::args::{Args, NAME};
-use super::guard::{self, GUARD, GuardOptions, LAUNCH, LaunchOptions};
+use super::guard::{self, GuardOptions, LaunchOptions};
 use super::status::{StatusOptions, WaitOptions};
 use super::{serve, status};
 use crate::command::{Common, Failure, Output, Tool};
+use crate::pool::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::invocation::impl_parser;
 use crate::tools::keygen::{self, KEYGEN};
 

@@ -2,13 +2,9 @@
 
 mod args;
 mod guard;
-mod guard_protocol;
-mod guarded_command;
 mod invocation;
 mod report;
 mod serve;
 mod status;
-mod supervisor;
-mod termination;
 
 pub use invocation::Invocation;

@@ -5,6 +5,8 @@ use serde_json::{Value, json};
 use crate::bully::{Event, Id, Rule};
 use crate::command::events::Events;
 use crate::command::{Failure, Output};
+use crate::pool::guard::protocol::CommandExit;
+use crate::pool::guard::supervisor::{EndedBy, Report};
 
 /// Prints events without blocking on a slow reader. Cheap to clone.
 #[derive(Clone, Debug)]
@@ -13,23 +15,6 @@ pub(super) struct Reporter {
     json: bool,
     id: Id,
     rule: Rule,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum CommandExit {
-    Code(i32),
-    Signal(i32),
-}
-
-/// The process that caused a command to exit.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum EndedBy {
-    /// The command exited by itself.
-    Itself,
-    /// The node terminated the command, for example because the node lost its leadership or is shutting down.
-    Elector,
-    /// The guard process (a watchdog) terminated the command, because the leader's lease was not renewed in time.
-    Guard,
 }
 
 impl Reporter {
@@ -66,36 +51,29 @@ impl Reporter {
         }
     }
 
-    pub(super) fn command_started(&self, term: u64, pid: i32) {
-        let json = json!({ "event": "command_started", "term": term, "pid": pid });
-        self.print(&json, || format!("command started, term {term}, process {pid}"));
+    pub(super) fn command(&self, term: u64, report: Report) {
+        match report {
+            Report::Started { pid } => {
+                let json = json!({ "event": "command_started", "term": term, "pid": pid });
+                self.print(&json, || format!("command started, term {term}, process {pid}"));
+            }
+            Report::Ended { exit, by } => self.command_ended(term, exit, by),
+        }
     }
 
-    /// Reports that the command and all its descendants have exited.
-    pub(super) fn command_ended(&self, term: u64, exit: Option<CommandExit>, by: EndedBy) {
-        let cause = match by {
-            EndedBy::Itself => "itself",
-            EndedBy::Elector => "elector",
-            EndedBy::Guard => "guard",
+    fn command_ended(&self, term: u64, exit: Option<CommandExit>, by: EndedBy) {
+        let (cause, who) = match by {
+            EndedBy::Itself => ("itself", "itself"),
+            EndedBy::Elector => ("elector", "bully-elect"),
+            EndedBy::Guard => ("guard", "its guard"),
         };
-        let (code, signal) = match exit {
-            Some(CommandExit::Code(code)) => (Some(code), None),
-            Some(CommandExit::Signal(signal)) => (None, Some(signal)),
-            None => (None, None),
+        let (code, signal, how) = match exit {
+            Some(CommandExit::Code(code)) => (Some(code), None, format!("exit code {code}")),
+            Some(CommandExit::Signal(signal)) => (None, Some(signal), format!("signal {signal}")),
+            None => (None, None, "unknown exit code".to_owned()),
         };
         let json = json!({ "event": "command_ended", "term": term, "exit": code, "signal": signal, "by": cause });
-        self.print(&json, || {
-            let how = match exit {
-                Some(CommandExit::Code(code)) => format!("exit code {code}"),
-                Some(CommandExit::Signal(signal)) => format!("signal {signal}"),
-                None => "unknown exit code".to_owned(),
-            };
-            match by {
-                EndedBy::Itself => format!("command ended by itself, term {term}: {how}"),
-                EndedBy::Elector => format!("command ended by bully-elect, term {term}: {how}"),
-                EndedBy::Guard => format!("command ended by its guard, term {term}: {how}"),
-            }
-        });
+        self.print(&json, || format!("command ended by {who}, term {term}: {how}"));
     }
 
     fn print(&self, json: &Value, text: impl FnOnce() -> String) {

@@ -5,13 +5,13 @@ use netbelt_net::node::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::args::{Args, NAME};
-use super::guard::check_program;
+use super::guard::{check_program, command_spec};
 use super::report::Reporter;
-use super::supervisor::{Supervisor, SupervisorContext};
 use crate::bully::{Event, Term};
 use crate::command::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::DRAIN;
 use crate::http::bully::name_of;
+use crate::pool::guard::supervisor::{Supervisor, SupervisorContext};
 use crate::tools::node::{Listen, node_failure};
 
 /// Runs a node until it receives a stop signal or its command exits.
@@ -67,9 +67,11 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     let (node, handle, epoch) = bully::start(site, config, on_event, on_stop).map_err(failure)?;
     ready::announce(output, NAME, Some(&args.id.0), addr, args.ready_file.as_deref())?;
 
-    let context =
-        SupervisorContext { handle, epoch, events, reporter: reporter.clone(), command_state, stop: stop.clone() };
-    let (supervisor, (exit_sender, mut exit)) = (Supervisor::new(&args, context), oneshot::channel());
+    let printer = reporter.clone();
+    let report = Box::new(move |term, report| printer.command(term, report));
+    let context = SupervisorContext { handle, epoch, events, report, command_state, stop: stop.clone() };
+    let supervisor = Supervisor::new(&args.config(), command_spec(&args), context);
+    let (exit_sender, mut exit) = oneshot::channel();
     tokio::spawn(async move {
         let _ = exit_sender.send(supervisor.run().await); // the receiver is read after the shutdown
         stop.cancel();

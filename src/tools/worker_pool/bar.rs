@@ -7,28 +7,27 @@ use std::time::Duration;
 
 use indicatif::{ProgressBar, ProgressDrawTarget, ProgressState, ProgressStyle};
 
-use super::intake::Intake;
-use super::job::Work;
+use crate::pool::runner::job::Work;
 
 /// Creates the progress bar, initially hidden. Until the total is known, the bar shows the number of jobs read so far.
-pub(super) fn hidden_bar(intake: &Arc<Intake>) -> ProgressBar {
-    let intake = Arc::clone(intake);
+pub(super) fn hidden_bar(work: &Arc<Work>) -> ProgressBar {
+    let work = Arc::clone(work);
     let style = ProgressStyle::with_template("{spinner} {pos} of {read} so far{msg}, {elapsed}")
         .expect("the template is valid")
         .with_key("read", move |_: &ProgressState, to: &mut dyn fmt::Write| {
-            let _ = write!(to, "{}", intake.read());
+            let _ = write!(to, "{}", work.state.read());
         });
     ProgressBar::with_draw_target(None, ProgressDrawTarget::hidden()).with_style(style)
 }
 
 /// Sets the total number of jobs. The progress bar needs the total, and so does a `--halt` limit that is given as a percentage.
-pub(super) fn set_total(bar: &ProgressBar, total: u64, intake: &Arc<Intake>, work: &Arc<Work>) {
-    let _ = work.total.set(total); // has no effect if the total is already set
-    let (intake, work) = (Arc::clone(intake), Arc::clone(work));
+pub(super) fn set_total(bar: &ProgressBar, total: u64, work: &Arc<Work>) {
+    let _ = work.state.total.set(total); // has no effect if the total is already set
+    let work = Arc::clone(work);
     let left = move |state: &ProgressState, to: &mut dyn fmt::Write| {
         // Exclude skipped jobs and paused time from the estimate.
-        let done = state.pos().saturating_sub(intake.skipped.load(Ordering::Relaxed));
-        let time = state.elapsed().saturating_sub(work.groups.paused());
+        let done = state.pos().saturating_sub(work.state.skipped.load(Ordering::Relaxed));
+        let time = state.elapsed().saturating_sub(work.local.groups.paused());
         if let Some(left) = time_left(time, done, total.saturating_sub(state.pos())) {
             let _ = write!(to, ", {} left", humantime::format_duration(left));
         }

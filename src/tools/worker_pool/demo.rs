@@ -8,10 +8,9 @@ use tokio::time::{Instant, sleep};
 use tokio_util::sync::CancellationToken;
 
 use crate::command::signals::{Signal, Signals};
-use crate::command::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, OrFail, Output};
 use crate::pool::Pool;
-
-use super::workers::number as workers;
+use crate::pool::runner::workers::number as workers;
 
 /// Options of `worker-pool demo`.
 #[derive(Clone, Debug, clap::Args)]
@@ -45,7 +44,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             }
             (number, number.saturating_mul(2), job_start.elapsed())
         })
-        .map_err(|error| Failure::local(format!("cannot start {} workers: {error}", options.workers)))?;
+        .or_local(|| format!("cannot start {} workers", options.workers))?;
     let feeder = tokio::spawn(async move {
         for number in 1..=last {
             if jobs.submit(number).await.is_err() {

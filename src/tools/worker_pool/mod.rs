@@ -1,47 +1,37 @@
 //! `worker-pool`: runs a command for each line of stdin, N at a time.
 //!
-//! - `options` parses the command line, with `workers` for `--workers` and `halt` for `--halt`;
-//! - `unsupported` has the tips for other options of GNU parallel, and `shell_check` finds commands that need another shell;
-//! - `plan` opens the command and the lists, and `feed` checks and numbers their jobs;
-//! - `run` connects the reader, the pool, the printer and the signal handlers;
-//! - `reader` submits jobs, `intake` counts them, and `sizing` limits the pool to the available files and processes;
-//! - `job` runs one job with its retries, and `ending` holds the result of an attempt;
-//! - `report` prints results, using `text`, `event` (JSON), `result_files` and `bar` (progress);
-//! - `control` and `signals` handle signals;
-//! - `remote` runs jobs on other machines;
-//! - `queue` takes jobs from a NATS server;
+//! The jobs run in [`crate::pool`]. Here,
+//! - `options` parses the command line, with `hosts`, and `unsupported` has the tips for other options of GNU parallel;
+//! - `plan` opens the command and the lists, and `rules` checks them;
+//! - `run` and `queue` pass the jobs of a list or of a NATS server to `harness`, which connects the pool, the printer and the signals;
+//! - `report` prints results, using `text`, `result_files` and `bar`, and `console` prints messages;
 //! - `demo` runs the same pool with jobs that double numbers.
 
 use std::ffi::OsString;
+use std::sync::Arc;
 
 use clap::{CommandFactory, Parser};
 
 use crate::command::{Common, Failure, Output, Tool};
 use crate::pool::capture::Spill;
+use crate::pool::remote::agent;
+use crate::pool::runner::local::Local;
+use crate::tools::entropy;
 
 mod bar;
-mod control;
+mod console;
 mod demo;
-mod ending;
-mod event;
-mod feed;
-mod halt;
-mod intake;
-mod job;
+mod harness;
+mod hosts;
 mod options;
 mod plan;
 mod queue;
-mod reader;
-mod remote;
 mod report;
 mod result_files;
+mod rules;
 mod run;
-mod shell_check;
-mod signals;
-mod sizing;
 mod text;
 mod unsupported;
-mod workers;
 
 /// Run a command for each line of stdin, several at a time
 ///
@@ -125,6 +115,7 @@ impl Tool for Args {
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
+        let console = Arc::new(console::Console { quiet: self.common.quiet, ..Default::default() });
         match &self.other {
             Some(Other::Demo(_)) if self.options != Self::parse_from([Self::NAME]).options => Err(Failure::usage(
                 "options of the demo follow its name: see worker-pool demo --help (to run a command named demo, use \
@@ -134,9 +125,12 @@ impl Tool for Args {
             Some(Other::Queue(_)) if self.options != Self::parse_from([Self::NAME]).options => {
                 Err(Failure::usage("the options for a queue follow its URL, as in worker-pool work URL -j 8 -- CMD"))
             }
-            Some(Other::Queue(command)) => queue::run(command, &self.common, output).await,
-            None if self.options.remote => remote::agent::serve(self.options.limits(Spill::Unnamed)).await,
-            None => run::run(&self.options, &self.common, output).await,
+            Some(Other::Queue(command)) => queue::run(command, &console, output).await,
+            None if self.options.remote => {
+                let (mut stops, limits) = (harness::Stops::install(None)?, self.options.limits(Spill::Unnamed));
+                agent::serve(Local::new(entropy()?), limits, stops.stop()).await.map_err(hosts::agent_failure)
+            }
+            None => run::run(&self.options, self.common.verbose > 0, &console, output).await,
         }
     }
 }

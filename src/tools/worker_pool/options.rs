@@ -6,25 +6,52 @@ use std::num::NonZeroUsize;
 use std::os::fd::OwnedFd;
 use std::os::unix::ffi::OsStrExt;
 use std::path::{self, Path, PathBuf};
+use std::sync::Arc;
 use std::time::Duration;
 
 use rustix::fs::{Mode, OFlags};
 
-use crate::command::Failure;
 use crate::command::args::{duration, duration_or_zero, size};
+use crate::command::{Failure, Kind, OrFail};
+use crate::defaults::MAX_WORKERS;
 use crate::pool::capture::Spill;
 use crate::pool::joblog::{Error as LogError, Joblog, Seen, Skip};
 use crate::pool::process::Limits;
+use crate::pool::remote::hosts::{HostOptions, Hosts};
+use crate::pool::remote::messages::Setup;
+use crate::pool::runner::job::{Failures, Halt};
+use crate::pool::runner::workers::{Concurrency, WorkersFile, processors};
 use crate::pool::shell::is_shell;
 
-use super::halt::Halt;
-use super::remote::args::RemoteArgs;
-use super::remote::hosts::HostOptions;
-use super::workers::{Concurrency, Workers};
+use super::console::Console;
+use super::hosts::RemoteArgs;
 
 /// Upper limit for `--queue` and `--window`, in jobs. It is a round number that is small enough for any computer's memory.
 const MAX_QUEUE: usize = 1 << 20;
 const MAX_BLOCK: usize = 2 << 30;
+
+/// Number of workers for `-j 0`, which means "as many as possible" in `xargs` and GNU parallel.
+const MANY: usize = 1024;
+
+/// The value of `--workers`.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(super) enum Workers {
+    Number(Concurrency),
+    /// A file that contains the number of concurrent jobs. The file is read again after each job.
+    File(PathBuf),
+}
+
+impl Workers {
+    /// Parses `8`, `200%`, `+1`, `-1`, or the name of a file that contains such a value.
+    fn parse(text: &str) -> Result<Self, String> {
+        match Concurrency::parse(text) {
+            Err(_) if text == "0" => Ok(Self::Number(Concurrency::Exactly(MANY))),
+            Err(_) if PathBuf::from(text).is_file() => Ok(Self::File(text.into())),
+            Err(wrong) => Err(format!("{wrong}, or a file that contains such a value")),
+            Ok(number) => Ok(Self::Number(number)),
+        }
+    }
+}
 
 /// Options for running jobs.
 #[derive(Clone, Debug, PartialEq, Eq, clap::Args)]
@@ -63,7 +90,7 @@ pub(super) struct Options {
     pub(super) backoff: Duration,
     /// Effect of a failed job on the others: never (none), soon (no new jobs start) or now (running jobs are also ended).
     /// soon,fail=3 and now,fail=10% take effect only after several failures
-    #[arg(long, alias = "halt-on-error", value_name = "never|soon|now|..", default_value = "never", value_parser = Halt::parse)]
+    #[arg(long, alias = "halt-on-error", value_name = "never|soon|now|..", default_value = "never", value_parser = parse_halt)]
     pub(super) halt: Halt,
     /// End all other jobs as soon as one succeeds, and print only the output of that job
     #[arg(long, conflicts_with = "halt")]
@@ -176,6 +203,34 @@ fn lines(text: &str) -> Result<usize, String> {
     text.parse().map_err(|_| format!("'{text}' is not a number of lines"))
 }
 
+/// Parses `--halt`: `never`, `soon`, `now`, `soon,fail=3` and `now,fail=10%`. GNU parallel's old values 0, 1 and 2 mean `never`,
+/// `soon` and `now`.
+fn parse_halt(text: &str) -> Result<Halt, String> {
+    let wrong = || "it must be never, soon or now, or name the failures, as in soon,fail=3 or now,fail=10%".to_owned();
+    let (when, why) = text.split_once(',').unwrap_or((text, "fail=1"));
+    let now = match when {
+        "never" | "0" if when == text => return Ok(Halt::Never),
+        "soon" => false,
+        "now" => true,
+        "1" | "2" if when == text => text == "2",
+        _ => return Err(wrong()),
+    };
+    let Some(failures) = why.strip_prefix("fail=") else {
+        let other = ["success=", "done="].iter().any(|other| why.starts_with(other));
+        return Err(if other {
+            "it can only count failures: use --first to stop after a success".to_owned()
+        } else {
+            wrong()
+        });
+    };
+    let number = |text: &str| text.parse().ok().filter(|number| *number > 0).ok_or_else(wrong);
+    let failures = match failures.strip_suffix('%') {
+        Some(percent) => Failures::Percent(number(percent)?),
+        None => Failures::Count(number(failures)?),
+    };
+    Ok(Halt::After { failures, now })
+}
+
 /// Parses the placeholder string of `-I`.
 fn replace(text: &str) -> Result<OsString, String> {
     if text.is_empty() { Err("it must not be empty".to_owned()) } else { Ok(text.into()) }
@@ -247,19 +302,34 @@ impl Options {
     }
 
     /// Returns the options for remote execution, or `None` without `-S`.
-    pub(super) fn host_options(&self) -> Result<Option<HostOptions>, Failure> {
+    pub(super) fn host_options(&self, console: &Arc<Console>) -> Result<Option<HostOptions>, Failure> {
         let jobs = match self.workers {
             _ if !self.on_hosts.is_used() => return Ok(None),
             Some(Workers::File(_)) => return Err(Failure::usage("-j FILE does not work with -S: use a number")),
             Some(Workers::Number(number)) => number,
             None => Concurrency::DEFAULT,
         };
-        let workdir = self
-            .workdir
-            .as_deref()
-            .map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, &error)))
-            .transpose()?;
-        self.on_hosts.host_options(jobs, self.line_buffer, workdir, self.limits(Spill::Unnamed)).map(Some)
+        let workdir = self.workdir.as_deref().map(|dir| path::absolute(dir).map_err(|error| no_workdir(dir, error)));
+        let (timeout, grace, is_live) = (self.timeout, self.grace, self.line_buffer);
+        let setup = Setup { timeout, grace, is_live, ..Setup::default() };
+        self.on_hosts.host_options(jobs, setup, workdir.transpose()?, console).map(Some)
+    }
+
+    /// Returns the initial number of workers. With `--workers FILE`, also returns the file that controls this number.
+    pub(super) fn workers(&self, hosts: Option<&Hosts>) -> Result<(NonZeroUsize, Option<WorkersFile>), Failure> {
+        if let Some(slots) = hosts.map(Hosts::slots) {
+            let why = format!("the hosts would run {slots} jobs at a time, but {MAX_WORKERS} is the limit: lower -j");
+            let workers = NonZeroUsize::new(slots).filter(|_| slots <= MAX_WORKERS);
+            return Ok((workers.ok_or_else(|| Failure::usage(why))?, None));
+        }
+        match &self.workers {
+            Some(Workers::Number(number)) => Ok((number.resolve(processors()), None)),
+            Some(Workers::File(path)) => match WorkersFile::new(path) {
+                Ok((file, number)) => Ok((number, Some(file))),
+                Err(error) => Err(Failure::of(Kind::Usage, error).context("--workers")),
+            },
+            None => Ok((if self.tty { NonZeroUsize::MIN } else { processors() }, None)),
+        }
     }
 
     /// Opens the `--workdir` directory, unless all jobs run on remote hosts.
@@ -270,7 +340,7 @@ impl Options {
         let is_local = self.on_hosts.has_local_jobs()?;
         let dir = self.workdir.as_deref().filter(|_| is_local);
         let open = |dir: &Path| rustix::fs::open(dir, OFlags::DIRECTORY | OFlags::CLOEXEC, Mode::empty());
-        dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, &error.into()))).transpose()
+        dir.map(|dir| open(dir).map_err(|error| no_workdir(dir, error.into()))).transpose()
     }
 
     /// Returns which commands from the job log to skip, or `None` without `--resume` and `--resume-failed`.
@@ -292,7 +362,7 @@ impl Options {
     /// Reads the commands to skip, without changing the log.
     pub(super) fn read_joblog(&self) -> Result<Option<Seen>, Failure> {
         let seen = self.joblog_path().zip(self.skip()).map(|((path, _), skip)| Seen::read(path, skip));
-        seen.transpose().map_err(|error| Failure::local(error.to_string()))
+        seen.transpose().or_fail(Kind::Local)
     }
 
     /// Opens the job log. With `appends`, an existing log is continued as with `+FILE`.
@@ -310,14 +380,40 @@ impl Options {
             None => Joblog::create(path).map(|log| (Some(log), None)),
         };
         opened.map_err(|error| match error {
-            LogError::Exists { .. } | LogError::NoFile { .. } => Failure::usage(error.to_string()),
-            LogError::Io { .. } | LogError::InUse { .. } | LogError::Format { .. } => Failure::local(error.to_string()),
+            LogError::Exists { .. } | LogError::NoFile { .. } => Failure::of(Kind::Usage, error),
+            LogError::Io { .. } | LogError::InUse { .. } | LogError::Format { .. } => Failure::of(Kind::Local, error),
         })
     }
 }
 
-fn no_workdir(dir: &Path, error: &io::Error) -> Failure {
+fn no_workdir(dir: &Path, error: io::Error) -> Failure {
     let is_special = dir.as_os_str().as_bytes().contains(&b'{');
     let hint = if is_special { " (placeholders are not supported here: use cd in a --shell script)" } else { "" };
-    Failure::local(format!("--workdir {}: {error}{hint}", dir.display()))
+    Failure::of(Kind::Local, error).context(format!("--workdir {}", dir.display())).remedy(hint)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn halt_option_accepts_gnu_parallel_syntax() {
+        let after = |failures, now| Ok(Halt::After { failures, now });
+        for (text, halt) in [
+            ("never", Ok(Halt::Never)),
+            ("0", Ok(Halt::Never)),
+            ("soon", after(Failures::Count(1), false)),
+            ("1", after(Failures::Count(1), false)),
+            ("now", after(Failures::Count(1), true)),
+            ("2", after(Failures::Count(1), true)),
+            ("soon,fail=3", after(Failures::Count(3), false)),
+            ("now,fail=10%", after(Failures::Percent(10), true)),
+        ] {
+            assert_eq!(parse_halt(text), halt, "{text}");
+        }
+        for bad in ["", "3", "1,fail=2", "never,fail=1", "soon,", "soon,fail=0", "soon,fail=x", "now,fail=%", "maybe"] {
+            assert!(parse_halt(bad).unwrap_err().contains("soon,fail=3"), "{bad}");
+        }
+        assert!(parse_halt("now,success=1").unwrap_err().contains("--first"));
+    }
 }

@@ -8,20 +8,21 @@ use std::os::unix::ffi::OsStrExt;
 
 use regex::bytes::RegexBuilder;
 
-use crate::command::Failure;
 use crate::command::stdio::Blocking;
+use crate::command::{Failure, Kind, OrFail};
 use crate::pool::blocks::{Blocks, Cut};
-use crate::pool::inputs::{Error as InputError, Inputs, Layout, Source};
+use crate::pool::inputs::{Error as InputError, Input, Inputs, Layout, Source};
 use crate::pool::list::{Dialect, Format};
 use crate::pool::placeholders::Syntax;
 use crate::pool::refusal::Refusal;
+use crate::pool::runner::feed::Feed;
+use crate::pool::runner::job::Job;
 use crate::pool::shell::echoes_value;
 use crate::pool::template::{Error, Passing, Template};
 
-use super::feed::{Feed, Rules};
 use super::options::Options;
 use super::result_files::ResultFiles;
-use super::shell_check::{ShellCheck, warn_of_shell_name, warn_of_shell_syntax};
+use super::rules::{Rules, ShellCheck, warn_of_shell_name, warn_of_shell_syntax};
 
 const DEFAULT_BLOCK: NonZeroUsize = NonZeroUsize::new(1 << 20).unwrap();
 
@@ -29,12 +30,28 @@ const DEFAULT_BLOCK: NonZeroUsize = NonZeroUsize::new(1 << 20).unwrap();
 pub(super) struct Plan {
     pub(super) template: Template,
     pub(super) feed: Feed,
+    /// `None` with `--pipe`.
+    rules: Option<Rules>,
     pub(super) results: Option<ResultFiles>,
     pub(super) reads_stdin: bool,
     /// True if a job can have several input values, such as the columns of a line.
     pub(super) has_multiple_values: bool,
     /// Hint to print if there are no jobs.
     pub(super) no_jobs_hint: Option<String>,
+}
+
+impl Plan {
+    /// Returns the next job, and whether it is skipped. Fails if no further job may run.
+    pub(super) fn next_job(&mut self, warn: &dyn Fn(&str)) -> Result<Option<(Job, bool)>, Failure> {
+        let Some((job, is_skipped)) = self.feed.next(warn).transpose().or_fail(Kind::Local)? else { return Ok(None) };
+        if let (Some(rules), Input::Values(values)) = (&mut self.rules, &job.input) {
+            rules.check(values, job.number, warn)?;
+            if !is_skipped {
+                rules.warn_of_values(values, job.number, warn);
+            }
+        }
+        Ok(Some((job, is_skipped)))
+    }
 }
 
 impl Options {
@@ -65,7 +82,7 @@ impl Options {
 
         let warns_of_returns = dialect.terminator == b'\n';
         let inputs = Inputs::open_with(&sources, Layout { dialect, lines, linked, wraps: self.link });
-        let mut inputs = inputs.map_err(|error| header_failure(&error))?;
+        let mut inputs = inputs.map_err(header_failure)?;
         if self.header {
             syntax.names = inputs.names().to_vec();
             reject_title(&mut inputs, command)?;
@@ -77,7 +94,7 @@ impl Options {
         inputs.limit_values(template.max_values());
         let row_width = if has_columns { usize::MAX } else { sources.len().max(1) };
         let results = self.result_files(&syntax, (lines != usize::MAX).then_some(row_width))?;
-        let rules = Rules {
+        let mut rules = Rules {
             template: template.clone(),
             name: results.as_ref().and_then(ResultFiles::template).cloned(),
             used_names: BTreeSet::new(),
@@ -87,9 +104,13 @@ impl Options {
             warns_of_returns,
             warns_of_backslashes: self.shell == Some(None)
                 && template.script_text().is_some_and(|script| echoes_value(&script)),
+            warns_of_missing_value: true,
+            warns_of_empty_value: has_columns,
         };
+        rules.preview(&inputs, warn)?;
         Ok(Plan {
-            feed: Feed::of_list(inputs, rules, warn).map_err(Failure::local)?,
+            feed: Feed::of_list(inputs, template.clone()),
+            rules: Some(rules),
             template,
             results,
             reads_stdin: sources.is_empty() || sources.iter().any(Source::is_stdin),
@@ -116,6 +137,7 @@ impl Options {
         };
         Ok(Plan {
             feed: Feed::of_blocks(Blocks::new(Blocking(io::stdin()), cut)),
+            rules: None,
             template,
             results: self.result_files(&syntax, None)?,
             reads_stdin: true,
@@ -145,9 +167,8 @@ impl Options {
                 "submit takes one list. Put the values of a job into one line, and split it with work --colsep",
             ));
         }
-        let inputs =
-            Inputs::open_with(&sources, Layout { dialect: self.dialect(true)?, lines: 1, linked, wraps: false });
-        inputs.map_err(|error| Failure::local(error.to_string()))
+        let layout = Layout { dialect: self.dialect(true)?, lines: 1, linked, wraps: false };
+        Inputs::open_with(&sources, layout).or_fail(Kind::Local)
     }
 
     /// Returns the command of `work`, and the pattern of `--colsep`. Fails if a job could choose the program.
@@ -197,7 +218,7 @@ impl Options {
         } else if let Some(colsep) = self.colsep.as_deref().or(self.header.then_some("\t")) {
             // Disable Unicode, because the lines need not be UTF-8.
             let regex = RegexBuilder::new(colsep).unicode(false).build();
-            let regex = regex.map_err(|error| Failure::usage(format!("--colsep: {error}")))?;
+            let regex = regex.map_err(|error| Failure::of(Kind::Usage, error).context("--colsep"))?;
             if regex.is_match(b"") && !colsep.is_empty() {
                 let why = r"--colsep is a regular expression that also matches no text, so it would split everywhere: write '\|' for |";
                 return Err(Failure::usage(why));
@@ -232,7 +253,7 @@ impl Options {
                 "there is no command: add one, as in ls | worker-pool -- wc -l, or use --shell to run each line as a \
                  command",
             ),
-            refusal => Failure::usage(refusal.to_string()),
+            refusal => Failure::of(Kind::Usage, refusal),
         })
     }
 
@@ -246,14 +267,14 @@ impl Options {
         }
         let mut checker = (self.shell == Some(None)).then(|| ShellCheck::new(self.on_hosts.is_used()));
         if let (Some(checker), Some(script)) = (&mut checker, template.script_text()) {
-            checker.check(&script, warn).map_err(Failure::usage)?;
+            checker.check(&script, warn).or_fail(Kind::Usage)?;
         }
         Ok(checker)
     }
 
     fn result_files(&self, syntax: &Syntax, row_width: Option<usize>) -> Result<Option<ResultFiles>, Failure> {
         let open = |name| ResultFiles::new(name, syntax, self.passing(), row_width);
-        self.results.as_deref().map(open).transpose().map_err(|why| Failure::usage(format!("--results: {why}")))
+        self.results.as_deref().map(open).transpose().map_err(|why| Failure::of(Kind::Usage, why).context("--results"))
     }
 
     /// Returns the sources from `-a` and from `words`, which follow the command. Also returns the indices of the linked sources.
@@ -290,13 +311,9 @@ impl Options {
 }
 
 /// A header with another delimiter means that an option is missing.
-fn header_failure(error: &InputError) -> Failure {
-    match error {
-        InputError::Read { error: cause, .. } if cause.kind() == io::ErrorKind::InvalidInput => {
-            Failure::usage(error.to_string())
-        }
-        _ => Failure::local(error.to_string()),
-    }
+fn header_failure(error: InputError) -> Failure {
+    let is_usage = matches!(&error, InputError::Read { error, .. } if error.kind() == io::ErrorKind::InvalidInput);
+    Failure::of(if is_usage { Kind::Usage } else { Kind::Local }, error)
 }
 
 /// Fails if the header looks like a title, unless the command uses it as the name of a column.
@@ -305,7 +322,7 @@ fn reject_title(inputs: &mut Inputs, command: &[OsString]) -> Result<(), Failure
     if command.iter().any(|word| memchr::memmem::find(word.as_bytes(), &name).is_some()) {
         return Ok(());
     }
-    match inputs.title_as_header().map_err(|error| header_failure(&error))? {
+    match inputs.title_as_header().map_err(header_failure)? {
         Some(line) => Err(Failure::usage(format!(
             "line {line} looks like a title, but --header takes it for the names of the columns: remove the lines above the header"
         ))),

@@ -6,14 +6,15 @@ use std::io::{self, Write};
 use std::os::unix::ffi::{OsStrExt, OsStringExt};
 use std::path::{self, Path, PathBuf};
 
-use crate::command::Failure;
-use crate::pool::capture::Capture;
+use anyhow::{Context, bail};
+
+use crate::command::{Failure, OrFail};
 use crate::pool::files;
 use crate::pool::placeholders::Syntax;
 use crate::pool::template::{Passing, Template};
 
-use super::job::Finished;
 use super::text::TextFormat;
+use crate::pool::runner::job::Finished;
 
 /// The length limit of a file name on Linux.
 const MAX_NAME: usize = 255;
@@ -40,26 +41,18 @@ impl ResultFiles {
         syntax: &Syntax,
         passing: Passing,
         row_width: Option<usize>,
-    ) -> Result<Self, String> {
-        let absolute = |path: &OsStr| path::absolute(path).map_err(|error| error.to_string());
-        if syntax.has_placeholder(name.as_bytes()).map_err(|refusal| refusal.to_string())? {
-            let template = Template::new(
-                &[name.to_owned()],
-                None,
-                syntax,
-                if passing == Passing::Nothing { passing } else { Passing::List },
-            );
-            return Ok(Self {
-                base: absolute(".".as_ref())?,
-                naming: Naming::Template(template.map_err(|refusal| refusal.to_string())?),
-            });
+    ) -> anyhow::Result<Self> {
+        if syntax.has_placeholder(name.as_bytes())? {
+            let passing = if passing == Passing::Nothing { passing } else { Passing::List };
+            let template = Template::new(&[name.to_owned()], None, syntax, passing);
+            return Ok(Self { base: path::absolute(".")?, naming: Naming::Template(template?) });
         }
         if name == "-" || [".csv", ".tsv", ".json"].iter().any(|end| name.as_bytes().ends_with(end.as_bytes())) {
-            return Err("a table of results is not supported: use --json, or name a directory".to_owned());
+            bail!("a table of results is not supported: use --json, or name a directory");
         }
         let row_width =
-            row_width.ok_or("with --pipe, -X and -m, the name needs the number of the job, as in out/{#}")?;
-        Ok(Self { base: absolute(name)?, naming: Naming::Tree { names: syntax.names.clone(), row_width } })
+            row_width.context("with --pipe, -X and -m, the name needs the number of the job, as in out/{#}")?;
+        Ok(Self { base: path::absolute(name)?, naming: Naming::Tree { names: syntax.names.clone(), row_width } })
     }
 
     pub(super) const fn template(&self) -> Option<&Template> {
@@ -68,11 +61,11 @@ impl ResultFiles {
 
     /// Creates the directory, so that a wrong path is reported before the first job.
     pub(super) fn prepare(&self) -> Result<(), Failure> {
-        fs::create_dir_all(&self.base).map_err(|error| failure(&self.base, &error))
+        fs::create_dir_all(&self.base).or_local(|| cannot_write(&self.base))
     }
 
-    pub(super) fn write(&self, job: &Finished, printed: Option<&(Capture, Capture)>) -> Result<(), Failure> {
-        let [stdout, stderr, seq] = self.paths(job)?;
+    pub(super) fn write(&self, job: &Finished) -> Result<(), Failure> {
+        let ([stdout, stderr, seq], printed) = (self.paths(job)?, job.ending.output.as_ref());
         let write = |path: &Path, fill: &dyn Fn(&mut File) -> io::Result<()>| {
             path.parent().map_or(Ok(()), fs::create_dir_all)?;
             fill(&mut files::opening(|| File::create(path))?)
@@ -80,9 +73,9 @@ impl ResultFiles {
         let plain = TextFormat { tag: false, finish_lines: false };
         for (path, capture) in [(stdout, printed.map(|both| &both.0)), (stderr, printed.map(|both| &both.1))] {
             let copy = |file: &mut File| capture.map_or(Ok(()), |capture| plain.copy(b"", capture, file));
-            write(&path, &copy).map_err(|error| failure(&path, &error))?;
+            write(&path, &copy).or_local(|| cannot_write(&path))?;
         }
-        write(&seq, &|file| write!(file, "{}", job.number)).map_err(|error| failure(&seq, &error))
+        write(&seq, &|file| write!(file, "{}", job.number)).or_local(|| cannot_write(&seq))
     }
 
     /// Returns the files for stdout, stderr and the number of the job.
@@ -108,7 +101,7 @@ impl ResultFiles {
             }
             Naming::Template(template) => {
                 let words = template.build(&job.values, job.number, job.worker);
-                let name = words.map_err(|refusal| Failure::local(format!("--results: {refusal}")))?.join(" ".as_ref());
+                let name = words.or_local(|| "--results")?.join(" ".as_ref());
                 if !name.as_bytes().ends_with(b"/") {
                     return Ok(["", ".err", ".seq"].map(|end| self.base.join([&*name, end.as_ref()].join("".as_ref()))));
                 }
@@ -136,6 +129,6 @@ fn file_name(value: &[u8]) -> OsString {
     OsString::from_vec(name)
 }
 
-fn failure(path: &Path, error: &io::Error) -> Failure {
-    Failure::local(format!("--results: cannot write {}: {error}", path.display()))
+fn cannot_write(path: &Path) -> String {
+    format!("--results: cannot write {}", path.display())
 }

@@ -5,8 +5,10 @@ use std::path::{Path, PathBuf};
 
 use clap::Arg;
 
-use super::url::{self, QueueUrl, UrlParser};
+use super::url::{self, UrlParser};
 use crate::command::Failure;
+use crate::pool::process::locations;
+use crate::pool::queue_url::QueueUrl;
 use crate::tools::worker_pool::options::Options;
 
 const NAMES: [&str; 6] = ["submit", "work", "results", "runs", "cancel", "dead"];
@@ -188,7 +190,7 @@ pub(crate) fn keep_program_names(arguments: &mut Vec<OsString>, pool: impl Fn() 
                 .is_ok_and(|found| found.subcommand().is_some())
     };
     let Some(at) = (1..arguments.len()).find(is_subcommand) else { return };
-    let is_program = is_program(&arguments[at]);
+    let is_program = has_program(&arguments[at], Path::is_file);
     let reach = if is_program { 1 } else { usize::MAX };
     let has_url = arguments[at + 1..].iter().take(reach).any(|argument| url::is_url(&argument.to_string_lossy()));
     if !has_url && (at > 1 || is_program) {
@@ -196,17 +198,8 @@ pub(crate) fn keep_program_names(arguments: &mut Vec<OsString>, pool: impl Fn() 
     }
 }
 
-/// Returns true if `name` is a file, a file in the PATH, or a function that bash has exported.
-pub(super) fn is_program(name: &OsStr) -> bool {
-    has_program(name, Path::is_file)
-}
-
-/// Like `is_program`, but `accepts` decides on each file.
+/// Returns true if `name` is a file that `accepts` is true for, such a file in the PATH, or a function that bash has exported.
 pub(super) fn has_program(name: &OsStr, accepts: impl Fn(&Path) -> bool) -> bool {
-    if name.as_encoded_bytes().contains(&b'/') {
-        return accepts(Path::new(name));
-    }
-    let path = std::env::var_os("PATH").unwrap_or_else(|| "/bin:/usr/bin".into());
-    std::env::split_paths(&path).any(|dir| accepts(&dir.join(name)))
+    locations(name).iter().any(|path| accepts(path))
         || std::env::var_os(format!("BASH_FUNC_{}%%", name.display())).is_some()
 }

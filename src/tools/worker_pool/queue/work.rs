@@ -1,53 +1,40 @@
 //! `worker-pool work`: the usual pool, in which each free slot requests one job from the queue.
 
-use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
 
 use rustix::fs::{Access, access};
 use rustix::process::fchdir;
 use serde_json::json;
-use tokio::sync::{Notify, mpsc};
-use tokio::time::Instant;
 
 use super::args;
-use super::delivery::Worker;
-use super::repair::keep_repaired;
-use super::server::Queue;
-use crate::command::signals::Signals;
-use crate::command::{Common, Failure, Kind, Output};
+use crate::command::{Failure, Kind, OrFail, Output};
 use crate::pool::capture::Spill;
-use crate::tools::worker_pool::bar::hidden_bar;
-use crate::tools::worker_pool::control::Control;
-use crate::tools::worker_pool::intake::Intake;
-use crate::tools::worker_pool::job::{OutputMode, Work};
-use crate::tools::worker_pool::report::{Printer, Tally};
-use crate::tools::worker_pool::run;
-use crate::tools::worker_pool::signals::{PauseSignals, UrgentSignals};
-use crate::tools::worker_pool::sizing::pool_for;
-use crate::tools::worker_pool::text::TextFormat;
+use crate::pool::queue::delivery::Worker;
+use crate::pool::queue::repair::keep_repaired;
+use crate::pool::runner::job::Work;
+use crate::tools::worker_pool::console::Console;
+use crate::tools::worker_pool::harness::{Harness, Stops};
 
 pub(super) async fn run(
     args::Work { address, replicas, options }: &args::Work,
-    common: &Common,
+    console: &Arc<Console>,
     output: &Output,
 ) -> Result<(), Failure> {
     let (template, columns) = options.queue_template()?;
-    let (workdir, (workers, workers_file)) = (options.open_workdir()?, run::workers(options, None)?);
-    let (mut signals, mut urgent) = (Signals::with_exit_after(3)?, UrgentSignals::new()?);
+    let (workdir, workers, mut stops) = (options.open_workdir()?, options.workers(None)?, Stops::install(None)?);
     let connect = async {
-        let queue = Queue::create(address, *replicas).await?;
-        let consumer = queue.workers().await.map_err(|error| queue.failure(&error))?;
-        Ok::<_, Failure>((queue, consumer))
+        let mut queue = address.connect().await?;
+        let is_new = address.explain(queue.create(*replicas).await)?;
+        address.explain(queue.workers().await).map(|consumer| (queue, consumer, is_new))
     };
-    let (queue, consumer) = tokio::select! {
+    let (queue, consumer, is_new) = tokio::select! {
         connected = connect => connected?,
-        _ = signals.stop() => return print_empty_summary(output),
-        _ = urgent.next() => return print_empty_summary(output),
+        _ = stops.stop() => return print_empty_summary(output),
     };
     let (joblog, _) = options.open_joblog(true, output.is_json())?;
-    workdir.map(fchdir).transpose().map_err(|error| Failure::local(format!("--workdir: {error}")))?;
-    if let Some(program) = options.program().filter(|program| !args::is_program(program)) {
+    workdir.map(fchdir).transpose().or_local(|| "--workdir")?;
+    if let Some(program) = options.program().filter(|program| !args::has_program(program, Path::is_file)) {
         return Err(Failure::usage(format!(
             "cannot run {}: command not found. Check its name, or use --shell",
             program.display()
@@ -57,54 +44,37 @@ pub(super) async fn run(
     if let Some(program) = options.program().filter(|program| !args::has_program(program, is_executable)) {
         return Err(Failure::local(format!("cannot run {}: it is not executable. Use chmod +x", program.display())));
     }
-    let pause = PauseSignals::new()?;
 
-    let work = run::work(options, template, workers_file, OutputMode::Collected, common, output)?;
-    let work = Arc::new(Work { limits: options.limits(Spill::Named), ..work }); // a result names the file of a long output
-    work.spawn_state.one_started.cancel(); // all slots wait for jobs from the start
-    if queue.is_new {
-        work.print_notice(&format!("created the queue {}, which did not exist", address.url));
+    // A result names the file of a long output.
+    let mut harness = Harness::new(options, template, None, workers, Spill::Named, console, output)?;
+    (harness.printer.joblog, harness.printer.has_multiple_values) = (joblog, columns.is_some());
+    let work = Arc::clone(&harness.printer.work);
+    work.local.one_started.cancel(); // all slots wait for jobs from the start
+    if is_new {
+        console.notice(&format!("created the queue {}, which did not exist", address.url));
     }
-    let has_multiple_values = columns.is_some();
-    let worker = Arc::new(Worker::new(queue, consumer, Arc::clone(&work), columns));
-    let on_slot = Arc::clone(&worker);
-    let (mut turns, results) = pool_for(options, workers, &work)?
-        .start(move |slot, ()| Arc::clone(&on_slot).run_next_job(slot))
-        .map_err(|error| Failure::local(format!("cannot start the workers: {error}")))?;
-    tokio::spawn(async move { while turns.submit(()).await.is_ok() {} });
-
-    let (intake, interval) = (Arc::new(Intake::default()), Arc::new(Notify::new()));
-    let printer = Printer {
-        output: output.clone(),
-        quiet: common.quiet,
-        format: TextFormat { tag: options.tag, finish_lines: options.tag },
-        has_multiple_values,
-        lines: mpsc::channel(1).1,
-        work: Arc::clone(&work),
-        bar: hidden_bar(&intake),
-        intake,
-        joblog,
-        results: None,
-        shows_bar: false,
-        interval: Arc::clone(&interval),
-        started: Instant::now(),
-        tally: Tally::new(false),
-        lost: BTreeSet::new(),
+    let worker = Arc::new(Worker::new(queue, consumer, work, columns, warn_of_quotes));
+    let (on_slot, repairer) = (Arc::clone(&worker), Arc::clone(&worker));
+    let (mut turns, results) = harness.start(move |slot, ()| Arc::clone(&on_slot).run_next_job(slot))?;
+    let begin = || {
+        console.notice(&format!("ready on {}", address.url));
+        tokio::spawn(async move { while turns.submit(()).await.is_ok() {} });
+        tokio::spawn(async move { keep_repaired(&repairer.queue).await });
+        Ok(())
     };
-    let finished = printer.start(results)?;
-    work.print_notice(&format!("ready on {}", address.url));
-    let repairer = Arc::clone(&worker);
-    tokio::spawn(async move { keep_repaired(&repairer.queue).await });
-    let mut control = Control { work, signals, urgent, pause, interval, json: output.is_json(), signal: None };
-    let Some((printer, outcome)) = control.run_until(finished).await? else {
-        let signal = control.signal.unwrap_or_default();
-        return Err(Failure::new(Kind::Interrupted { signal }, "interrupted before all output was printed"));
-    };
-    match printer.conclude(outcome.and(worker.close().await), control.signal) {
+    let (printer, outcome) = harness.run(results, stops, begin).await?;
+    match printer.conclude(outcome.and(address.explain(worker.close().await))) {
         // A signal is the normal end of a worker, as of a server.
         Err(Failure { kind: Kind::Interrupted { .. }, .. }) => Ok(()),
         result => result,
     }
+}
+
+fn warn_of_quotes(work: &Work, job: &str) {
+    work.notice(&format!(
+        "job {job}: a column begins with a double quote, but --colsep does not read CSV: it keeps quotes, and splits inside them. \
+         Separate the columns with tabs instead"
+    ));
 }
 
 /// Prints the summary of a worker that was stopped while it was connecting.

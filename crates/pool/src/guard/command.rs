@@ -1,0 +1,193 @@
+//! An elector's handle to the user's command and to the guard process that supervises the command.
+
+use std::ffi::OsString;
+use std::io::{self, Write};
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net;
+use std::os::unix::process::CommandExt;
+use std::process::{Child, Stdio};
+use std::time::Duration;
+
+use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
+use rustix::process::{Pid, getpid, set_child_subreaper};
+use tokio::net::unix::OwnedWriteHalf;
+use tokio::time::{Instant, sleep_until, timeout_at};
+
+use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
+use super::watchdog::{GUARD, this_program};
+use crate::exit::ExitWatch;
+use crate::family;
+use crate::process::or_never;
+use crate::termination::Family;
+
+/// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
+const GUARD_START: Duration = Duration::from_secs(5);
+
+/// The command to run, and how to supervise it.
+#[derive(Clone, Debug)]
+pub struct CommandSpec {
+    /// The name of this program in the list of processes.
+    pub tool: &'static str,
+    pub command: Vec<OsString>,
+    pub variables: Vec<(&'static str, String)>,
+    /// Time between SIGTERM and SIGKILL.
+    pub kill_after: Duration,
+    /// Time within which the guard must acknowledge a lease.
+    pub ack_timeout: Duration,
+    /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
+    pub prints_on_stderr: bool,
+    /// True if the command starts again after it has exited.
+    pub restarts: bool,
+}
+
+/// Makes this process adopt orphaned descendants, unless it already has children, as after `exec` from a shell. Returns true if every
+/// child other than the guard is from now on a process of the command.
+pub(super) fn adopt_orphans() -> bool {
+    let Some(all) = family::processes(Instant::now()) else { return false };
+    family::descendants(&all, getpid()).is_empty() && set_child_subreaper(Some(getpid())).is_ok()
+}
+
+pub(super) struct GuardedCommand {
+    spec: CommandSpec,
+    guard: Child,
+    guard_exit: ExitWatch,
+    lines: Lines,
+    write: OwnedWriteHalf,
+    family: Family,
+    /// End time of the latest lease that was sent to the guard process.
+    lease_end: Moment,
+    /// The oldest lease that the guard process has not acknowledged: when the lease ends, and when it was sent.
+    unacknowledged: Option<(Moment, Instant)>,
+    exit: Option<CommandExit>,
+}
+
+/// The reason why a command does not run any longer.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum End {
+    /// The command has exited by itself.
+    Exited(CommandExit),
+    /// The guard is terminating the command, because the lease was not renewed in time.
+    LeaseExpired,
+    /// The command could not be executed. Contains the OS error number.
+    ExecFailed(i32),
+    /// The guard has died, does not respond, or cannot start a process.
+    GuardFailed,
+}
+
+impl GuardedCommand {
+    /// Starts the guard. The guard starts the command unless `until` has already passed.
+    pub(super) fn start(spec: &CommandSpec, term: u64, mark: String, until: Moment, adopts: bool) -> io::Result<Self> {
+        let (mut ours, theirs) = net::UnixStream::pair()?;
+        ours.write_all(LeaseEnd(until).line().as_bytes())?;
+        let (lines, write) = protocol::split(ours)?;
+        let mut command = this_program(spec.tool, GUARD);
+        let kill_after = humantime::format_duration(spec.kill_after).to_string();
+        command.arg("--kill-after").arg(kill_after).arg("--mark").arg(&mark).arg("--").args(&spec.command);
+        command.env("NETBELT_TERM", term.to_string()).envs(spec.variables.clone());
+        command.process_group(0).stdin(Stdio::from(OwnedFd::from(theirs)));
+        if spec.prints_on_stderr {
+            command.stdout(Stdio::from(io::stderr().as_fd().try_clone_to_owned()?));
+        }
+        let mut guard = command.spawn()?;
+        drop(command); // closes this process's copy of the guard's socket
+        let pid = Pid::from_child(&guard);
+        let guard_exit = ExitWatch::new(pid).inspect_err(|_| {
+            let _ = guard.kill().and_then(|()| guard.wait()); // the guard has not started the command yet
+        })?;
+        let roots = if adopts { vec![pid, getpid()] } else { vec![pid] };
+        let (spec, family) = (spec.clone(), Family { mark, roots, excluded: Some(pid), ..Family::default() });
+        let unacknowledged = Some((until, Instant::now()));
+        Ok(Self { spec, guard, guard_exit, lines, write, family, lease_end: until, unacknowledged, exit: None })
+    }
+
+    /// Sends the lease's new end time to the guard process, if that time has changed.
+    pub(super) fn renew_lease(&mut self, until: Moment) {
+        if until == self.lease_end {
+            return;
+        }
+        self.lease_end = until;
+        self.unacknowledged.get_or_insert((until, Instant::now()));
+        // A failed write is not retried, because the next renewal sends a newer lease. If the guard never reads its socket, the missing
+        // acknowledgement causes a timeout.
+        let line = LeaseEnd(until).line();
+        match self.write.try_write(line.as_bytes()) {
+            Ok(all) if all == line.len() => {}
+            other => tracing::debug!("the guard did not accept the new end of the lease: {other:?}"),
+        }
+    }
+
+    /// Returns the process ID when the command starts, and afterwards its end. Cancel safe.
+    pub(super) async fn next(&mut self) -> Result<i32, End> {
+        loop {
+            // Allow more time while the guard starts. This is safe, because no command is running yet that could outlive the lease.
+            let ack_timeout =
+                self.spec.ack_timeout.max(if self.family.group.is_none() { GUARD_START } else { Duration::ZERO });
+            let ack_deadline = self.unacknowledged.map(|(_, sent_at)| sent_at + ack_timeout);
+            let message = tokio::select! {
+                biased;
+                message = receive(&mut self.lines, GuardMessage::parse) => message,
+                () = self.guard_exit.exited() => None,
+                () = or_never(ack_deadline.map(sleep_until)) => {
+                    tracing::warn!("the guard of the command does not respond: ending the command");
+                    return Err(End::GuardFailed);
+                }
+            };
+            match message {
+                Some(GuardMessage::Started(pid)) => {
+                    self.family.group = Pid::from_raw(pid);
+                    return Ok(pid);
+                }
+                Some(GuardMessage::LeaseAck(moment)) => self.on_lease_ack(moment),
+                Some(GuardMessage::Exited(exit)) => {
+                    self.exit = Some(exit);
+                    return Err(End::Exited(exit));
+                }
+                Some(GuardMessage::LeaseExpired) => return Err(End::LeaseExpired),
+                Some(GuardMessage::ExecFailed(error)) => return Err(End::ExecFailed(error)),
+                Some(GuardMessage::SpawnFailed(error)) => {
+                    let error = io::Error::from_raw_os_error(error);
+                    tracing::error!("the guard cannot start the command: {error}");
+                    return Err(End::GuardFailed);
+                }
+                None => {
+                    tracing::warn!("the guard of the command has exited: ending the command");
+                    return Err(End::GuardFailed);
+                }
+            }
+        }
+    }
+
+    fn on_lease_ack(&mut self, moment: Moment) {
+        // The guard acknowledges leases in the order in which they were sent.
+        self.unacknowledged = match self.unacknowledged {
+            Some((first, _)) if first == moment && self.lease_end != moment => Some((self.lease_end, Instant::now())),
+            Some((first, sent_at)) if first != moment && self.lease_end != moment => Some((first, sent_at)),
+            Some(_) | None => None,
+        };
+    }
+
+    /// Terminates the command, its descendants and then the guard. Returns the command's exit status, if the guard reported it.
+    pub(super) async fn terminate(mut self) -> Option<CommandExit> {
+        let kill_at = Moment::min(self.lease_end, Moment::now()) + self.spec.kill_after;
+        let kill_at = kill_at.instant().unwrap_or_else(Instant::now);
+        self.family.terminate(kill_at).await;
+        let deadline = Instant::now() + GUARD_TIMEOUT;
+        // Wait for the guard to report the command's exit status. Then close the socket, which makes the guard exit.
+        while self.exit.is_none()
+            && let Ok(Some(message)) = timeout_at(deadline, receive(&mut self.lines, GuardMessage::parse)).await
+        {
+            if let GuardMessage::Exited(exit) = message {
+                self.exit = Some(exit);
+            }
+        }
+        drop((self.write, self.lines));
+        if timeout_at(deadline, self.guard_exit.exited()).await.is_err() {
+            let _ = self.guard.kill(); // fails if the guard has just exited
+            self.guard_exit.exited().await;
+        }
+        let _ = self.guard.wait(); // does not block, because the guard has exited
+        // Reap the adopted orphans. This must follow the wait for the guard, because it reaps every child that has exited.
+        while let Ok(WaitStatus::Exited(..) | WaitStatus::Signaled(..)) = waitpid(None, Some(WaitPidFlag::WNOHANG)) {}
+        self.exit
+    }
+}

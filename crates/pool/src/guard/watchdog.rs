@@ -1,0 +1,252 @@
+//! The guard, a child process of the elector. It runs the command, and stops it if the elector hangs or dies.
+//!
+//! The elector repeatedly sends the end time of its lease. If the lease expires or the elector closes the socket, the guard terminates the
+//! command and all its descendants. The guard adopts orphans, so that no descendant escapes. If the guard itself is killed, the kernel
+//! sends SIGTERM to the command, and the elector adopts and terminates the remaining processes.
+//!
+//! The guard has its own process group, so that Ctrl-C and Ctrl-Z in a terminal reach only the elector.
+
+use std::ffi::{OsStr, OsString};
+use std::fs::File;
+use std::io::{self, Write};
+use std::os::fd::AsFd;
+use std::os::unix::process::CommandExt;
+use std::path::{Path, PathBuf};
+use std::pin::pin;
+use std::process::{Child, Command, Stdio};
+use std::time::Duration;
+
+use netbelt_protocols::defaults::GROUP_PAUSE;
+use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
+use nix::unistd;
+use rustix::fs::{Access, access};
+use rustix::io::Errno;
+use rustix::process::{Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal};
+use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::unix::OwnedWriteHalf;
+use tokio::net::unix::pipe::Receiver;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::time::{Instant, sleep_until};
+
+use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
+use crate::family;
+use crate::process::{NOT_EXECUTABLE, locations, or_never};
+use crate::termination::Family;
+
+/// Name of the hidden subcommand that runs the guard.
+pub const GUARD: &str = "guard";
+/// Name of a hidden subcommand that replaces itself with the user's command (`exec`). The guard process starts this subcommand.
+pub const LAUNCH: &str = "launch";
+
+#[derive(Debug, thiserror::Error)]
+pub enum Error {
+    #[error("{0}")]
+    Io(&'static str, #[source] io::Error),
+    #[error(transparent)]
+    Exec(#[from] ExecError),
+    #[error("the guard has received the error of the command")]
+    Reported,
+    #[error("the guard has exited")]
+    Orphaned,
+}
+
+/// Returns a command that runs subcommand `name` of this executable, even if its file has been replaced or deleted.
+pub(super) fn this_program(tool: &str, name: &str) -> Command {
+    let mut command = Command::new("/proc/self/exe");
+    command.arg0(tool).arg(name);
+    command
+}
+
+/// Main function of the guard process. Returns when the user's command has exited and the parent node has disconnected.
+pub async fn run(tool: &str, command: &[OsString], mark: &str, kill_after: Duration) -> Result<(), Error> {
+    let adopts = set_child_subreaper(Some(getpid()));
+    adopts.map_err(|error| Error::Io("the guard cannot adopt orphaned processes", error.into()))?;
+    let handler = |kind| signal(kind).map_err(|error| Error::Io("the guard cannot handle signals", error));
+    // Ignore stop signals, which a service manager may send to all processes. The parent process gets them too, and controls the shutdown.
+    for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
+        drop(handler(kind)?); // the handler stays installed
+    }
+    let children = handler(SignalKind::child())?;
+    let socket = io::stdin().as_fd().try_clone_to_owned().and_then(|stdin| protocol::split(stdin.into()));
+    let (lines, write) = socket.map_err(|error| Error::Io("the guard cannot connect to its node", error))?;
+    let family = Family { mark: mark.to_owned(), roots: vec![getpid()], ..Family::default() };
+    let mut guard = Guard { lines, elector: Some(write), kill_after, lease_end: Moment::now(), family };
+    // Wait until the parent sends a leader lease that is still valid. The first one may have expired while this process was starting.
+    while guard.lease_end <= Moment::now() {
+        match tokio::time::timeout(GUARD_TIMEOUT, receive(&mut guard.lines, LeaseEnd::parse)).await {
+            Ok(Some(LeaseEnd(until))) => guard.lease_end = until,
+            Ok(None) => return Ok(()), // the command has not been started
+            Err(_) => {
+                guard.send(GuardMessage::LeaseExpired).await;
+                return Ok(());
+            }
+        }
+    }
+    guard.send(GuardMessage::LeaseAck(guard.lease_end)).await;
+    match start(tool, command, mark) {
+        Ok((child, launcher)) => guard.watch(&child, launcher, children).await,
+        Err(error) => guard.send(GuardMessage::SpawnFailed(error.raw_os_error().unwrap_or_default())).await,
+    }
+    Ok(())
+}
+
+/// Starts `TOOL launch`, which executes the command. Returns the child and a pipe. The pipe delivers an error number if `exec`
+/// fails, and closes if `exec` succeeds.
+fn start(tool: &str, words: &[OsString], mark: &str) -> io::Result<(Child, Receiver)> {
+    let (launcher, its_end) = io::pipe()?;
+    let launcher = Receiver::from_owned_fd(launcher.into())?;
+    let mut command = this_program(tool, LAUNCH);
+    command.arg("--parent").arg(getpid().as_raw_pid().to_string()).arg("--").args(words);
+    command.env(family::MARKS, family::marks_with(mark));
+    Ok((command.process_group(0).stdin(its_end).spawn()?, launcher))
+}
+
+struct Guard {
+    lines: Lines,
+    /// Socket to the elector, or `None` after it has disconnected.
+    elector: Option<OwnedWriteHalf>,
+    kill_after: Duration,
+    lease_end: Moment,
+    family: Family,
+}
+
+impl Guard {
+    /// Sends a message to the parent node. The write has a short timeout, because the parent may be dead or suspended.
+    async fn send(&mut self, message: GuardMessage) {
+        let Some(elector) = &mut self.elector else { return };
+        let line = message.line();
+        let sent = tokio::time::timeout(GROUP_PAUSE, elector.write_all(line.as_bytes())).await;
+        if !matches!(sent, Ok(Ok(()))) {
+            tracing::debug!("the node did not accept this line from the guard: {}", line.trim_end());
+        }
+    }
+
+    /// Supervises the user's command until it has exited and the parent node has disconnected. Terminates the command when the leader's
+    /// lease expires or the parent disconnects.
+    async fn watch(&mut self, child: &Child, launcher: Receiver, mut children: tokio::signal::unix::Signal) {
+        let command = Pid::from_child(child);
+        self.family.group = Some(command);
+        let mut launched = pin!(exec_error(launcher));
+        let (mut is_launched, mut has_exited, mut is_over) = (false, false, false);
+        loop {
+            if is_launched
+                && !has_exited
+                && let Some(exit) = reap_all_but(command)
+            {
+                has_exited = true;
+                self.send(GuardMessage::Exited(exit)).await;
+            }
+            let deadline = self.lease_end.instant().filter(|_| !is_over);
+            let kill_at = tokio::select! {
+                biased;
+                failure = &mut launched, if !is_launched => {
+                    is_launched = true;
+                    has_exited = failure.is_some(); // if `exec` failed, the command never ran, so do not report an exit
+                    self.send(failure.map_or(GuardMessage::Started(command.as_raw_pid()), GuardMessage::ExecFailed)).await;
+                    continue;
+                }
+                () = or_never(deadline.map(sleep_until)) => {
+                    self.send(GuardMessage::LeaseExpired).await;
+                    self.lease_end + self.kill_after
+                }
+                until = receive(&mut self.lines, LeaseEnd::parse) => match until {
+                    Some(LeaseEnd(until)) => {
+                        if self.lease_end > Moment::now() {
+                            self.lease_end = until; // an expired lease is never renewed
+                        }
+                        self.send(GuardMessage::LeaseAck(until)).await;
+                        continue;
+                    }
+                    None if is_over => return,
+                    None => {
+                        self.elector = None;
+                        Moment::min(Moment::now(), self.lease_end) + self.kill_after
+                    }
+                },
+                _ = children.recv() => continue,
+            };
+            self.family.terminate(kill_at.instant().unwrap_or_else(Instant::now)).await;
+            is_over = true;
+            if self.elector.is_none() {
+                return;
+            }
+        }
+    }
+}
+
+/// Returns the OS error number if the child process failed to `exec` the command.
+async fn exec_error(mut launcher: Receiver) -> Option<i32> {
+    let mut error = [0; size_of::<i32>()];
+    launcher.read_exact(&mut error).await.ok().map(|_| i32::from_ne_bytes(error))
+}
+
+/// Reaps exited children except the command, and returns the command's exit status if it has exited. The command stays a zombie, so that
+/// the kernel does not reuse the ID of its process group.
+fn reap_all_but(command: Pid) -> Option<CommandExit> {
+    let command = unistd::Pid::from_raw(command.as_raw_pid());
+    let flags = WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG | WaitPidFlag::WNOWAIT;
+    loop {
+        match waitid(Id::All, flags) {
+            Ok(WaitStatus::Exited(pid, code)) if pid == command => return Some(CommandExit::Code(code)),
+            Ok(WaitStatus::Signaled(pid, signal, _)) if pid == command => {
+                return Some(CommandExit::Signal(signal as i32));
+            }
+            Ok(WaitStatus::Exited(pid, _) | WaitStatus::Signaled(pid, ..)) => {
+                if waitid(Id::Pid(pid), WaitPidFlag::WEXITED | WaitPidFlag::WNOHANG).is_err() {
+                    return None;
+                }
+            }
+            Ok(_) | Err(_) => return None,
+        }
+    }
+}
+
+/// Replaces this process with the user's command, and arranges that it gets SIGTERM if the guard dies. Returns only on failure.
+pub fn launch(guard: i32, command: &[OsString]) -> Error {
+    let (program, arguments) = command.split_first().expect("there is a command");
+    if let Err(error) = set_parent_process_death_signal(Some(Signal::TERM)) {
+        return Error::Io("cannot set the signal that ends the command with its guard", error.into());
+    }
+    if getppid().map(Pid::as_raw_pid) != Some(guard) {
+        return Error::Orphaned;
+    }
+    // Stdin is a pipe for reporting an `exec` error to the parent. Duplicate it, because the command's stdin is set to `/dev/null`. A
+    // successful `exec` closes the duplicate.
+    let copied = io::stdin().as_fd().try_clone_to_owned();
+    let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
+    let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
+    let reported = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
+    if reported.is_ok() { Error::Reported } else { ExecError(program.clone(), error).into() }
+}
+
+/// Checks that `program` exists and is executable.
+pub fn check_program(program: &OsStr) -> Result<(), ExecError> {
+    let found = |path: &PathBuf| {
+        let is_file = std::fs::metadata(path)?.is_file();
+        access(path, Access::EXEC_OK)?;
+        if is_file { Ok(()) } else { Err(io::Error::from(io::ErrorKind::PermissionDenied)) }
+    };
+    let is_path = program.as_encoded_bytes().contains(&b'/');
+    let result = locations(program).iter().map(found).find(|result| is_path || result.is_ok());
+    result.unwrap_or_else(|| Err(io::ErrorKind::NotFound.into())).map_err(|error| ExecError(program.to_owned(), error))
+}
+
+/// A program that cannot be run, and the error of `exec`.
+#[derive(Debug, thiserror::Error)]
+#[error("cannot run {}: {}", .0.display(), self.describe().1)]
+pub struct ExecError(pub(super) OsString, pub(super) io::Error);
+
+impl ExecError {
+    /// Returns the shell's exit code and the reason.
+    pub fn describe(&self) -> (u8, String) {
+        const NO_INTERPRETER: &str =
+            "the file exists, but the interpreter in its #! line does not (or, for a binary, its loader)";
+        match self.1.kind() {
+            // The kernel also returns `NotFound` for a script whose interpreter is missing.
+            io::ErrorKind::NotFound if Path::new(&self.0).exists() => (126, NO_INTERPRETER.to_owned()),
+            io::ErrorKind::NotFound => (127, "command not found".to_owned()),
+            io::ErrorKind::PermissionDenied => (126, NOT_EXECUTABLE.to_owned()),
+            _ => (126, self.1.to_string()),
+        }
+    }
+}

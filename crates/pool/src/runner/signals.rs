@@ -1,0 +1,70 @@
+//! Handles Ctrl-Z on behalf of the jobs. Each job has its own process group, so it does not receive the signals of the terminal.
+
+use std::time::Duration;
+use std::{fs, io};
+
+use rustix::process::{Signal, getpid, kill_process};
+use tokio::signal::unix::{Signal as Listener, SignalKind, signal};
+use tokio::time::{Instant, sleep};
+
+use crate::family::Process;
+use crate::files;
+use crate::groups::Groups;
+use crate::process::or_never;
+
+/// Installs a handler, unless this process has inherited the setting to ignore the signal.
+pub fn listen_unless_ignored(kind: Signal) -> io::Result<Option<Listener>> {
+    let status = fs::read_to_string("/proc/self/status").unwrap_or_default();
+    let ignored = status.lines().find_map(|line| line.strip_prefix("SigIgn:"));
+    let mask = ignored.and_then(|mask| u64::from_str_radix(mask.trim(), 16).ok());
+    let is_ignored = mask.is_some_and(|mask| mask & (1 << (kind.as_raw() - 1)) != 0);
+    (!is_ignored).then(|| signal(SignalKind::from_raw(kind.as_raw()))).transpose()
+}
+
+/// Handles Ctrl-Z, `fg` and `bg`, so that the jobs pause and resume together with the pool.
+pub struct PauseSignals {
+    /// Listeners for SIGTSTP and SIGCONT. `None` if SIGTSTP was ignored at start-up.
+    signals: Option<(Listener, Listener)>,
+}
+
+impl PauseSignals {
+    /// Installs the handlers, unless SIGTSTP is ignored.
+    pub fn new() -> io::Result<Self> {
+        let with_resume = |stop| signal(SignalKind::from_raw(Signal::CONT.as_raw())).map(|resume| (stop, resume));
+        Ok(Self { signals: listen_unless_ignored(Signal::TSTP)?.map(with_resume).transpose()? })
+    }
+
+    pub async fn wait_for_request(&mut self) {
+        or_never(self.signals.as_mut().map(|(stop, _)| stop.recv())).await;
+    }
+
+    /// Pauses the jobs and suspends this process. Resumes the jobs after SIGCONT.
+    pub async fn suspend(&mut self, jobs: &Groups) {
+        let Some((stop, resume)) = &mut self.signals else { return };
+        // Read the ids of the process group and the session from `/proc`. The system calls for these ids return 0 if this process runs in a
+        // container and its group or session is outside. rustix cannot handle an id of 0.
+        if files::opening(|| Process::read(getpid())).is_none_or(|us| us.is_orphaned()) {
+            return; // ignore Ctrl-Z as the kernel would, because no shell could resume an orphaned process group
+        }
+        let since = Instant::now();
+        // Wait for jobs that are still starting, so that they are paused too. Stop waiting after one second, in case a disk hangs.
+        while !jobs.pause() && since.elapsed() < Duration::from_secs(1) {
+            sleep(Duration::from_millis(2)).await;
+        }
+        tokio::task::yield_now().await; // let the connection tasks send the pause request to the remote hosts
+        discard_pending(resume).await;
+        if kill_process(getpid(), Signal::STOP).is_ok() {
+            resume.recv().await;
+        }
+        discard_pending(stop).await; // in case Ctrl-Z was pressed twice
+        jobs.go_on(since.elapsed());
+    }
+}
+
+async fn discard_pending(signal: &mut Listener) {
+    tokio::select! {
+        biased;
+        _ = signal.recv() => {}
+        () = std::future::ready(()) => {}
+    }
+}

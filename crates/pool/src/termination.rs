@@ -1,0 +1,112 @@
+//! Terminates all processes of a job or a guarded command: SIGTERM first, then SIGKILL after a grace period.
+//!
+//! Processes that have left the command's process group are terminated too ([`family`]). Such a process is recognised by an inherited
+//! environment variable, or as a descendant of a process that adopts orphans. Two processes may terminate the same command concurrently.
+
+use std::collections::HashSet;
+use std::time::Duration;
+
+use netbelt_net::backoff::Backoff;
+use netbelt_protocols::defaults::GROUP_PAUSE;
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, test_kill_process_group};
+use tokio::time::Instant;
+
+use crate::family::{self, Process};
+
+/// Maximum polling interval while waiting for a terminated command to exit. It is short, because the next leader waits for that exit.
+const MAX_LEADER_PAUSE: Duration = Duration::from_millis(40);
+/// A process that survives SIGKILL for this long is logged.
+const KILL_TIMEOUT: Duration = Duration::from_secs(1);
+
+/// Identifies the processes of a command.
+#[derive(Debug, Default)]
+pub(super) struct Family {
+    /// A marker in an environment variable, which all processes of the command inherit.
+    pub(super) mark: String,
+    /// Process group of the command, once known. The kernel does not reuse this ID until the command is reaped.
+    pub(super) group: Option<Pid>,
+    /// True if the command has no group of its own, so that `group` is only its process ID.
+    pub(super) shares_group: bool,
+    /// Every descendant of one of these processes counts as a process of the command.
+    pub(super) roots: Vec<Pid>,
+    /// The guard process, which must not be terminated with the command.
+    pub(super) excluded: Option<Pid>,
+    /// The processes that the latest scan has found.
+    pub(super) seen: Vec<Process>,
+    /// The processes outside the group that have had their SIGTERM.
+    pub(super) signalled: HashSet<Pid>,
+    pub(super) is_killed: bool,
+}
+
+impl Family {
+    /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
+    pub(super) async fn terminate(&mut self, kill_at: Instant) {
+        let (mut backoff, mut is_logged, mut empty_scans) = (Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE), false, 0);
+        self.ask_to_exit();
+        // Return only after two scans of `/proc` in a row find no process, because a scan can miss a process that is just starting.
+        while empty_scans < 2 {
+            if !self.is_killed && Instant::now() >= kill_at {
+                backoff.reset();
+                self.kill();
+            }
+            if !is_logged && Instant::now() >= kill_at + KILL_TIMEOUT {
+                is_logged = true;
+                tracing::error!(
+                    "a process of the command still runs after SIGKILL, perhaps because it belongs to another user: waiting"
+                );
+            }
+            let has_group = |group| test_kill_process_group(group).is_ok();
+            let is_alive = self.sweep(Instant::now()).unwrap_or_else(|| self.group.is_some_and(has_group));
+            empty_scans = if is_alive { 0 } else { empty_scans + 1 };
+            if is_alive {
+                let next = Instant::now() + backoff.next_pause();
+                tokio::time::sleep_until(if self.is_killed { next } else { next.min(kill_at) }).await;
+            }
+        }
+    }
+
+    /// Sends SIGTERM to the group. The other processes get it from `sweep`.
+    pub(super) fn ask_to_exit(&self) {
+        self.signal_group(Signal::TERM);
+        self.signal_group(Signal::CONT); // a stopped process cannot handle SIGTERM
+    }
+
+    /// Kills the group. Scanning `/proc` is slow on a busy computer, so also kills the processes that the previous scan found.
+    pub(super) fn kill(&mut self) {
+        self.is_killed = true;
+        self.signal_group(Signal::KILL);
+        self.seen.iter().for_each(|process| process.signal(Signal::KILL));
+    }
+
+    /// Signals the processes of a scan that is not older than `since`: after `kill` with SIGKILL, and otherwise with SIGTERM unless they
+    /// have had it. Returns whether there are any, or `None` if `/proc` is not available.
+    pub(super) fn sweep(&mut self, since: Instant) -> Option<bool> {
+        let processes = family::processes(since)?;
+        let descendants: HashSet<_> =
+            self.roots.iter().flat_map(|root| family::descendants(&processes, *root)).collect();
+        let is_in_group = |process: &Process| self.group.is_some_and(|group| process.is_in(group));
+        let is_ours = |process: &&Process| {
+            let is_kin = is_in_group(process) || process.has(&self.mark) || descendants.contains(&process.pid());
+            is_kin && Some(process.pid()) != self.excluded && process.pid() != getpid()
+        };
+        self.seen = processes.iter().filter(is_ours).cloned().collect();
+        for process in &self.seen {
+            if self.is_killed {
+                process.signal(Signal::KILL);
+            } else if !is_in_group(process) && self.signalled.insert(process.pid()) {
+                process.signal(Signal::TERM);
+                process.signal(Signal::CONT);
+            }
+        }
+        Some(!self.seen.is_empty())
+    }
+
+    fn signal_group(&self, signal: Signal) {
+        let send = if self.shares_group { kill_process } else { kill_process_group };
+        if let Some(group) = self.group
+            && let Err(error) = send(group, signal)
+        {
+            tracing::debug!("cannot send {signal:?} to process group {}: {error}", group.as_raw_pid());
+        }
+    }
+}

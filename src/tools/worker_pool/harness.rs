@@ -1,0 +1,202 @@
+//! Sets up the pool, the printer and the signal handlers, for a list and for a queue alike. Stops the pool on a signal, or when the reader
+//! of stdout closes the pipe.
+//!
+//! The workers and the printer run on their own threads, so the main thread handles signals even if stdout is blocked.
+
+use std::io;
+use std::num::NonZeroUsize;
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use rustix::fs::{FileType, fstat};
+use tokio::signal::unix;
+use tokio::sync::mpsc;
+use tokio::time::Instant;
+
+use super::bar::hidden_bar;
+use super::console::Console;
+use super::options::Options;
+use super::report::{Printed, Printer};
+use super::text::TextFormat;
+use crate::command::signals::{Signal, Signals};
+use crate::command::{Failure, Kind, OrFail, Output, closed};
+use crate::defaults::OUTPUT_QUEUE;
+use crate::pool::capture::Spill;
+use crate::pool::functions::Functions;
+use crate::pool::remote::hosts::Hosts;
+use crate::pool::runner::ending::Tally;
+use crate::pool::runner::job::{Finished, OutputMode, Work};
+use crate::pool::runner::local::Local;
+use crate::pool::runner::signals::{PauseSignals, listen_unless_ignored};
+use crate::pool::runner::sizing::{Sizing, pool_for};
+use crate::pool::runner::workers::WorkersFile;
+use crate::pool::template::Template;
+use crate::pool::{Jobs, Results};
+use crate::tools::{at, entropy};
+
+/// The handlers of all signals that stop the pool.
+pub(super) struct Stops {
+    signals: Signals,
+    /// `None` if SIGHUP was ignored at start-up, as under `nohup`.
+    hangup: Option<unix::Signal>,
+    quit: unix::Signal,
+}
+
+impl Stops {
+    /// Installs the handlers, except those that `installed` has.
+    pub(super) fn install(installed: Option<Signals>) -> Result<Self, Failure> {
+        let signals = installed.map_or_else(|| Signals::with_exit_after(3), Ok)?;
+        let hangup = listen_unless_ignored(rustix::process::Signal::HUP).or_local(|| "cannot handle signals")?;
+        Ok(Self { signals, hangup, quit: unix::signal(unix::SignalKind::quit()).or_local(|| "cannot handle signals")? })
+    }
+
+    /// Returns the next signal, and whether it is SIGHUP or SIGQUIT, which terminate all jobs immediately.
+    async fn next(&mut self) -> (Signal, bool) {
+        tokio::select! {
+            signal = self.signals.next() => (signal, false),
+            Some(()) = async { self.hangup.as_mut()?.recv().await } => (Signal::Stop(1), true),
+            _ = self.quit.recv() => (Signal::Stop(3), true),
+        }
+    }
+
+    pub(super) async fn stop(&mut self) -> u8 {
+        loop {
+            if let (Signal::Stop(number), _) = self.next().await {
+                return number;
+            }
+        }
+    }
+}
+
+pub(super) struct Harness {
+    pub(super) printer: Printer,
+    sizing: Sizing,
+    pause: PauseSignals,
+}
+
+impl Harness {
+    pub(super) fn new(
+        options: &Options,
+        template: Template,
+        hosts: Option<Arc<Hosts>>,
+        (workers, workers_file): (NonZeroUsize, Option<WorkersFile>),
+        spill: Spill,
+        console: &Arc<Console>,
+        output: &Output,
+    ) -> Result<Self, Failure> {
+        let pause = PauseSignals::new().or_local(|| "cannot handle signals")?;
+        let (live, lines) = mpsc::channel(OUTPUT_QUEUE);
+        let work = Arc::new(Work {
+            template,
+            functions: Functions::exported(),
+            local: Arc::new(Local::new(entropy()?)),
+            hosts,
+            notify: Box::new(console.notifier()),
+            limits: options.limits(spill),
+            retries: options.retries(),
+            backoff: options.backoff,
+            halt: options.halt,
+            delay: options.delay,
+            workers_file,
+            output_mode: match (options.tty, options.line_buffer) {
+                (true, _) => OutputMode::Terminal,
+                (false, true) => OutputMode::Live(live),
+                (false, false) => OutputMode::Collected,
+            },
+            first: options.first,
+            stop: Default::default(),
+            state: Default::default(),
+        });
+        let Options { queue, keep_order, window, pipe, .. } = *options;
+        let sizing =
+            Sizing { workers, queue, keep_order, window, pipe, result_files: options.results.is_some().into() };
+        let printer = Printer {
+            output: output.clone(),
+            console: Arc::clone(console),
+            format: TextFormat { tag: options.tag, finish_lines: options.tag || options.line_buffer },
+            has_multiple_values: false,
+            lines,
+            joblog: None,
+            results: None,
+            bar: hidden_bar(&work),
+            shows_bar: false,
+            signal: None,
+            started: Instant::now(),
+            tally: Tally { lost: work.hosts.is_some().then_some(0), ..Tally::default() },
+            lost: Default::default(),
+            work,
+        };
+        Ok(Self { printer, sizing, pause })
+    }
+
+    /// Starts the workers, which call `run` for each job.
+    pub(super) fn start<J: Send + 'static, F: Future<Output = Option<Finished>> + Send + 'static>(
+        &self,
+        run: impl Fn(usize, J) -> F + Clone + Send + 'static,
+    ) -> Result<(Jobs<J>, Results<Option<Finished>>), Failure> {
+        let pool = pool_for(&self.sizing, &self.printer.work).or_fail(Kind::Local);
+        let pool = pool.map_err(|failure| failure.remedy(" (raise it with ulimit -n)"))?;
+        pool.start(run).or_local(|| "cannot start the workers")
+    }
+
+    /// Starts the printer, calls `begin`, and handles signals until all output is printed. Fails with [`Kind::Interrupted`] if the jobs
+    /// are cancelled and printing then exceeds its deadline.
+    pub(super) async fn run(
+        self,
+        results: Results<Option<Finished>>,
+        mut stops: Stops,
+        begin: impl FnOnce() -> Result<(), Failure>,
+    ) -> Result<Printed, Failure> {
+        let Self { printer, mut pause, .. } = self;
+        let (work, console, is_json) =
+            (Arc::clone(&printer.work), Arc::clone(&printer.console), printer.output.is_json());
+        let mut finished = printer.start(results)?;
+        let is_pipe = fstat(io::stdout()).is_ok_and(|stdout| FileType::from_raw_mode(stdout.st_mode).is_fifo());
+        begin()?;
+        // The time for terminating all jobs and printing their output.
+        let shutdown = work.limits.grace.saturating_mul(2).saturating_add(Duration::from_secs(1));
+        let (mut closing, mut is_closed) = (pin!(closed::stdout()), false);
+        let (mut signal, mut is_repeated, mut deadline) = (None, false, None);
+        loop {
+            tokio::select! {
+                done = &mut finished => {
+                    let (printer, outcome) = done.map_err(|_| Failure::local("a worker has panicked: see above"))?;
+                    let outcome = if is_closed { Err(Failure::new(Kind::ClosedPipe, "")) } else { outcome };
+                    return Ok((Printer { signal, ..printer }, outcome));
+                }
+                request = stops.next() => match request {
+                    (Signal::Interval, _) => console.interval.notify_one(),
+                    (Signal::Stop(number), true) => {
+                        (signal, deadline) = (Some(number), Instant::now().checked_add(shutdown));
+                        work.cancel_all();
+                    }
+                    (Signal::Stop(number), false) if signal.is_none() => {
+                        signal = Some(number);
+                        work.stop.cancel();
+                        let what = "no new jobs start; a second signal ends the running jobs";
+                        if is_json { tracing::debug!("{what}") } else { console.notice(what) } // the `summary` event reports it
+                    }
+                    (Signal::Stop(_), false) => {
+                        work.cancel_all();
+                        if std::mem::replace(&mut is_repeated, true) {
+                            work.local.cancel.kill.cancel();
+                        }
+                        deadline = deadline.or_else(|| Instant::now().checked_add(shutdown));
+                    }
+                },
+                () = pause.wait_for_request() => pause.suspend(&work.local.groups).await,
+                () = &mut closing, if is_pipe && !is_closed => {
+                    is_closed = true;
+                    console.is_stdout_closed.store(true, Ordering::Relaxed);
+                    work.cancel_all();
+                }
+                () = at(deadline) => {
+                    let kind = Kind::Interrupted { signal: signal.unwrap_or_default() };
+                    return Err(Failure::new(kind, "interrupted before all output was printed"));
+                }
+            }
+        }
+    }
+}
