@@ -85,15 +85,12 @@ fn take_reason(from: &mut Bytes) -> Result<Reason, WireError> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use proptest::prelude::*;
 
     use super::*;
-    use crate::protocol::Time;
+    use crate::wire::testing::{encoded, time};
 
     fn message() -> impl Strategy<Value = Message> {
-        let time = || any::<u64>().prop_map(|nanos| Time::after_epoch(Duration::from_nanos(nanos)));
         let reason = || proptest::sample::select(&Reason::ALL[..]);
         let body = prop_oneof![
             Just(Body::Election),
@@ -107,12 +104,6 @@ mod tests {
             reason().prop_map(|reason| Body::Released { reason }),
         ];
         (any::<u64>(), body).prop_map(|(term, body)| Message { term: Term(term), body })
-    }
-
-    fn encoded(wire: &impl Wire) -> Bytes {
-        let mut out = BytesMut::new();
-        wire.encode(&mut out);
-        out.freeze()
     }
 
     proptest! {

@@ -346,18 +346,15 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-
-    fn bytes(max: usize) -> impl Strategy<Value = Bytes> {
-        proptest::collection::vec(any::<u8>(), 1..max).prop_map(Bytes::from)
-    }
+    use crate::wire::testing::bytes;
 
     fn request() -> impl Strategy<Value = SessionRequest> {
         let condition = proptest::option::of(prop_oneof![
             Just(Condition::Absent),
-            bytes(20).prop_map(Condition::Value),
+            bytes(1..20).prop_map(Condition::Value),
             any::<u64>().prop_map(Condition::Version),
         ]);
-        let change = (bytes(30), proptest::option::of(bytes(50)), condition);
+        let change = (bytes(1..30), proptest::option::of(bytes(1..50)), condition);
         let operation = prop_oneof![
             9 => change.prop_map(|(key, value, condition)| match value {
                 Some(value) => Operation::Set { key, value, condition },
@@ -365,7 +362,7 @@ mod tests {
             }),
             1 => any::<(u64, bool)>().prop_map(|(cluster, keep_forgotten)| Operation::InitCluster { cluster, keep_forgotten }),
         ];
-        let session = proptest::option::of((bytes(MAX_CLIENT_BYTES + 1), any::<u64>()));
+        let session = proptest::option::of((bytes(1..MAX_CLIENT_BYTES + 1), any::<u64>()));
         (session, operation).prop_map(|(session, operation)| SessionRequest {
             session: session.map(|(client, sequence)| SessionId { client, sequence }),
             operation,

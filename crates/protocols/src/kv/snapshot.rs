@@ -40,14 +40,11 @@ use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
 use super::command::Versioned;
-use super::forgotten::FORGOTTEN_GENERATION;
-use super::forgotten::FORGOTTEN_GENERATIONS;
-use super::sessions::MAX_CLIENTS;
-use super::sessions::SESSION_WINDOW;
-use super::sessions::{AppliedRequest, Client, Sessions, StoredOutcome};
+use super::forgotten::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
+use super::sessions::{AppliedRequest, Client, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
 use super::store::Store;
 use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use crate::wire::take;
+use crate::wire::{put_sized, take};
 
 /// The newest snapshot format. The format is the first byte of a snapshot.
 pub const FORMAT: u8 = 2;
@@ -276,8 +273,7 @@ pub(super) fn put_item(out: &mut BytesMut, key: &[u8], versioned: &Versioned) {
     out.put_u16(u16::try_from(key.len()).expect("keys have at most 1024 bytes"));
     out.put_slice(key);
     out.put_u64(versioned.version);
-    out.put_u32(u32::try_from(versioned.value.len()).expect("values are far below 4 GiB"));
-    out.put_slice(&versioned.value);
+    put_sized(out, &versioned.value);
 }
 
 fn take_item(from: &mut Bytes, latest: u64) -> Result<(Bytes, Versioned), SnapshotError> {
@@ -298,12 +294,9 @@ fn take_item(from: &mut Bytes, latest: u64) -> Result<(Bytes, Versioned), Snapsh
 }
 
 fn put_option(out: &mut BytesMut, number: Option<u64>) {
-    match number {
-        None => out.put_u8(0),
-        Some(number) => {
-            out.put_u8(1);
-            out.put_u64(number);
-        }
+    out.put_u8(u8::from(number.is_some()));
+    if let Some(number) = number {
+        out.put_u64(number);
     }
 }
 

@@ -379,14 +379,12 @@ fn take_base(from: &mut Bytes) -> Result<Base, WireError> {
 
 #[cfg(test)]
 mod tests {
-    use std::time::Duration;
-
     use proptest::collection::{btree_set, vec};
     use proptest::prelude::*;
 
     use super::*;
     use crate::kv::command::Operation;
-    use crate::protocol::Time;
+    use crate::wire::testing::{bytes, encoded, time};
 
     fn node() -> impl Strategy<Value = NodeId> {
         (1usize..100).prop_map(NodeId::numbered)
@@ -394,10 +392,6 @@ mod tests {
 
     fn epoch() -> impl Strategy<Value = Epoch> {
         (any::<u64>(), any::<u64>()).prop_map(|(term, history)| Epoch { term: Term(term), history })
-    }
-
-    fn time() -> impl Strategy<Value = Time> {
-        any::<u64>().prop_map(|nanos| Time::after_epoch(Duration::from_nanos(nanos)))
     }
 
     fn offset() -> impl Strategy<Value = Offset> {
@@ -448,48 +442,39 @@ mod tests {
             .prop_map(|(at, bytes, histories, in_sync)| Base { at, bytes, histories, in_sync })
     }
 
-    fn data() -> impl Strategy<Value = Bytes> {
-        vec(any::<u8>(), 0..50).prop_map(Bytes::from)
+    prop_compose! {
+        fn append()(
+            epoch in epoch(), sent in time(), prev in position(), entries in entries(), commit in offset(), last in offset(),
+            bytes in any::<u64>(),
+        ) -> Body {
+            Body::Append(Append { epoch, sent, prev, entries, commit, last, bytes })
+        }
+    }
+
+    prop_compose! {
+        fn chunk()(
+            epoch in epoch(), sent in time(), base in base(), later in histories(), last in offset(), number in any::<u64>(),
+            data in bytes(0..50), done in any::<bool>(),
+        ) -> Body {
+            Body::Chunk(Chunk { epoch, sent, base, later, last, number, data, done })
+        }
     }
 
     fn message() -> impl Strategy<Value = Message> {
-        let append = (epoch(), time(), position(), entries(), offset(), offset(), any::<u64>()).prop_map(
-            |(epoch, sent, prev, entries, commit, last, bytes)| Append {
-                epoch,
-                sent,
-                prev,
-                entries,
-                commit,
-                last,
-                bytes,
-            },
-        );
-        let chunk = (epoch(), time(), base(), histories(), offset(), any::<u64>(), data(), any::<bool>()).prop_map(
-            |(epoch, sent, base, later, last, number, data, done)| Chunk {
-                epoch,
-                sent,
-                base,
-                later,
-                last,
-                number,
-                data,
-                done,
-            },
-        );
         let body = prop_oneof![
             (position(), proptest::option::of(node())).prop_map(|(last, leader)| Body::Alive { last, leader }),
             position().prop_map(|last| Body::Canvass { last }),
             Just(Body::Willing),
             (position(), any::<bool>()).prop_map(|(last, transfer)| Body::Claim { last, transfer }),
             Just(Body::Promise),
-            append.prop_map(Body::Append),
+            append(),
             (epoch(), time(), offset()).prop_map(|(epoch, sent, matched)| Body::Appended { epoch, sent, matched }),
             (epoch(), time(), histories(), offset(), offset(), any::<bool>()).prop_map(
                 |(epoch, sent, histories, base, last, whole)| {
                     Body::Histories { epoch, sent, histories, base, last, whole }
                 }
             ),
-            chunk.prop_map(Body::Chunk),
+            chunk(),
             (time(), position(), any::<u64>()).prop_map(|(sent, at, next)| Body::ChunkTaken { sent, at, next }),
             Just(Body::HandOver),
             Just(Body::TakeOver),
@@ -507,15 +492,9 @@ mod tests {
             offset().prop_map(Record::Committed),
             (promise(), base()).prop_map(|(promise, base)| Record::SnapshotBegin { promise, base }),
             entries().prop_map(Record::SnapshotTail),
-            data().prop_map(Record::SnapshotChunk),
+            bytes(0..50).prop_map(Record::SnapshotChunk),
             Just(Record::SnapshotEnd),
         ]
-    }
-
-    fn encoded(wire: &impl Wire) -> Bytes {
-        let mut out = BytesMut::new();
-        wire.encode(&mut out);
-        out.freeze()
     }
 
     proptest! {

@@ -23,6 +23,8 @@ pub mod envelope;
 pub mod frame;
 pub mod hex;
 pub mod sse;
+#[cfg(test)]
+pub(crate) mod testing;
 
 /// A type with a binary encoding.
 pub trait Wire: Sized {

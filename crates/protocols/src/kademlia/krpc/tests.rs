@@ -6,15 +6,10 @@ use proptest::option::of;
 use proptest::prelude::*;
 
 use super::*;
+use crate::wire::testing::{bytes, encoded};
 
 fn decode(bytes: &[u8]) -> Result<Message, WireError> {
     Message::decode(Bytes::copy_from_slice(bytes))
-}
-
-fn encode(message: &Message) -> Bytes {
-    let mut out = BytesMut::new();
-    message.encode(&mut out);
-    out.freeze()
 }
 
 const ID: &str = "2:id20:abcdefghij0123456789";
@@ -173,10 +168,6 @@ fn id() -> impl Strategy<Value = Id> {
     any::<[u8; 20]>().prop_map(Id)
 }
 
-fn bytes(most: usize) -> impl Strategy<Value = Bytes> {
-    vec(any::<u8>(), 0..most).prop_map(Bytes::from)
-}
-
 fn at() -> impl Strategy<Value = Endpoint> {
     let v4 = (any::<[u8; 4]>(), any::<u16>()).prop_map(|(ip, port)| Endpoint::new(IpAddr::from(ip), port));
     prop_oneof![3 => v4, 1 => (any::<[u8; 16]>(), any::<u16>()).prop_map(|(ip, port)| Endpoint::new(IpAddr::from(ip), port))]
@@ -197,7 +188,7 @@ fn item(salted: bool) -> impl Strategy<Value = Item> {
         put_string(&mut value, &string);
         value.freeze()
     });
-    let signed = (any::<[u8; 32]>(), bytes(MAX_SALT + 1), 0..i64::MAX);
+    let signed = (any::<[u8; 32]>(), bytes(0..MAX_SALT + 1), 0..i64::MAX);
     (value, of(signed)).prop_map(move |(value, signed)| match signed {
         None => Item::immutable(value),
         Some((key, salt, seq)) => {
@@ -211,14 +202,14 @@ fn method() -> impl Strategy<Value = Method> {
         Just(Method::Ping),
         id().prop_map(|target| Method::FindNode { target }),
         id().prop_map(|info_hash| Method::GetPeers { info_hash }),
-        (id(), of(1..u16::MAX), bytes(30)).prop_map(|(info_hash, port, token)| Method::AnnouncePeer {
+        (id(), of(1..u16::MAX), bytes(0..30)).prop_map(|(info_hash, port, token)| Method::AnnouncePeer {
             info_hash,
             port,
             token
         }),
         (id(), of(any::<i64>())).prop_map(|(target, seq)| Method::Get { target, seq }),
-        (bytes(30), item(true), of(any::<i64>())).prop_map(|(token, item, cas)| Method::Put { token, item, cas }),
-        (bytes(30), item(true), any::<u32>()).prop_map(|(token, item, seconds)| Method::HandOver {
+        (bytes(0..30), item(true), of(any::<i64>())).prop_map(|(token, item, cas)| Method::Put { token, item, cas }),
+        (bytes(0..30), item(true), any::<u32>()).prop_map(|(token, item, seconds)| Method::HandOver {
             token,
             item,
             seconds
@@ -228,7 +219,7 @@ fn method() -> impl Strategy<Value = Method> {
 }
 
 fn any_reply() -> impl Strategy<Value = Reply> {
-    (id(), nodes(), of(bytes(30)), vec(at(), 0..60), of(item(false)), of(any::<i64>())).prop_map(
+    (id(), nodes(), of(bytes(0..30)), vec(at(), 0..60), of(item(false)), of(any::<i64>())).prop_map(
         |(id, nodes, token, peers, item, seq)| {
             let seq = item.as_ref().and_then(Item::seq).or(seq);
             Reply { id, nodes, token, peers, item, seq }
@@ -242,7 +233,7 @@ fn message() -> impl Strategy<Value = Message> {
     });
     let error = (any::<i64>(), ".{0,30}").prop_map(|(code, text)| Body::Error(Refusal { code, text }));
     let body = prop_oneof![query, any_reply().prop_map(Body::Reply), error];
-    (bytes(20), of(any::<[u8; 4]>()), of(at()), body).prop_map(|(transaction, client, you_are, body)| Message {
+    (bytes(0..20), of(any::<[u8; 4]>()), of(at()), body).prop_map(|(transaction, client, you_are, body)| Message {
         transaction,
         client,
         you_are,
@@ -254,7 +245,7 @@ fn message() -> impl Strategy<Value = Message> {
 proptest! {
     #[test]
     fn message_round_trips(message in message()) {
-        let bytes = encode(&message);
+        let bytes = encoded(&message);
         prop_assert_eq!(check_canonical(&bytes), Ok(()), "keys are in order");
         prop_assert_eq!(bytes.len(), message.encoded_len());
         let size = u16::try_from(bytes.len()).unwrap();
@@ -265,7 +256,7 @@ proptest! {
     fn oversized_reply_is_trimmed_to_fit_one_datagram(message in message(), to_v6: bool) {
         let (to, mut cut) = (if to_v6 { Family::V6 } else { Family::V4 }, message.clone());
         let bytes = cut.fit(to);
-        prop_assert_eq!(bytes, encode(&cut).len());
+        prop_assert_eq!(bytes, encoded(&cut).len());
         if message.encoded_len() <= to.room() {
             prop_assert_eq!(&cut, &message, "what fits stays whole");
         }
@@ -282,13 +273,13 @@ proptest! {
 
     #[test]
     fn decoder_does_not_panic_on_corrupt_message(message in message(), damage in vec((any::<prop::sample::Index>(), any::<u8>()), 1..8)) {
-        let mut bytes = encode(&message).to_vec();
+        let mut bytes = encoded(&message).to_vec();
         for (at, byte) in damage {
             let at = at.index(bytes.len());
             bytes[at] = byte;
         }
         if let Ok(read) = decode(&bytes) {
-            prop_assert!(Message::decode(encode(&read)).is_ok(), "what is understood can be said");
+            prop_assert!(Message::decode(encoded(&read)).is_ok(), "what is understood can be said");
         }
     }
 }

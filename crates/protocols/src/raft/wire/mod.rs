@@ -36,13 +36,13 @@ impl Wire for Message {
         match &self.body {
             Body::RequestVote { ballot, last, transfer } => {
                 begin(out, tag::REQUEST_VOTE);
-                out.put_u8(ballot_byte(*ballot));
+                out.put_u8(u8::from(*ballot == Ballot::Vote));
                 put_position(out, *last);
                 out.put_u8(u8::from(*transfer));
             }
             Body::Vote { ballot, granted } => {
                 begin(out, tag::VOTE);
-                out.put_u8(ballot_byte(*ballot));
+                out.put_u8(u8::from(*ballot == Ballot::Vote));
                 out.put_u8(u8::from(*granted));
             }
             Body::Append(Append { prev, entries, commit, round }) => {
@@ -199,26 +199,22 @@ impl Wire for Record {
     }
 
     fn decode(mut bytes: Bytes) -> Result<Self, WireError> {
-        match bytes.try_get_u8()? {
-            kind::HARD_STATE => Ok(Self::HardState(take_hard_state(bytes)?)),
-            kind::APPEND => Ok(Self::Append(take_numbered_entries(bytes)?)),
+        let from = &mut bytes;
+        let record = match from.try_get_u8()? {
+            kind::HARD_STATE => Self::HardState(take_hard_state(from)?),
+            kind::APPEND => Self::Append(take_numbered_entries(from)?),
             kind::SNAPSHOT_BEGIN => {
-                let (last, configuration) = (take_position(&mut bytes)?, take_configuration(&mut bytes)?);
-                Ok(Self::SnapshotBegin(Checkpoint { last, configuration, hard_state: take_hard_state(bytes)? }))
+                let (last, configuration) = (take_position(from)?, take_configuration(from)?);
+                Self::SnapshotBegin(Checkpoint { last, configuration, hard_state: take_hard_state(from)? })
             }
-            kind::SNAPSHOT_TAIL => Ok(Self::SnapshotTail(take_numbered_entries(bytes)?)),
-            kind::SNAPSHOT_CHUNK => Ok(Self::SnapshotChunk(bytes)),
-            kind::SNAPSHOT_END => {
-                at_end(&bytes)?;
-                Ok(Self::SnapshotEnd)
-            }
-            kind::COMMITTED => {
-                let index = Index(bytes.try_get_u64()?);
-                at_end(&bytes)?;
-                Ok(Self::Committed(index))
-            }
-            value => Err(WireError::Unknown { what: "record", value }),
-        }
+            kind::SNAPSHOT_TAIL => Self::SnapshotTail(take_numbered_entries(from)?),
+            kind::SNAPSHOT_CHUNK => Self::SnapshotChunk(std::mem::take(from)),
+            kind::SNAPSHOT_END => Self::SnapshotEnd,
+            kind::COMMITTED => Self::Committed(Index(from.try_get_u64()?)),
+            value => return Err(WireError::Unknown { what: "record", value }),
+        };
+        at_end(from)?;
+        Ok(record)
     }
 }
 
@@ -227,9 +223,9 @@ fn put_hard_state(out: &mut BytesMut, hard_state: &HardState) {
     out.put_slice(hard_state.voted_for.as_ref().map_or("", NodeId::as_str).as_bytes());
 }
 
-fn take_hard_state(mut bytes: Bytes) -> Result<HardState, WireError> {
-    let current_term = Term(bytes.try_get_u64()?);
-    let voted_for = if bytes.is_empty() { None } else { Some(node_id(&bytes)?) };
+fn take_hard_state(from: &mut Bytes) -> Result<HardState, WireError> {
+    let current_term = Term(from.try_get_u64()?);
+    let voted_for = if from.is_empty() { None } else { Some(node_id(&std::mem::take(from))?) };
     Ok(HardState { current_term, voted_for })
 }
 
@@ -238,13 +234,12 @@ fn put_numbered_entries(out: &mut BytesMut, entries: &[Entry]) {
     put_entries(out, entries);
 }
 
-fn take_numbered_entries(mut bytes: Bytes) -> Result<Vec<Entry>, WireError> {
-    let first = bytes.try_get_u64()?;
-    let entries = take_entries(&mut bytes, Index(first).prev())?;
+fn take_numbered_entries(from: &mut Bytes) -> Result<Vec<Entry>, WireError> {
+    let first = from.try_get_u64()?;
+    let entries = take_entries(from, Index(first).prev())?;
     if first == 0 && !entries.is_empty() {
         return Err(WireError::Bad("index"));
     }
-    at_end(&bytes)?;
     Ok(entries)
 }
 
@@ -324,13 +319,6 @@ fn put_position(out: &mut BytesMut, position: Position) {
 
 fn take_position(from: &mut Bytes) -> Result<Position, WireError> {
     Ok(Position { term: Term(from.try_get_u64()?), index: Index(from.try_get_u64()?) })
-}
-
-const fn ballot_byte(ballot: Ballot) -> u8 {
-    match ballot {
-        Ballot::PreVote => 0,
-        Ballot::Vote => 1,
-    }
 }
 
 fn take_ballot(from: &mut Bytes) -> Result<Ballot, WireError> {

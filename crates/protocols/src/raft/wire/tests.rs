@@ -3,10 +3,7 @@
 use proptest::prelude::*;
 
 use super::*;
-
-pub(crate) fn bytes() -> impl Strategy<Value = Bytes> {
-    proptest::collection::vec(any::<u8>(), 0..40).prop_map(Bytes::from)
-}
+use crate::wire::testing::{bytes, encoded};
 
 fn position() -> impl Strategy<Value = Position> {
     (any::<u64>(), 0..u64::MAX / 2).prop_map(|(term, index)| Position { term: Term(term), index: Index(index) })
@@ -15,17 +12,13 @@ fn position() -> impl Strategy<Value = Position> {
 fn entries(before: Index) -> impl Strategy<Value = Vec<Entry>> {
     let payload = prop_oneof![
         Just(Payload::Noop),
-        bytes().prop_map(Payload::Command),
+        bytes(0..40).prop_map(Payload::Command),
         configuration().prop_map(Payload::Configuration)
     ];
     proptest::collection::vec((any::<u64>(), payload), 0..5).prop_map(move |entries| {
-        let numbered = entries.into_iter().zip(before.0 + 1..);
-        numbered
-            .map(|((term, payload), index)| Entry {
-                position: Position { term: Term(term), index: Index(index) },
-                payload,
-            })
-            .collect()
+        let entry =
+            |((term, payload), index)| Entry { position: Position { term: Term(term), index: Index(index) }, payload };
+        entries.into_iter().zip(before.0 + 1..).map(entry).collect()
     })
 }
 
@@ -36,12 +29,12 @@ fn configuration() -> impl Strategy<Value = Configuration> {
     })
 }
 
-fn install() -> impl Strategy<Value = Body> {
-    (position(), configuration(), any::<u64>(), bytes(), any::<bool>()).prop_map(
-        |(last, configuration, number, data, done)| {
-            Body::InstallSnapshot(InstallSnapshot { last, configuration, number, data, done })
-        },
-    )
+prop_compose! {
+    fn install()(
+        last in position(), configuration in configuration(), number in any::<u64>(), data in bytes(0..40), done in any::<bool>(),
+    ) -> Body {
+        Body::InstallSnapshot(InstallSnapshot { last, configuration, number, data, done })
+    }
 }
 
 fn append() -> impl Strategy<Value = Body> {
@@ -95,16 +88,10 @@ fn record() -> impl Strategy<Value = Record> {
         (0..u64::MAX / 2).prop_flat_map(|before| entries(Index(before))).prop_map(Record::Append),
         (0..u64::MAX / 2).prop_flat_map(|before| entries(Index(before))).prop_map(Record::SnapshotTail),
         checkpoint,
-        bytes().prop_map(Record::SnapshotChunk),
+        bytes(0..40).prop_map(Record::SnapshotChunk),
         Just(Record::SnapshotEnd),
         any::<u64>().prop_map(|index| Record::Committed(Index(index))),
     ]
-}
-
-pub(crate) fn encoded(wire: &impl Wire) -> Bytes {
-    let mut out = BytesMut::new();
-    wire.encode(&mut out);
-    out.freeze()
 }
 
 proptest! {
@@ -119,7 +106,7 @@ proptest! {
     }
 
     #[test]
-    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes()) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes(0..40)) {
         if let Ok(message) = Message::decode(bytes.clone()) {
             prop_assert_eq!(encoded(&message), bytes.clone());
         }

@@ -1,7 +1,8 @@
 use proptest::prelude::*;
 
 use super::*;
-use crate::raft::wire::tests::{body, bytes, encoded};
+use crate::raft::wire::tests::body;
+use crate::wire::testing::{bytes, encoded};
 
 fn forwarding() -> impl Strategy<Value = Forwarding> {
     prop_oneof![
@@ -16,7 +17,7 @@ fn forwarding() -> impl Strategy<Value = Forwarding> {
         Just(Forwarding::Applied(Outcome::NameTaken)),
         Just(Forwarding::Done),
         (0u8..8).prop_map(|byte| Forwarding::Refused(take_refusal(&mut Bytes::from(vec![byte])).unwrap())),
-        proptest::option::of((bytes(), any::<u64>())).prop_map(|current| {
+        proptest::option::of((bytes(0..40), any::<u64>())).prop_map(|current| {
             let current = current.map(|(value, version)| Versioned { value, version });
             Forwarding::Applied(Outcome::ConditionFailed { current })
         }),
@@ -33,23 +34,12 @@ fn administration() -> impl Strategy<Value = Administration> {
 }
 
 fn message() -> impl Strategy<Value = Message> {
+    let header = || any::<(u64, u64)>().prop_map(|(id, term)| (RequestId(id), Term(term)));
     prop_oneof![
-        (any::<(u64, u64)>(), administration()).prop_map(|((id, term), what)| Message::Administer {
-            id: RequestId(id),
-            term: Term(term),
-            what
-        }),
+        (header(), administration()).prop_map(|((id, term), what)| Message::Administer { id, term, what }),
         (any::<u64>(), body()).prop_map(|(term, body)| Message::Raft(raft::Message { term: Term(term), body })),
-        (any::<(u64, u64)>(), bytes()).prop_map(|((id, term), request)| Message::Forward {
-            id: RequestId(id),
-            term: Term(term),
-            request
-        }),
-        (any::<(u64, u64)>(), forwarding()).prop_map(|((id, term), result)| Message::Forwarded {
-            id: RequestId(id),
-            term: Term(term),
-            result
-        }),
+        (header(), bytes(0..40)).prop_map(|((id, term), request)| Message::Forward { id, term, request }),
+        (header(), forwarding()).prop_map(|((id, term), result)| Message::Forwarded { id, term, result }),
     ]
 }
 
@@ -60,7 +50,7 @@ proptest! {
     }
 
     #[test]
-    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes()) {
+    fn decoding_arbitrary_bytes_does_not_panic(bytes in bytes(0..40)) {
         if let Ok(message) = Message::decode(bytes.clone()) {
             prop_assert_eq!(encoded(&message), bytes.clone());
         }
