@@ -4,12 +4,9 @@ use bytes::Bytes;
 use proptest::prelude::*;
 
 use super::command::{Condition, Operation, Outcome, SessionId, SessionRequest};
-use super::forgotten::FORGOTTEN_GENERATION;
-use super::forgotten::FORGOTTEN_GENERATIONS;
-use super::forgotten::Forgotten;
+use super::forgotten::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS, Forgotten};
 use super::restore::Restorer;
-use super::sessions::MAX_CLIENTS;
-use super::sessions::Sessions;
+use super::sessions::{MAX_CLIENTS, Sessions};
 use super::snapshot::{FORMAT, SnapshotError};
 use super::state::State;
 use super::store::Store;
@@ -22,6 +19,11 @@ fn set(key: &str, value: &str) -> Operation {
 
 fn with_session(client: &str, sequence: u64, operation: Operation) -> SessionRequest {
     SessionRequest { session: Some(SessionId { client: Bytes::from(client.to_owned()), sequence }), operation }
+}
+
+/// Applies the first request of `client`, which sets `k` to `old`.
+fn set_old(state: &mut State, client: &str) -> Outcome {
+    state.apply(with_session(client, 1, set("k", "old"))).0
 }
 
 fn chunks(state: &mut State, view: ViewId) -> Vec<Bytes> {
@@ -194,10 +196,7 @@ fn state_with_evicted(names: impl IntoIterator<Item = String>) -> State {
     state.apply(SessionRequest::once(Operation::InitCluster { cluster: 1, keep_forgotten: true }));
     let others = (0..MAX_CLIENTS).map(|number| format!("other-{number}"));
     for name in names.into_iter().chain(others) {
-        assert_eq!(
-            state.apply(with_session(&name, 1, set("k", "old"))).0,
-            Outcome::Set { version: state.store().version() }
-        );
+        assert_eq!(set_old(&mut state, &name), Outcome::Set { version: state.store().version() });
     }
     state
 }
@@ -213,10 +212,7 @@ fn retry_from_evicted_client_does_not_overwrite_newer_value() {
             assert_eq!(state.apply(with_session(name, 2, set("k", "old"))), (Outcome::NameForgotten, None), "{name}");
         }
         assert_eq!(state.store().get(b"k").unwrap().value, "new");
-        assert!(
-            matches!(state.apply(with_session("other-0", 1, set("k", "old"))).0, Outcome::Set { version: 3 }),
-            "remembered"
-        );
+        assert!(matches!(set_old(&mut state, "other-0"), Outcome::Set { version: 3 }), "remembered");
         let (outcome, _) = state.apply(with_session(&format!("later;since={version}"), 1, set("k", "later")));
         assert_eq!(outcome, Outcome::Set { version: version + 1 });
     }
@@ -257,15 +253,9 @@ fn cluster_keeps_old_snapshot_format_until_upgraded() {
     let found = Operation::InitCluster { cluster: 2, keep_forgotten: true };
     assert_eq!(restored.apply(SessionRequest::once(found)).0, Outcome::ClusterInitialized { cluster: 1 });
     assert_eq!(snapshot(&mut restored)[0][0], FORMAT);
-    assert!(
-        matches!(restored.apply(with_session("0", 1, set("k", "old"))).0, Outcome::Set { .. }),
-        "nobody kept its name"
-    );
-    assert_eq!(restored.apply(with_session("1", 1, set("k", "old"))).0, Outcome::NameForgotten, "it had to go for 0");
-    assert!(
-        matches!(state.apply(with_session("1", 1, set("k", "old"))).0, Outcome::Set { version: 2 }),
-        "here it is remembered"
-    );
+    assert!(matches!(set_old(&mut restored, "0"), Outcome::Set { .. }), "nobody kept its name");
+    assert_eq!(set_old(&mut restored, "1"), Outcome::NameForgotten, "it had to go for 0");
+    assert!(matches!(set_old(&mut state, "1"), Outcome::Set { version: 2 }), "here it is remembered");
 }
 
 #[test]

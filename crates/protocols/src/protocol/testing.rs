@@ -10,6 +10,8 @@ use super::{Effect, Effects, Input, Protocol, Time};
 pub(crate) struct Bench<P: Protocol> {
     pub(crate) machine: P,
     pub(crate) now: Time,
+    /// The records that the machine has persisted, oldest first.
+    pub(crate) records: Vec<P::Record>,
 }
 
 /// The effects of one input, grouped by kind.
@@ -26,9 +28,13 @@ pub(crate) struct StepEffects<P: Protocol> {
 }
 
 impl<P: Protocol> Bench<P> {
+    pub(crate) const fn unstarted(machine: P) -> Self {
+        Self { machine, now: Time::ZERO, records: Vec::new() }
+    }
+
     /// Starts the machine at time zero.
     pub(crate) fn start(machine: P) -> Self {
-        let mut bench = Self { machine, now: Time::ZERO };
+        let mut bench = Self::unstarted(machine);
         bench.step(Input::Started);
         bench
     }
@@ -41,7 +47,9 @@ impl<P: Protocol> Bench<P> {
     }
 
     pub(crate) fn step_with_busy_disk(&mut self, input: Input<P>) -> StepEffects<P> {
-        StepEffects::from_step(&mut self.machine, self.now, input)
+        let effects = StepEffects::from_step(&mut self.machine, self.now, input);
+        self.records.extend(effects.persisted.iter().cloned());
+        effects
     }
 
     pub(crate) fn fire(&mut self, timer: P::Timer) -> StepEffects<P> {

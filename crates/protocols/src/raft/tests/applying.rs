@@ -40,7 +40,7 @@ fn restarted_node_applies_committed_entries_without_leader() {
     assert!(node.fire(Timer::Note).persisted.is_empty(), "once is enough");
 
     let config = node.machine.config.clone();
-    let mut restarted = TestNode { machine: Raft::recover(config, records).unwrap(), now: Time::ZERO };
+    let mut restarted = TestNode::unstarted(Raft::recover(config, records).unwrap());
     let events = restarted.step(Input::Started).events;
     assert!(matches!(&events[..], [Event::Committed(entries)] if entries.len() == 3), "{events:?}");
     assert_eq!((restarted.machine.commit_index(), restarted.machine.log().last().index), (Index(3), Index(4)));

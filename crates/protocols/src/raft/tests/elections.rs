@@ -6,21 +6,17 @@ use super::*;
 #[test]
 fn node_votes_for_only_one_candidate_per_term() {
     let mut node = TestNode::with_log(1, &[1]);
-    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
-    assert_eq!(node.receive(3, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(3), false)]);
-    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (1, 1))).votes(), [(n(2), true)]);
-    assert_eq!(
-        node.receive(3, 3, vote_request(Ballot::Vote, (1, 1))).votes(),
-        [(n(3), true)],
-        "a new term, a new vote"
-    );
+    assert_eq!(node.request_vote(2, 2, Ballot::Vote, (1, 1)).votes(), [(n(2), true)]);
+    assert_eq!(node.request_vote(3, 2, Ballot::Vote, (1, 1)).votes(), [(n(3), false)]);
+    assert_eq!(node.request_vote(2, 2, Ballot::Vote, (1, 1)).votes(), [(n(2), true)]);
+    assert_eq!(node.request_vote(3, 3, Ballot::Vote, (1, 1)).votes(), [(n(3), true)], "a new term, a new vote");
 }
 
 /// Raft, Figure 2: the term and the vote are "updated on stable storage before responding to RPCs".
 #[test]
 fn vote_is_persisted_before_it_is_sent() {
     let mut node = TestNode::with_log(1, &[1]);
-    let effects = node.receive(2, 2, vote_request(Ballot::Vote, (1, 1)));
+    let effects = node.request_vote(2, 2, Ballot::Vote, (1, 1));
     assert_eq!(effects.persisted.last(), Some(&hard_state_record(2, Some(2))));
     assert_eq!(effects.order[..3], ["persist", "persist", "send"], "the term, the vote, the answer");
 }
@@ -29,8 +25,8 @@ fn vote_is_persisted_before_it_is_sent() {
 #[test]
 fn vote_survives_restart() {
     let mut node = TestNode::with(3, vec![hard_state_record(2, None), hard_state_record(2, Some(2))]);
-    assert_eq!(node.receive(3, 2, vote_request(Ballot::Vote, (9, 9))).votes(), [(n(3), false)]);
-    assert_eq!(node.receive(2, 2, vote_request(Ballot::Vote, (9, 9))).votes(), [(n(2), true)]);
+    assert_eq!(node.request_vote(3, 2, Ballot::Vote, (9, 9)).votes(), [(n(3), false)]);
+    assert_eq!(node.request_vote(2, 2, Ballot::Vote, (9, 9)).votes(), [(n(2), true)]);
 }
 
 /// Raft §5.4.1: the log with the later last term is more up to date. If the last terms are equal, the longer log is more up to date.
@@ -38,7 +34,7 @@ fn vote_survives_restart() {
 fn candidate_with_outdated_log_gets_no_vote() {
     for (last, granted) in [((1, 9), false), ((2, 2), false), ((2, 3), true), ((2, 4), true), ((3, 1), true)] {
         let mut node = TestNode::with_log(3, &[1, 2, 2]);
-        assert_eq!(node.receive(2, 4, vote_request(Ballot::Vote, last)).votes(), [(n(2), granted)], "{last:?}");
+        assert_eq!(node.request_vote(2, 4, Ballot::Vote, last).votes(), [(n(2), granted)], "{last:?}");
     }
 }
 
@@ -46,7 +42,7 @@ fn candidate_with_outdated_log_gets_no_vote() {
 #[test]
 fn vote_request_from_older_term_is_rejected() {
     let mut node = TestNode::with_log(5, &[1]);
-    let effects = node.receive(2, 4, vote_request(Ballot::Vote, (1, 1)));
+    let effects = node.request_vote(2, 4, Ballot::Vote, (1, 1));
     assert_eq!(effects.votes(), [(n(2), false)]);
     assert_eq!(effects.sent[0].1.term, Term(5));
 }
@@ -82,10 +78,10 @@ fn node_with_active_leader_ignores_vote_requests() {
         let mut node = TestNode::with_log(2, &[1]);
         node.append(3, 2, (1, 1), &[], 0);
         node.advance_time(Duration::from_millis(149));
-        assert!(node.receive(2, 9, vote_request(ballot, (9, 9))).sent.is_empty(), "{ballot:?}");
+        assert!(node.request_vote(2, 9, ballot, (9, 9)).sent.is_empty(), "{ballot:?}");
         assert_eq!(node.machine.term(), Term(2));
         node.advance_time(Duration::from_millis(1));
-        assert_eq!(node.receive(2, 9, vote_request(ballot, (9, 9))).votes(), [(n(2), true)], "{ballot:?}");
+        assert_eq!(node.request_vote(2, 9, ballot, (9, 9)).votes(), [(n(2), true)], "{ballot:?}");
     }
 }
 
@@ -93,15 +89,11 @@ fn node_with_active_leader_ignores_vote_requests() {
 #[test]
 fn granting_a_pre_vote_changes_nothing() {
     let mut node = TestNode::with_log(2, &[1]);
-    let effects = node.receive(2, 3, vote_request(Ballot::PreVote, (1, 1)));
+    let effects = node.request_vote(2, 3, Ballot::PreVote, (1, 1));
     assert_eq!(effects.votes(), [(n(2), true)]);
     assert_eq!((effects.persisted.len(), effects.timers.len()), (0, 0));
     assert_eq!(node.machine.hard_state(), HardState { current_term: Term(2), voted_for: None });
-    assert_eq!(
-        node.receive(3, 3, vote_request(Ballot::PreVote, (1, 1))).votes(),
-        [(n(3), true)],
-        "to everybody who asks"
-    );
+    assert_eq!(node.request_vote(3, 3, Ballot::PreVote, (1, 1)).votes(), [(n(3), true)], "to everybody who asks");
 }
 
 #[test]
@@ -157,7 +149,7 @@ fn leader_steps_down_if_response_has_newer_term() {
 #[test]
 fn single_node_cluster_elects_leader_at_startup() {
     let config = Config::new(n(1), 0, [n(1)]);
-    let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
+    let mut node = TestNode::unstarted(Raft::recover(config, []).unwrap());
     let effects = node.step(Input::Started);
     assert_eq!(node.machine.role(), RoleName::Leader);
     assert_eq!(effects.order[..3], ["persist", "persist", "emit"], "term, entry, and only then the commit");

@@ -16,22 +16,6 @@ impl TestNode {
     }
 }
 
-impl StepEffects {
-    fn refusals(&self) -> Vec<Refusal> {
-        self.events
-            .iter()
-            .filter_map(|event| if let Event::Refused { why, .. } = event { Some(*why) } else { None })
-            .collect()
-    }
-}
-
-/// Returns the leader of a three-node cluster after its first entry is committed.
-fn established_leader() -> TestNode {
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
-    node
-}
-
 fn members(raft: &Raft) -> Vec<(NodeId, bool)> {
     raft.configuration().members().iter().map(|(id, member)| (*id, member.voter)).collect()
 }
@@ -51,7 +35,7 @@ fn leader_rejects_membership_change_before_its_first_commit() {
 /// A new member starts as a learner. If it were a voter and never came up, the existing nodes would have to form a larger majority.
 #[test]
 fn new_member_is_learner_until_it_has_caught_up() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     let effects = node.add(4);
     assert_eq!(members(&node.machine), [(n(1), true), (n(2), true), (n(3), true), (n(4), false)]);
     assert!(effects.events.iter().any(|event| matches!(event, Event::ConfigurationChanged(_))));
@@ -69,7 +53,7 @@ fn new_member_is_learner_until_it_has_caught_up() {
 
 #[test]
 fn learner_is_not_promoted_if_it_catches_up_too_slowly() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     node.add(4);
     node.matched(2, 1, 2);
     node.advance_time(Duration::from_secs(1));
@@ -83,7 +67,7 @@ fn learner_is_not_promoted_if_it_catches_up_too_slowly() {
 fn non_voter_never_starts_election() {
     let mut config = Config::new(n(ME), 0, []);
     config.initial = Configuration::default();
-    let mut node = TestNode { machine: Raft::recover(config, []).unwrap(), now: Time::ZERO };
+    let mut node = TestNode::unstarted(Raft::recover(config, []).unwrap());
     node.step(Input::Started);
     assert!(node.fire(Timer::Election).sent.is_empty());
     let learner: Configuration =
@@ -92,16 +76,12 @@ fn non_voter_never_starts_election() {
     let append = Append { prev: Position::ORIGIN, entries: vec![entry], commit: Index(0), round: Round(0) };
     assert_eq!(node.receive(2, 1, Body::Append(append)).outcomes(), [AppendOutcome::Matched(Index(1))]);
     assert!(node.fire(Timer::Election).sent.is_empty(), "it only learns");
-    assert_eq!(
-        node.receive(3, 2, vote_request(Ballot::Vote, (9, 9))).votes(),
-        [(n(3), true)],
-        "and grants votes (thesis §4.1)"
-    );
+    assert_eq!(node.request_vote(3, 2, Ballot::Vote, (9, 9)).votes(), [(n(3), true)], "and grants votes (thesis §4.1)");
 }
 
 #[test]
 fn membership_change_is_undone_if_its_entry_is_overwritten() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     node.add(4);
     assert_eq!(members(&node.machine).len(), 4);
     let effects = node.append(3, 2, (1, 1), &[2], 1);
@@ -112,7 +92,7 @@ fn membership_change_is_undone_if_its_entry_is_overwritten() {
 /// Thesis §4.2.2: a leader that removes itself keeps replicating until the removal is committed, but no longer counts towards the majority.
 #[test]
 fn leader_steps_down_after_its_removal_is_committed() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     node.matched(3, 1, 1);
     node.remove(ME);
     assert_eq!(node.machine.role(), RoleName::Leader);
@@ -150,7 +130,7 @@ fn node_can_be_elected_while_its_removal_is_uncommitted() {
 
 #[test]
 fn membership_survives_restart_and_snapshot() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     let mut records = vec![hard_state_record(1, Some(ME)), Record::Append(entries(1, &[1]))];
     node.machine.config.retained_bytes = 0;
     records.extend(node.add(4).persisted);
@@ -167,7 +147,7 @@ fn membership_survives_restart_and_snapshot() {
 
 #[test]
 fn invalid_membership_changes_are_rejected() {
-    let mut node = established_leader();
+    let mut node = TestNode::established_leader();
     assert_eq!(node.remove(7).refusals(), [Refusal::NotAMember]);
     assert!(node.add(4).refusals().is_empty());
     node.matched(2, 1, 2);

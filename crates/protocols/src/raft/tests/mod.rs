@@ -13,7 +13,6 @@ mod snapshots;
 mod timeouts;
 mod transfer;
 
-use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::Bytes;
@@ -47,6 +46,13 @@ impl TestNode {
         node
     }
 
+    /// Returns the leader of a three-node cluster after its first entry is committed.
+    fn established_leader() -> Self {
+        let mut node = Self::leader(1, &[]);
+        node.matched(2, 1, 1);
+        node
+    }
+
     fn elect(&mut self) -> StepEffects {
         self.fire(Timer::Election);
         let term = self.machine.term().next().0;
@@ -56,6 +62,10 @@ impl TestNode {
 
     fn receive(&mut self, from: usize, term: u64, body: Body) -> StepEffects {
         self.step(Input::Received { from: n(from), message: Message { term: Term(term), body } })
+    }
+
+    fn request_vote(&mut self, from: usize, term: u64, ballot: Ballot, last: (u64, u64)) -> StepEffects {
+        self.receive(from, term, Body::RequestVote { ballot, last: at(last.0, last.1), transfer: false })
     }
 
     fn append(&mut self, from: usize, term: u64, prev: (u64, u64), terms: &[u64], commit: u64) -> StepEffects {
@@ -111,6 +121,11 @@ impl StepEffects {
         self.events.iter().flat_map(committed).collect()
     }
 
+    fn refusals(&self) -> Vec<Refusal> {
+        let refusal = |event: &Event| if let Event::Refused { why, .. } = event { Some(*why) } else { None };
+        self.events.iter().filter_map(refusal).collect()
+    }
+
     fn dropped(&self) -> usize {
         let dropped = |event: &Event| if let Event::Dropped { tickets } = event { tickets.len() } else { 0 };
         self.events.iter().map(dropped).sum()
@@ -132,8 +147,4 @@ fn entries(first: u64, terms: &[u64]) -> Vec<Entry> {
 
 fn hard_state_record(term: u64, vote: Option<usize>) -> Record {
     Record::HardState(HardState { current_term: Term(term), voted_for: vote.map(n) })
-}
-
-fn vote_request(ballot: Ballot, last: (u64, u64)) -> Body {
-    Body::RequestVote { ballot, last: at(last.0, last.1), transfer: false }
 }

@@ -170,14 +170,18 @@ fn recovery_overwrites_old_entries_with_newer_ones() {
     assert_eq!((node.log_terms(), node.machine.term(), node.machine.commit_index()), (vec![1, 3], Term(3), Index(0)));
 }
 
+fn batching_leader() -> TestNode {
+    let mut node = TestNode::leader(2, &[1]);
+    node.machine.config.batch_delay = Duration::from_millis(1);
+    node.matched(2, 2, 2);
+    node.matched(3, 2, 2);
+    node
+}
+
 /// Like Nagle's algorithm (RFC 896): proposals wait until the previous batch is committed, and are then sent together.
 #[test]
 fn leader_batches_proposals_while_waiting_for_a_commit() {
-    let mut node = TestNode::leader(2, &[1]);
-    node.machine.config.batch_delay = Duration::from_millis(1);
-    for follower in [2, 3] {
-        node.matched(follower, 2, 2);
-    }
+    let mut node = batching_leader();
     node.propose("first");
     assert_eq!(node.fire(Timer::Flush).appends().len(), 2, "nothing is under way: it leaves at once");
     for text in ["second", "third"] {
@@ -191,11 +195,7 @@ fn leader_batches_proposals_while_waiting_for_a_commit() {
 
 #[test]
 fn proposals_wait_no_longer_than_batch_delay() {
-    let mut node = TestNode::leader(2, &[1]);
-    node.machine.config.batch_delay = Duration::from_millis(1);
-    for follower in [2, 3] {
-        node.matched(follower, 2, 2);
-    }
+    let mut node = batching_leader();
     node.propose("first");
     node.fire(Timer::Flush);
     node.propose("second");

@@ -46,6 +46,19 @@ fn without_retained_entries(mut node: TestNode) -> TestNode {
     node
 }
 
+fn leader_with_compacted_log() -> TestNode {
+    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
+    node.matched(2, 2, 3);
+    node.snapshot();
+    node
+}
+
+/// Returns the rejection with which an empty follower answers the leader's first append.
+fn empty_log() -> Body {
+    let outcome = AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None };
+    Body::Appended { round: Round(0), outcome }
+}
+
 #[test]
 fn snapshot_replaces_only_applied_entries() {
     let mut node = without_retained_entries(follower_with_applied(3));
@@ -181,15 +194,9 @@ fn follower_keeps_newer_entries_if_snapshot_matches_its_log() {
 
 #[test]
 fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
-    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
-    node.matched(2, 2, 3);
-    node.snapshot();
+    let mut node = leader_with_compacted_log();
     assert_eq!(node.machine.log().first_index(), Index(4));
-    let rejection = Body::Appended {
-        round: Round(0),
-        outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
-    };
-    let effects = node.receive(3, 2, rejection);
+    let effects = node.receive(3, 2, empty_log());
     assert_eq!(effects.chunks_wanted(), [0]);
     let offer = |number, done| Command::OfferChunk { to: n(3), number, data: Bytes::from_static(b"x"), done };
     let effects = node.step(Input::Requested(offer(0, false)));
@@ -221,26 +228,20 @@ fn leader_sends_snapshot_if_follower_needs_compacted_entries() {
 /// A follower that cannot decode the snapshot acknowledges heartbeats but no chunks. It must not block the leader's log compaction.
 #[test]
 fn leader_restarts_snapshot_transfer_after_timeout() {
-    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
-    node.matched(2, 2, 3);
-    node.snapshot();
-    let lacking = || Body::Appended {
-        round: Round(0),
-        outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
-    };
-    assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
+    let mut node = leader_with_compacted_log();
+    assert_eq!(node.receive(3, 2, empty_log()).chunks_wanted(), [0]);
     let offer = Command::OfferChunk { to: n(3), number: 0, data: Bytes::from_static(b"x"), done: false };
     node.step(Input::Requested(offer));
     for heartbeat in 1..=200 {
         node.advance_time(Duration::from_millis(50));
         node.matched(2, 2, 3);
-        node.receive(3, 2, lacking());
+        node.receive(3, 2, empty_log());
         let effects = node.fire(Timer::Heartbeat);
         let is_aborted =
             effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { to } if *to == n(3)));
         assert_eq!(is_aborted, heartbeat == 200, "after {:?}", node.now);
     }
-    assert_eq!(node.receive(3, 2, lacking()).chunks_wanted(), [0]);
+    assert_eq!(node.receive(3, 2, empty_log()).chunks_wanted(), [0]);
 }
 
 /// A node with a large state rarely takes a snapshot, so its log grows long. Without a memory limit, the log could use as much memory as
@@ -289,14 +290,8 @@ fn slow_follower_gets_snapshot_after_log_compaction() {
 
 #[test]
 fn unreachable_follower_gets_no_snapshot() {
-    let mut node = without_retained_entries(TestNode::leader(2, &[1, 1]));
-    node.matched(2, 2, 3);
-    node.snapshot();
-    let rejection = Body::Appended {
-        round: Round(0),
-        outcome: AppendOutcome::Conflict { prev: at(1, 2), first: Index(1), term: None },
-    };
-    assert_eq!(node.receive(3, 2, rejection).chunks_wanted(), [0]);
+    let mut node = leader_with_compacted_log();
+    assert_eq!(node.receive(3, 2, empty_log()).chunks_wanted(), [0]);
     node.advance_time(Duration::from_millis(150));
     node.matched(2, 2, 3);
     let effects = node.fire(Timer::Heartbeat);

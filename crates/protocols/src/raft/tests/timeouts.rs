@@ -12,10 +12,6 @@ impl TestNode {
         }
         self
     }
-
-    fn election_timer(effects: &StepEffects) -> RangeInclusive<Duration> {
-        effects.timers[&Timer::Election].clone()
-    }
 }
 
 fn heartbeat(round: u64) -> Body {
@@ -134,20 +130,20 @@ fn election_timeout_grows_if_disk_is_repeatedly_slow() {
         let mut node = TestNode::with_log(1, &[1]).with_syncs_of(syncs * MS);
         let effects = node.step_with_busy_disk(Input::Elapsed(Timer::Election));
         assert_eq!(
-            TestNode::election_timer(&effects),
+            effects.timers[&Timer::Election],
             *usual.start() + more * MS..=*usual.end() + more * MS,
             "{syncs} ms"
         );
     }
     let mut node = TestNode::with_log(1, &[1]).with_syncs_of(MS);
     node.step_with_busy_disk(Input::Synced { took: Duration::from_secs(3), more: false });
-    assert_eq!(TestNode::election_timer(&node.step_with_busy_disk(Input::Elapsed(Timer::Election))), usual);
+    assert_eq!(node.step_with_busy_disk(Input::Elapsed(Timer::Election)).timers[&Timer::Election], usual);
 }
 
 #[test]
 fn election_timeout_grows_after_each_failed_election() {
     let mut node = TestNode::with_log(1, &[1]);
-    let start = |effects: &StepEffects| *TestNode::election_timer(effects).start();
+    let start = |effects: &StepEffects| *effects.timers[&Timer::Election].start();
     let starts: Vec<_> = (0..7).map(|_| start(&node.fire(Timer::Election)).as_millis()).collect();
     assert_eq!(starts, [150, 300, 450, 600, 750, 750, 750]);
     node.append(2, 2, (1, 1), &[], 0);

@@ -12,22 +12,13 @@ impl StepEffects {
     fn timeout_now_recipients(&self) -> Vec<NodeId> {
         self.sent.iter().filter(|(_, message)| message.body == Body::TimeoutNow).map(|(to, _)| *to).collect()
     }
-
-    fn refused(&self) -> Vec<Refusal> {
-        self.events
-            .iter()
-            .filter_map(|event| if let Event::Refused { why, .. } = event { Some(*why) } else { None })
-            .collect()
-    }
 }
 
 #[test]
 fn leadership_transfer_waits_until_successor_has_caught_up() {
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
+    let mut node = TestNode::established_leader();
     assert_eq!(node.transfer(Some(2)).timeout_now_recipients(), [n(2)]);
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
+    let mut node = TestNode::established_leader();
     node.propose("a");
     node.fire(Timer::Flush);
     assert!(node.transfer(Some(2)).timeout_now_recipients().is_empty());
@@ -40,41 +31,38 @@ fn leadership_transfer_waits_until_successor_has_caught_up() {
 fn leadership_transfer_can_start_right_after_election() {
     let mut node = TestNode::leader(1, &[]);
     let effects = node.transfer(Some(2));
-    assert!(effects.refused().is_empty() && effects.timeout_now_recipients().is_empty());
+    assert!(effects.refusals().is_empty() && effects.timeout_now_recipients().is_empty());
     assert_eq!(node.matched(2, 1, 1).timeout_now_recipients(), [n(2)]);
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
-    assert_eq!(node.transfer(Some(3)).refused(), [Refusal::CannotLead], "a leader of some time would have heard n3");
+    let mut node = TestNode::established_leader();
+    assert_eq!(node.transfer(Some(3)).refusals(), [Refusal::CannotLead], "a leader of some time would have heard n3");
 }
 
 #[test]
 fn leader_picks_most_up_to_date_successor_by_default() {
     let mut node = TestNode::leader(1, &[]);
-    assert_eq!(node.transfer(None).refused(), [Refusal::CannotLead], "nobody has been heard yet");
+    assert_eq!(node.transfer(None).refusals(), [Refusal::CannotLead], "nobody has been heard yet");
     node.matched(3, 1, 1);
     assert_eq!(node.transfer(None).timeout_now_recipients(), [n(3)]);
 }
 
 #[test]
 fn proposals_wait_during_leadership_transfer() {
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
+    let mut node = TestNode::established_leader();
     node.transfer(Some(2));
     node.propose("a");
     node.fire(Timer::Flush);
     assert_eq!(node.machine.log().last().index, Index(1), "no new entries, or the successor would never have all");
-    assert_eq!(node.transfer(Some(2)).refused(), [Refusal::ChangePending]);
+    assert_eq!(node.transfer(Some(2)).refusals(), [Refusal::ChangePending]);
     node.advance_time(Duration::from_millis(300));
     node.matched(2, 1, 1);
-    assert_eq!(node.fire(Timer::Heartbeat).refused(), [Refusal::NotTakenOver]);
+    assert_eq!(node.fire(Timer::Heartbeat).refusals(), [Refusal::NotTakenOver]);
     node.fire(Timer::Flush);
     assert_eq!(node.machine.log().last().index, Index(2));
 }
 
 #[test]
 fn queued_proposals_are_dropped_when_successor_takes_over() {
-    let mut node = TestNode::leader(1, &[]);
-    node.matched(2, 1, 1);
+    let mut node = TestNode::established_leader();
     node.transfer(Some(2));
     node.propose("a");
     let vote = Body::RequestVote { ballot: Ballot::Vote, last: at(1, 1), transfer: true };
@@ -96,7 +84,7 @@ fn successor_skips_pre_vote_in_leadership_transfer() {
     assert!(effects.sent.iter().all(is_transfer_vote_request) && effects.sent.len() == 2);
     let mut other = TestNode::with_log(1, &[1]);
     other.append(2, 1, (1, 1), &[], 1);
-    assert!(other.receive(3, 2, vote_request(Ballot::Vote, (1, 1))).votes().is_empty());
+    assert!(other.request_vote(3, 2, Ballot::Vote, (1, 1)).votes().is_empty());
     let vote = Body::RequestVote { ballot: Ballot::Vote, last: at(1, 1), transfer: true };
     assert_eq!(other.receive(3, 2, vote).votes(), [(n(3), true)]);
 }

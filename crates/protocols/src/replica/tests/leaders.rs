@@ -2,33 +2,49 @@
 
 use std::time::Duration;
 
-use super::*;
-use crate::protocol::Time;
-use crate::replica::{Append, Event, Replication, RequestError, RoleName, StateHash, Term, Timer};
+use super::node::{TestNode, leader, n, sent_to};
+use crate::protocol::testing::StepEffects;
+use crate::protocol::{Input, Time};
+use crate::replica::{
+    Ask, Body, Command, Config, Epoch, Event, Offset, Position, Promise, Record, Replica, Replication, RequestError,
+    RequestId, RoleName, Rule, StateHash, Term, Timer,
+};
+
+/// Returns the configuration of node 1 in a cluster of size `nodes`. By default, the leader is chosen without voting.
+fn config(nodes: usize) -> Config {
+    Config::new(n(1), 7, (2..=nodes).map(n))
+}
+
+/// Delivers a rejection from node 2, which has only the first entry. It answers a message from time zero.
+fn reject(bench: &mut TestNode, whole: bool) -> StepEffects<Replica> {
+    let (epoch, first) = (bench.machine.log().last().epoch, Offset(1));
+    let histories = vec![(epoch, first)];
+    bench.receive(2, 1, Body::Histories { epoch, sent: Time::ZERO, histories, base: Offset(0), last: first, whole })
+}
+
+/// Writes, and then lets a snapshot in progress write four chunks.
+fn write_and_compact(bench: &mut TestNode, number: u64, key: &str, value: &str) {
+    bench.write(number, key, value);
+    for _ in 0..4 {
+        bench.fire(Timer::Snapshot);
+    }
+}
 
 /// Returns the number of entries that were sent to node `to`.
 fn entries_to(effects: &StepEffects<Replica>, to: usize) -> usize {
-    let appends =
-        effects.sent.iter().filter(|(peer, _)| *peer == id(to)).filter_map(|(_, message)| match &message.body {
-            Body::Append(Append { entries, .. }) => Some(entries.len()),
-            _ => None,
-        });
-    appends.sum()
+    sent_to(effects, to).iter().map(|body| if let Body::Append(append) = body { append.entries.len() } else { 0 }).sum()
 }
 
 fn chunks_to(effects: &StepEffects<Replica>, to: usize) -> usize {
-    effects.sent.iter().filter(|(peer, message)| *peer == id(to) && matches!(message.body, Body::Chunk(_))).count()
+    sent_to(effects, to).iter().filter(|body| matches!(body, Body::Chunk(_))).count()
 }
 
 /// Returns a leader whose follower lacks entries that are already compacted.
-fn leader_with_compacted_log() -> Bench<Replica> {
+fn leader_with_compacted_log() -> TestNode {
     let mut bench = leader(Config { backlog: 8000, ..config(2) });
-    appended(&mut bench, 2, 1);
+    bench.appended(2, 1);
     for number in 0..60 {
-        put(&mut bench, number, &format!("key-{number}"), &"x".repeat(100));
-        for _ in 0..4 {
-            bench.fire(Timer::Snapshot); // writes the next chunk if a snapshot is in progress
-        }
+        write_and_compact(&mut bench, number, &format!("key-{number}"), &"x".repeat(100));
     }
     assert!(bench.machine.log().base().at.offset > Offset(1));
     bench
@@ -37,16 +53,8 @@ fn leader_with_compacted_log() -> Bench<Replica> {
 #[test]
 fn leader_stops_sending_snapshot_if_follower_times_out() {
     let mut bench = leader_with_compacted_log();
-    let epoch = epoch(&bench);
-    let rejection = |whole| Body::Histories {
-        epoch,
-        sent: Time::ZERO,
-        histories: vec![(epoch, Offset(1))],
-        base: Offset(0),
-        last: Offset(1),
-        whole,
-    };
-    let effects = bench.step(message_from(2, 1, rejection(false)));
+    let epoch = bench.machine.log().last().epoch;
+    let effects = reject(&mut bench, false);
     assert_eq!(chunks_to(&effects, 2), 1);
     assert_eq!(bench.machine.state().open_views(), 1);
 
@@ -54,8 +62,8 @@ fn leader_stops_sending_snapshot_if_follower_times_out() {
     bench.fire(Timer::Heartbeat);
     assert_eq!(bench.machine.state().open_views(), 0, "nothing is kept for one that is gone");
 
-    bench.step(message_from(2, 1, Body::Alive { last: Position { epoch, offset: Offset(1) }, leader: None }));
-    let effects = bench.step(message_from(2, 1, rejection(false)));
+    bench.receive(2, 1, Body::Alive { last: Position { epoch, offset: Offset(1) }, leader: None });
+    let effects = reject(&mut bench, false);
     assert_eq!(chunks_to(&effects, 2), 1, "it is back");
 }
 
@@ -71,18 +79,18 @@ fn leader_reports_follower_lag_even_after_log_compaction() {
 #[test]
 fn leader_resends_less_often_if_follower_is_slow() {
     let mut bench = leader(config(2));
-    appended(&mut bench, 2, 1);
-    put(&mut bench, 1, "key", "value");
+    bench.appended(2, 1);
+    bench.write(1, "key", "value");
     let resend = bench.machine.config().resend;
     let mut sent = 0;
     for _ in 0..16 {
         bench.advance_time(resend);
-        bench.step(message_from(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(id(1)) })); // keeps the follower from timing out
+        bench.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) }); // keeps the follower from timing out
         sent += entries_to(&bench.fire(Timer::Resend), 2);
     }
     assert!((2..=6).contains(&sent), "{sent} times in four seconds");
-    appended(&mut bench, 2, 2);
-    put(&mut bench, 2, "key", "again");
+    bench.appended(2, 2);
+    bench.write(2, "key", "again");
     bench.advance_time(resend);
     assert_eq!(entries_to(&bench.fire(Timer::Resend), 2), 1, "once it answers, it is believed to be quick");
 }
@@ -92,12 +100,11 @@ fn candidate_retries_after_short_random_delay() {
     let vote = Config { rule: Rule::Vote, ..config(3) };
     let (timeout, fixed) = (vote.election_timeout.clone(), vote.timeout()..=vote.timeout());
     let spread = *timeout.end() - *timeout.start();
-    let mut bench = Bench::start(Replica::recover(vote.clone(), []).unwrap());
+    let mut bench = TestNode::new(vote.clone());
     bench.advance_time(*timeout.end());
     let effects = bench.fire(Timer::Election);
     assert_eq!(effects.timers[&Timer::Election], spread..=2 * spread);
-    let effects = Bench::start(Replica::recover(Config { election_timeout: fixed.clone(), ..vote }, []).unwrap())
-        .fire(Timer::Election);
+    let effects = TestNode::new(Config { election_timeout: fixed.clone(), ..vote }).fire(Timer::Election);
     assert_eq!(effects.timers[&Timer::Election], fixed, "nothing tells two such nodes apart");
 }
 
@@ -106,33 +113,33 @@ fn write_is_acknowledged_only_after_enough_nodes_store_it() {
     let semi_sync = Config { replication: Replication::SemiSync, ..config(3) };
     let mut bench = leader(semi_sync);
     for follower in [2, 3] {
-        appended(&mut bench, follower, 1);
+        bench.appended(follower, 1);
     }
-    let after_write = put(&mut bench, 1, "key", "value");
+    let after_write = bench.write(1, "key", "value");
     assert!(
         after_write.events.is_empty() && after_write.persisted.iter().any(|record| matches!(record, Record::Append(_)))
     );
-    let after_ack = appended(&mut bench, 3, 2);
+    let after_ack = bench.appended(3, 2);
     assert_eq!(after_ack.order, ["emit"]);
     let mut bench = leader(config(1));
-    let alone = put(&mut bench, 1, "key", "value");
+    let alone = bench.write(1, "key", "value");
     assert_eq!(alone.order, ["persist", "persist", "emit"], "the commit offset is noted with it");
 }
 
 #[test]
 fn leader_records_vote_for_itself() {
     let bench = leader(config(2));
-    assert_eq!(bench.machine.promise(), Promise { term: Term(1), to: Some(id(1)) });
+    assert_eq!(bench.machine.promise(), Promise { term: Term(1), to: Some(n(1)) });
 }
 
 #[test]
 fn leader_without_data_steps_down_if_peer_has_data() {
-    let mut empty = Bench::start(Replica::recover(config(3), []).unwrap());
+    let mut empty = TestNode::new(config(3));
     empty.advance_time(*empty.machine.config().election_timeout.end());
     empty.fire(Timer::Election);
     assert_eq!(empty.machine.role(), RoleName::Leader, "it heard nobody");
     let theirs = Position { epoch: Epoch { term: Term(1), history: 3 }, offset: Offset(4) };
-    empty.step(message_from(2, 1, Body::Alive { last: theirs, leader: None }));
+    empty.receive(2, 1, Body::Alive { last: theirs, leader: None });
     assert_eq!((empty.machine.role(), empty.machine.leader()), (RoleName::Follower, None));
     empty.fire(Timer::Election);
     assert_eq!(empty.machine.role(), RoleName::Follower, "2 has more");
@@ -142,16 +149,15 @@ fn leader_without_data_steps_down_if_peer_has_data() {
 fn leader_steps_down_if_majority_has_different_state_hash() {
     let verified = |theirs: [u8; 2]| {
         let mut bench = leader(config(3));
-        put(&mut bench, 1, "key", "value");
-        let ask = Command::Ask { id: RequestId(2), ask: Ask::Verify, timeout: Duration::from_secs(5) };
-        bench.step(Input::Requested(ask));
+        bench.write(1, "key", "value");
+        bench.ask(2, Ask::Verify);
         let at = bench.machine.log().last();
         for _ in 0..4 {
             bench.fire(Timer::Hash);
         }
         let before = bench.machine.log().last();
         for (follower, hash) in [2, 3].into_iter().zip(theirs) {
-            bench.step(message_from(follower, 1, Body::Hashed { at, hash: StateHash([hash; 32]) }));
+            bench.receive(follower, 1, Body::Hashed { at, hash: StateHash([hash; 32]) });
         }
         (bench.machine.role(), bench.machine.differs(), bench.machine.log().last() != before)
     };
@@ -161,7 +167,7 @@ fn leader_steps_down_if_majority_has_different_state_hash() {
 
 #[test]
 fn node_reports_empty_log_if_its_state_is_corrupt() {
-    let mut bench = Bench::start(Replica::recover(config(2), []).unwrap());
+    let mut bench = TestNode::new(config(2));
     bench.machine.has_hash_mismatch = true;
     bench.advance_time(Duration::from_secs(2));
     let sent = bench.fire(Timer::Heartbeat).sent;
@@ -175,16 +181,16 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
         Input::Requested(Command::Ask { id: RequestId(9), ask: Ask::StepDown { to }, timeout: Duration::from_secs(60) })
     };
     for number in 0..1100 {
-        put(&mut bench, 100 + number, "key", "value");
+        bench.write(100 + number, "key", "value");
     }
-    bench.step(step_down(Some(id(2))));
-    assert_eq!(put(&mut bench, 1, "key", "value").events.len(), 1, "2 is far behind");
-    appended(&mut bench, 2, 500);
-    assert!(put(&mut bench, 2, "key", "value").events.is_empty(), "it would never have everything");
+    bench.step(step_down(Some(n(2))));
+    assert_eq!(bench.write(1, "key", "value").events.len(), 1, "2 is far behind");
+    bench.appended(2, 500);
+    assert!(bench.write(2, "key", "value").events.is_empty(), "it would never have everything");
     let again = bench.step(step_down(None)).events;
     assert!(matches!(&again[..], [Event::Answered { answer: Err(RequestError::HandingOver), .. }]), "{again:?}");
     let all = bench.machine.log().last().offset.0;
-    let after_ack = appended(&mut bench, 2, all);
+    let after_ack = bench.appended(2, all);
     let has_take_over =
         |effects: &StepEffects<Replica>| effects.sent.iter().any(|(_, message)| message.body == Body::TakeOver);
     assert!(has_take_over(&after_ack));
@@ -194,7 +200,7 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
     let mut bench = leader(config(2));
     bench.advance_time(Duration::from_secs(60));
     bench.fire(Timer::Heartbeat);
-    let dead = bench.step(step_down(Some(id(2)))).events;
+    let dead = bench.step(step_down(Some(n(2)))).events;
     assert!(matches!(&dead[..], [Event::Answered { answer: Err(RequestError::Unheard(_)), .. }]), "{dead:?}");
 }
 
@@ -202,29 +208,26 @@ fn leader_pauses_writes_when_successor_has_almost_caught_up() {
 #[test]
 fn leader_asks_only_one_follower_at_a_time_to_take_over() {
     let mut bench = leader(config(3));
-    put(&mut bench, 1, "key", "value");
+    bench.write(1, "key", "value");
     let last = bench.machine.log().last().offset.0;
     let ask = Ask::StepDown { to: None };
     bench.step(Input::Requested(Command::Ask { id: RequestId(9), ask, timeout: Duration::from_secs(60) }));
     let take_over_recipients = |effects: StepEffects<Replica>| -> Vec<_> {
         effects.sent.iter().filter(|(_, message)| message.body == Body::TakeOver).map(|(to, _)| *to).collect()
     };
-    assert_eq!(take_over_recipients(appended(&mut bench, 3, last)), [id(3)]);
-    assert_eq!(take_over_recipients(appended(&mut bench, 2, last)), [], "a better successor comes too late");
-    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [id(3)], "the request may have been lost");
-    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [id(2)], "node 3 does not take over");
+    assert_eq!(take_over_recipients(bench.appended(3, last)), [n(3)]);
+    assert_eq!(take_over_recipients(bench.appended(2, last)), [], "a better successor comes too late");
+    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [n(3)], "the request may have been lost");
+    assert_eq!(take_over_recipients(bench.fire(Timer::Heartbeat)), [n(2)], "node 3 does not take over");
 }
 
 #[test]
 fn log_size_limit_includes_memory_overhead_of_entries() {
     let mut bench = leader(Config { backlog: 40_000, ..config(2) });
     for number in 0..1000 {
-        put(&mut bench, number, "key", "x");
-        for _ in 0..4 {
-            bench.fire(Timer::Snapshot);
-        }
+        write_and_compact(&mut bench, number, "key", "x");
         let last = bench.machine.log().last().offset.0;
-        appended(&mut bench, 2, last);
+        bench.appended(2, last);
     }
     let log = bench.machine.log();
     let entries = log.last().offset.since(log.base().at.offset);
@@ -234,32 +237,23 @@ fn log_size_limit_includes_memory_overhead_of_entries() {
 #[test]
 fn leader_keeps_entries_until_follower_has_caught_up() {
     let mut bench = leader_with_compacted_log();
-    let (epoch, backlog) = (epoch(&bench), bench.machine.config().backlog);
-    let (histories, first) = (vec![(epoch, Offset(1))], Offset(1));
-    let rejection = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false };
-    let mut effects = bench.step(message_from(2, 1, rejection));
+    let backlog = bench.machine.config().backlog;
+    let mut effects = reject(&mut bench, false);
     let base = bench.machine.applied();
     let mut number = 100;
-    let mut write = |bench: &mut Bench<Replica>| {
+    let mut write = |bench: &mut TestNode| {
         for _ in 0..20 {
-            put(bench, number, &format!("key-{}", number % 60), &"y".repeat(100));
+            write_and_compact(bench, number, &format!("key-{}", number % 60), &"y".repeat(100));
             number += 1;
-            for _ in 0..4 {
-                bench.fire(Timer::Snapshot);
-            }
         }
     };
     write(&mut bench);
     while let Some(Body::Chunk(chunk)) = effects.sent.pop().map(|(_, message)| message.body)
         && !chunk.done
     {
-        effects = bench.step(message_from(
-            2,
-            1,
-            Body::ChunkTaken { sent: bench.now, at: chunk.base.at, next: chunk.number + 1 },
-        ));
+        effects = bench.receive(2, 1, Body::ChunkTaken { sent: bench.now, at: chunk.base.at, next: chunk.number + 1 });
     }
-    effects = appended(&mut bench, 2, base.0);
+    effects = bench.appended(2, base.0);
     assert!(entries_to(&effects, 2) > 0, "what was written meanwhile is there: {effects:?}");
     write(&mut bench);
     bench.advance_time(bench.machine.config().resend);
@@ -270,8 +264,8 @@ fn leader_keeps_entries_until_follower_has_caught_up() {
         "it is slow, and all is there still: {effects:?}"
     );
     let last = bench.machine.log().last().offset.0;
-    appended(&mut bench, 2, last);
-    put(&mut bench, 1, "key", "value");
+    bench.appended(2, last);
+    bench.write(1, "key", "value");
     assert!(bench.machine.log().kept_bytes() < 2 * backlog, "it has everything: nothing is kept for it");
 }
 
@@ -281,37 +275,24 @@ fn leader_keeps_entries_until_follower_has_caught_up() {
 fn leader_keeps_sending_snapshot_if_writes_are_waiting() {
     let mut bench = leader(Config { backlog: 8000, replication: Replication::Sync, min_replicas: 1, ..config(2) });
     for number in 0..200 {
-        put(&mut bench, number, "key", &"x".repeat(100));
+        bench.write(number, "key", &"x".repeat(100));
     }
     assert!(bench.machine.commit() < bench.machine.log().last().offset);
-    let (epoch, first) = (epoch(&bench), Offset(1));
-    let histories = vec![(epoch, first)];
-    let body = Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: true };
-    assert_eq!(chunks_to(&bench.step(message_from(2, 1, body)), 2), 1);
-    put(&mut bench, 300, "key", "x");
+    assert_eq!(chunks_to(&reject(&mut bench, true), 2), 1);
+    bench.write(300, "key", "x");
     bench.fire(Timer::Snapshot);
     let at = bench.machine.log().base_at(bench.machine.applied()).at;
-    let next = bench.step(message_from(2, 1, Body::ChunkTaken { sent: bench.now, at, next: 1 }));
+    let next = bench.receive(2, 1, Body::ChunkTaken { sent: bench.now, at, next: 1 });
     assert_eq!(chunks_to(&next, 2), 1, "the next part");
 }
 
 #[test]
 fn leader_stops_sending_snapshot_if_log_grows_too_large() {
     let mut bench = leader_with_compacted_log();
-    let (epoch, first) = (epoch(&bench), Offset(1));
-    let rejection = |bench: &Bench<Replica>| {
-        let histories = vec![(epoch, first)];
-        message_from(
-            2,
-            1,
-            Body::Histories { epoch, sent: bench.now, histories, base: Offset(0), last: first, whole: false },
-        )
-    };
-    let input = rejection(&bench);
-    assert_eq!(chunks_to(&bench.step(input), 2), 1);
+    assert_eq!(chunks_to(&reject(&mut bench, false), 2), 1);
     let limit = 4 * bench.machine.config().backlog + bench.machine.store().bytes() as u64;
     for number in 0..200 {
-        put(&mut bench, 100 + number, "key", &"x".repeat(100));
+        bench.write(100 + number, "key", &"x".repeat(100));
         bench.fire(Timer::Snapshot);
         assert!(bench.machine.log().kept_bytes() <= limit + 1000, "memory has an end");
     }

@@ -1,4 +1,4 @@
-//! Test helper that feeds messages to one replica and collects the records that it persists.
+//! Test helpers that feed messages and requests to one replica.
 
 use bytes::Bytes;
 
@@ -24,15 +24,16 @@ pub(super) fn at(term: u64, offset: u64) -> Position {
     Position { epoch: epoch(term), offset: Offset(offset) }
 }
 
-pub(super) fn request(key: &'static str, value: Bytes) -> EncodedRequest {
-    SessionRequest::once(Operation::Set { key: key.into(), value, condition: None }).encode()
+pub(super) fn request(key: &str, value: &str) -> EncodedRequest {
+    let (key, value) = (key.to_owned().into(), value.to_owned().into());
+    SessionRequest::once(Operation::Set { key, value, condition: None }).encode()
 }
 
 /// Returns entries for `offsets`. Offset 1 is a `Begin` entry, and each other entry sets `key` to the entry's offset.
-pub(super) fn entries(term: u64, offsets: std::ops::RangeInclusive<u64>, key: &'static str) -> Vec<Entry> {
+pub(super) fn entries(term: u64, offsets: std::ops::RangeInclusive<u64>, key: &str) -> Vec<Entry> {
     let payload = |offset: u64| match offset {
         1 => Payload::Begin,
-        _ => Payload::Write(request(key, offset.to_string().into()).into_bytes()),
+        _ => Payload::Write(request(key, &offset.to_string()).into_bytes()),
     };
     offsets.map(|offset| Entry { position: at(term, offset), payload: payload(offset) }).collect()
 }
@@ -42,11 +43,7 @@ pub(super) fn config(id: usize) -> Config {
     Config::new(n(id), 0, (1..=3).filter(|other| *other != id).map(n))
 }
 
-/// A replica under test, with all records that it has persisted.
-pub(super) struct TestNode {
-    pub(super) bench: Bench<Replica>,
-    pub(super) records: Vec<Record>,
-}
+pub(super) type TestNode = Bench<Replica>;
 
 impl TestNode {
     pub(super) fn new(config: Config) -> Self {
@@ -55,21 +52,11 @@ impl TestNode {
 
     pub(super) fn restarted(config: Config, records: Vec<Record>) -> Self {
         let machine = Replica::recover(config, records.iter().cloned()).expect("its own records");
-        Self { bench: Bench::start(machine), records }
-    }
-
-    pub(super) fn step(&mut self, input: Input<Replica>) -> StepEffects<Replica> {
-        let effects = self.bench.step(input);
-        self.records.extend(effects.persisted.iter().cloned());
-        effects
+        Self { records, ..Self::start(machine) }
     }
 
     pub(super) fn receive(&mut self, from: usize, term: u64, body: Body) -> StepEffects<Replica> {
         self.step(Input::Received { from: n(from), message: Message { term: Term(term), body } })
-    }
-
-    pub(super) fn fire(&mut self, timer: Timer) -> StepEffects<Replica> {
-        self.step(Input::Elapsed(timer))
     }
 
     pub(super) fn ask(&mut self, id: u64, ask: Ask) -> StepEffects<Replica> {
@@ -77,7 +64,8 @@ impl TestNode {
         self.step(Input::Requested(Command::Ask { id: RequestId(id), ask, timeout }))
     }
 
-    pub(super) fn write(&mut self, id: u64, key: &'static str, value: Bytes) -> StepEffects<Replica> {
+    /// Sends a write request to the leader, and flushes the write to the log.
+    pub(super) fn write(&mut self, id: u64, key: &str, value: &str) -> StepEffects<Replica> {
         self.ask(id, Ask::Write { request: request(key, value), term: None });
         self.fire(Timer::Flush)
     }
@@ -103,19 +91,19 @@ impl TestNode {
         commit: u64,
     ) -> StepEffects<Replica> {
         let last = entries.last().map_or(prev, |entry| entry.position).offset;
-        let sent = self.bench.now;
+        let sent = self.now;
         let append = Append { epoch, sent, prev, entries, commit: Offset(commit), last, bytes: 0 };
         self.receive(from, epoch.term.0, Body::Append(append))
     }
 
     /// Delivers a message in which a follower acknowledges all entries up to `matched`, without delay. `from` is that follower.
     pub(super) fn appended(&mut self, from: usize, matched: u64) -> StepEffects<Replica> {
-        self.appended_late(from, matched, self.bench.now)
+        self.appended_late(from, matched, self.now)
     }
 
     /// Like `appended`, but the acknowledgement may be delayed. `sent` is the time at which the leader sent the acknowledged message.
     pub(super) fn appended_late(&mut self, from: usize, matched: u64, sent: Time) -> StepEffects<Replica> {
-        let Some((epoch, _)) = self.machine().log().histories().last().copied() else { panic!("it leads") };
+        let Some((epoch, _)) = self.machine.log().histories().last().copied() else { panic!("it leads") };
         self.receive(from, epoch.term.0, Body::Appended { epoch, sent, matched: Offset(matched) })
     }
 
@@ -129,27 +117,13 @@ impl TestNode {
         done: bool,
     ) -> StepEffects<Replica> {
         let base = Base { at: base, bytes: 0, histories: vec![(epoch(1), Offset(1))], ..Base::default() };
-        let chunk = Chunk {
-            epoch: epoch(1),
-            sent: self.bench.now,
-            base,
-            later: Vec::new(),
-            last: Offset(last),
-            number,
-            data,
-            done,
-        };
+        let chunk =
+            Chunk { epoch: epoch(1), sent: self.now, base, later: Vec::new(), last: Offset(last), number, data, done };
         self.receive(1, 1, Body::Chunk(chunk))
     }
 
     /// Delivers a snapshot to this node, but skips the first chunk. The snapshot maps `key` to `value`.
-    pub(super) fn rest_of_copy(
-        &mut self,
-        base: Position,
-        last: u64,
-        key: &'static str,
-        value: &'static str,
-    ) -> StepEffects<Replica> {
+    pub(super) fn rest_of_copy(&mut self, base: Position, last: u64, key: &str, value: &str) -> StepEffects<Replica> {
         let mut effects = StepEffects::default();
         for (number, data) in state_chunks(key, value).into_iter().chain([Bytes::new()]).enumerate().skip(1) {
             let done = data.is_empty();
@@ -158,37 +132,33 @@ impl TestNode {
         effects
     }
 
-    pub(super) fn machine(&self) -> &Replica {
-        &self.bench.machine
-    }
-
     pub(super) fn value(&self, key: &str) -> Option<String> {
-        let found = self.machine().store().get(key.as_bytes())?;
+        let found = self.machine.store().get(key.as_bytes())?;
         Some(String::from_utf8_lossy(&found.value).into_owned())
     }
 }
 
 /// Returns the chunks of a state in which `key` has `value`.
-pub(super) fn state_chunks(key: &'static str, value: &'static str) -> Vec<Bytes> {
+pub(super) fn state_chunks(key: &str, value: &str) -> Vec<Bytes> {
     let mut state = State::default();
-    let request = SessionRequest::decode(request(key, value.into()).into_bytes()).unwrap();
+    let request = SessionRequest::decode(request(key, value).into_bytes()).unwrap();
     state.apply(request);
     let view = state.open_view();
     std::iter::from_fn(|| state.next_chunk(view)).collect()
 }
 
-/// Returns node 1 as the leader of three nodes.
+/// Returns node 1 as the leader. All its peers have reported empty logs.
 pub(super) fn leader(config: Config) -> TestNode {
     let mut node = TestNode::new(config);
-    for other in [2, 3] {
+    for other in 2..=node.machine.config().nodes() {
         node.receive(other, 0, Body::Alive { last: Position::ORIGIN, leader: None });
     }
-    if node.machine().leader().is_none() {
+    if node.machine.leader().is_none() {
         // With `Rule::Vote`, the node first needs a pre-vote grant and a vote.
         node.receive(2, 0, Body::Willing);
         node.receive(2, 1, Body::Promise);
     }
-    assert_eq!(node.machine().leader(), Some(n(1)));
+    assert_eq!(node.machine.leader(), Some(n(1)));
     node
 }
 

@@ -35,7 +35,7 @@ fn with_a_snapshot() -> TestNode {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=6, "a"), 6);
     node.ask(1, Ask::Snapshot);
-    while node.machine().snapshot_offset() < Offset(6) {
+    while node.machine.snapshot_offset() < Offset(6) {
         assert!(!node.fire(Timer::Snapshot).persisted.is_empty(), "it goes on");
     }
     node
@@ -56,7 +56,7 @@ fn follower_saves_writes_before_rolling_them_back() {
         events(&effects, |event| if let Event::Cut { entries, .. } = event { Some(*entries) } else { None }),
         [2]
     );
-    assert_eq!((node.value("a").as_deref(), node.machine().log().last()), (Some("4"), at(1, 4)));
+    assert_eq!((node.value("a").as_deref(), node.machine.log().last()), (Some("4"), at(1, 4)));
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let node = TestNode::restarted(config(2), node.records);
     assert_eq!((node.value("a").as_deref(), node.value("b").as_deref()), (Some("4"), Some("5")));
@@ -68,14 +68,14 @@ fn follower_requests_snapshot_if_it_cannot_roll_back() {
     let effects = force_append(&mut node, 3, at(1, 4), || entries(2, 5..=5, "b"));
     assert_eq!(rejected(&effects).len(), 1);
     let effects = node.step(Input::Requested(Command::Saved { fork: at(1, 4) }));
-    assert!(node.machine().differs(), "it wants a whole copy");
+    assert!(node.machine.differs(), "it wants a whole copy");
     assert!(matches!(&sent_to(&effects, 3)[..], [Body::Histories { whole: true, .. }]), "{effects:?}");
     node.append(3, at(1, 4), entries(2, 5..=5, "b"), 5);
     let mut node = TestNode::restarted(config(2), node.records);
-    assert_eq!(node.machine().log().last(), at(1, 6), "its disk can still be read");
+    assert_eq!(node.machine.log().last(), at(1, 6), "its disk can still be read");
     // A later leader has the same entries as this node, so the node does not need a snapshot any more.
     node.append_in_epoch(1, epoch(3), at(1, 6), Vec::new(), 6);
-    assert!(!node.machine().differs());
+    assert!(!node.machine.differs());
 }
 
 #[test]
@@ -88,7 +88,7 @@ fn follower_saves_its_values_before_installing_snapshot() {
     let chunks = state_chunks("b", "5").into_iter().chain([Bytes::new()]);
     let mut effects = StepEffects::default();
     for (number, data) in (0..).zip(chunks) {
-        let (sent, later, done) = (node.bench.now, Vec::new(), data.is_empty());
+        let (sent, later, done) = (node.now, Vec::new(), data.is_empty());
         let chunk = Chunk { epoch: epoch(2), sent, base: base.clone(), later, last: Offset(5), number, data, done };
         effects = node.receive(3, 2, Body::Chunk(chunk));
     }
@@ -100,7 +100,7 @@ fn follower_saves_its_values_before_installing_snapshot() {
     node.step(Input::Requested(Command::Saved { fork: rejected.fork }));
     for node in [TestNode::restarted(config(2), node.records.clone()), node] {
         assert_eq!((node.value("a"), node.value("b").as_deref()), (None, Some("5")));
-        assert_eq!(node.machine().log().last(), at(2, 5));
+        assert_eq!(node.machine.log().last(), at(2, 5));
     }
 }
 
@@ -115,7 +115,7 @@ fn follower_accepts_older_snapshot_if_it_cannot_roll_back() {
         // The node needs each snapshot chunk up to three times. The first time, it warns about the rollback. The second time, it saves the
         // writes that it will lose. The third time, it accepts the chunk.
         for _ in 0..3 {
-            let (sent, later, done) = (node.bench.now, vec![(epoch(2), Offset(5))], data.is_empty());
+            let (sent, later, done) = (node.now, vec![(epoch(2), Offset(5))], data.is_empty());
             let (base, data) = (base.clone(), data.clone());
             let chunk = Chunk { epoch: epoch(2), sent, base, later, last: Offset(9), number, data, done };
             let effects = node.receive(3, 2, Body::Chunk(chunk));
@@ -125,7 +125,7 @@ fn follower_accepts_older_snapshot_if_it_cannot_roll_back() {
             node.receive(3, 2, Body::Alive { last: at(2, 9), leader: Some(n(3)) });
         }
     }
-    assert_eq!((node.machine().log().last(), node.value("b").as_deref()), (at(1, 3), Some("3")));
+    assert_eq!((node.machine.log().last(), node.value("b").as_deref()), (at(1, 3), Some("3")));
 }
 
 #[test]
@@ -141,12 +141,12 @@ fn follower_accepts_heartbeat_that_refers_to_compacted_entry() {
 #[test]
 fn leader_ignores_state_hash_from_another_term() {
     let mut leader = leader(config(1));
-    let due = leader.machine().log().last().offset.next();
+    let due = leader.machine.log().last().offset.next();
     leader.ask(1, Ask::Verify);
     for _ in 0..4 {
         leader.fire(Timer::Hash);
     }
-    leader.bench.advance_time(leader.machine().config().heartbeat); // the leader waits one heartbeat interval for the followers' hashes
+    leader.advance_time(leader.machine.config().heartbeat); // the leader waits one heartbeat interval for the followers' hashes
     let effects = leader.fire(Timer::Heartbeat);
     let hash = effects.persisted.iter().find_map(|record| match record {
         Record::Append(entries) => match &entries[0].payload {
@@ -155,7 +155,7 @@ fn leader_ignores_state_hash_from_another_term() {
         },
         _ => None,
     });
-    let (hash, at) = (hash.unwrap(), leader.machine().log().position(due).unwrap());
+    let (hash, at) = (hash.unwrap(), leader.machine.log().position(due).unwrap());
     let other = StateHash([7; 32]);
     leader.receive(2, 1, Body::Hashed { at: Position { epoch: epoch(9), ..at }, hash: other });
     leader.receive(2, 1, Body::Hashed { at, hash });
@@ -172,7 +172,7 @@ fn follower_warns_leader_before_rolling_back_writes() {
     let effects = again(&mut node);
     assert_eq!(sent_to(&effects, 3).last(), Some(&Body::Alive { last: at(1, 6), leader: None }));
     assert!(rejected(&effects).is_empty() && rejected(&again(&mut node)).is_empty());
-    node.bench.advance_time(node.machine().config().timeout());
+    node.advance_time(node.machine.config().timeout());
     assert_eq!(rejected(&again(&mut node)).len(), 1, "leaders of older versions do not answer");
 }
 
@@ -180,11 +180,11 @@ fn follower_warns_leader_before_rolling_back_writes() {
 fn leader_transfers_leadership_if_peer_has_more_writes() {
     let mut node = leader(config(1));
     let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
-    assert_eq!((node.machine().role(), sent_to(&effects, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));
+    assert_eq!((node.machine.role(), sent_to(&effects, 2).first()), (RoleName::Follower, Some(&Body::TakeOver)));
 
     let mut node = leader(config(1));
-    node.write(1, "a", "1".into());
+    node.write(1, "a", "1");
     let effects = node.receive(2, 1, Body::Alive { last: at(1, 2), leader: None });
-    let last = node.machine().log().last();
+    let last = node.machine.log().last();
     assert_eq!(sent_to(&effects, 2).last(), Some(&Body::Alive { last, leader: Some(n(1)) }), "it has as many writes");
 }

@@ -2,39 +2,33 @@
 
 use super::node::{TestNode, answers, at, config, entries, leader, n, request, sent_to, state_chunks};
 use crate::kv::command::{Operation, SessionRequest};
-use crate::protocol::testing::Bench;
 use crate::replica::{
     Answer, Ask, Body, Config, Entry, Epoch, Offset, Payload, Position, Replica, Replication, RequestError, RoleName,
     Rule, Term, Timer,
 };
 
-fn votes() -> Config {
-    Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(1) }
+fn votes(id: usize) -> Config {
+    Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(id) }
 }
 
 #[test]
 fn node_votes_once_per_term_even_after_restart() {
-    let mut node = TestNode::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
-    let vote_request = || Body::Claim { last: Position::ORIGIN, transfer: false };
-    assert_eq!(sent_to(&node.receive(1, 1, vote_request()), 1).last(), Some(&Body::Promise));
-    assert!(!sent_to(&node.receive(3, 1, vote_request()), 3).contains(&Body::Promise));
-    let mut node = TestNode::restarted(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() }, node.records);
-    assert!(
-        !sent_to(&node.receive(3, 1, vote_request()), 3).contains(&Body::Promise),
-        "promised to another one before"
-    );
-    assert_eq!(
-        sent_to(&node.receive(1, 1, vote_request()), 1).last(),
-        Some(&Body::Promise),
-        "the first answer may be lost"
-    );
+    let mut node = TestNode::new(votes(2));
+    let request_vote = |node: &mut TestNode, from| {
+        sent_to(&node.receive(from, 1, Body::Claim { last: Position::ORIGIN, transfer: false }), from)
+    };
+    assert_eq!(request_vote(&mut node, 1).last(), Some(&Body::Promise));
+    assert!(!request_vote(&mut node, 3).contains(&Body::Promise));
+    let mut node = TestNode::restarted(votes(2), node.records);
+    assert!(!request_vote(&mut node, 3).contains(&Body::Promise), "promised to another one before");
+    assert_eq!(request_vote(&mut node, 1).last(), Some(&Body::Promise), "the first answer may be lost");
 }
 
 #[test]
 fn vote_is_denied_to_candidate_with_shorter_log() {
-    let mut node = TestNode::new(Config { id: n(2), peers: [n(1), n(3)].into(), ..votes() });
+    let mut node = TestNode::new(votes(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 3);
-    node.bench.advance_time(node.machine().config().timeout() * 2);
+    node.advance_time(node.machine.config().timeout() * 2);
     let vote_request = |last| Body::Claim { last, transfer: false };
     assert!(!sent_to(&node.receive(3, 2, vote_request(at(1, 2))), 3).contains(&Body::Promise));
     assert!(sent_to(&node.receive(3, 2, vote_request(at(1, 3))), 3).contains(&Body::Promise));
@@ -45,22 +39,22 @@ fn follower_rejects_leader_with_stale_term() {
     let mut node = TestNode::new(config(2));
     node.append(3, Position::ORIGIN, entries(2, 1..=2, "a"), 2);
     let effects = node.append(1, Position::ORIGIN, entries(1, 1..=2, "b"), 2);
-    assert_eq!((node.machine().leader(), effects.persisted.len()), (Some(n(3)), 0));
+    assert_eq!((node.machine.leader(), effects.persisted.len()), (Some(n(3)), 0));
 }
 
 #[test]
 fn leader_with_lower_id_wins_if_terms_are_equal() {
     let mut node = leader(config(1));
-    let term = node.machine().term();
+    let term = node.machine.term();
     node.append_in_epoch(2, Epoch { term, history: 77 }, Position::ORIGIN, Vec::new(), 0);
-    assert_eq!(node.machine().role(), RoleName::Leader, "1 comes before 2");
+    assert_eq!(node.machine.role(), RoleName::Leader, "1 comes before 2");
 }
 
 #[test]
 fn leader_rejects_write_after_losing_its_majority() {
-    let mut node = leader(votes());
-    node.bench.advance_time(node.machine().config().timeout() * 2);
-    let effects = node.ask(1, Ask::Write { request: request("a", "late".into()), term: None });
+    let mut node = leader(votes(1));
+    node.advance_time(node.machine.config().timeout() * 2);
+    let effects = node.ask(1, Ask::Write { request: request("a", "late"), term: None });
     assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
 }
 
@@ -78,30 +72,27 @@ fn node_does_not_become_leader_if_peer_is_ahead() {
     let mut node = TestNode::new(config(1));
     node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
-    assert_eq!(node.machine().role(), RoleName::Follower);
-    node.bench.advance_time(node.machine().config().timeout() * 2);
+    assert_eq!(node.machine.role(), RoleName::Follower);
+    node.advance_time(node.machine.config().timeout() * 2);
     node.fire(Timer::Election);
-    assert_eq!(node.machine().role(), RoleName::Leader, "nobody is heard any more");
+    assert_eq!(node.machine.role(), RoleName::Leader, "nobody is heard any more");
 }
 
 #[test]
 fn stale_acknowledgements_do_not_extend_leadership() {
-    let mut node = leader(votes());
-    assert!(
-        !node.machine().leads(node.bench.now),
-        "others may have promised a later term at once: nobody follows it yet"
-    );
-    let sent = node.bench.now;
+    let mut node = leader(votes(1));
+    assert!(!node.machine.leads(node.now), "others may have promised a later term at once: nobody follows it yet");
+    let sent = node.now;
     for other in [2, 3] {
         node.appended(other, 1);
     }
-    assert!(node.machine().leads(node.bench.now));
-    node.bench.advance_time(node.machine().config().timeout());
+    assert!(node.machine.leads(node.now));
+    node.advance_time(node.machine.config().timeout());
     for other in [2, 3] {
         node.appended_late(other, 1, sent); // these responses waited in the socket while the leader was paused
     }
-    assert!(!node.machine().leads(node.bench.now));
-    let effects = node.ask(1, Ask::Write { request: request("a", "1".into()), term: None });
+    assert!(!node.machine.leads(node.now));
+    let effects = node.ask(1, Ask::Write { request: request("a", "1"), term: None });
     assert!(matches!(answers(&effects)[..], [Err(RequestError::NotLeader { .. })]), "{effects:?}");
 }
 
@@ -109,8 +100,8 @@ fn stale_acknowledgements_do_not_extend_leadership() {
 fn follower_echoes_timestamp_of_heartbeat() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=2, "a"), 2);
-    node.bench.advance_time(node.machine().config().heartbeat);
-    let sent = node.bench.now;
+    node.advance_time(node.machine.config().heartbeat);
+    let sent = node.now;
     let echoed_times = |effects| {
         sent_to(&effects, 1)
             .into_iter()
@@ -122,9 +113,9 @@ fn follower_echoes_timestamp_of_heartbeat() {
 
 #[test]
 fn write_is_invisible_until_enough_nodes_store_it() {
-    let mut node = leader(votes());
-    node.write(1, "a", "unseen".into());
-    node.bench.advance_time(std::time::Duration::from_secs(6));
+    let mut node = leader(votes(1));
+    node.write(1, "a", "unseen");
+    node.advance_time(std::time::Duration::from_secs(6));
     for other in [2, 3] {
         node.receive(other, 1, Body::Alive { last: Position::ORIGIN, leader: Some(n(1)) });
         node.appended(other, 0);
@@ -145,17 +136,17 @@ fn synchronous_write_waits_until_slow_follower_is_excluded() {
     for other in [2, 3] {
         node.appended(other, 2);
     }
-    assert_eq!((node.machine().commit(), node.machine().in_sync().len()), (Offset(2), 3));
-    node.write(1, "a", "1".into());
+    assert_eq!((node.machine.commit(), node.machine.in_sync().len()), (Offset(2), 3));
+    node.write(1, "a", "1");
     let effects = node.appended(2, 3);
     assert!(answers(&effects).is_empty(), "3 is in sync, and has it not");
-    let pass = node.machine().config().timeout();
-    node.bench.advance_time(pass / 2);
+    let pass = node.machine.config().timeout();
+    node.advance_time(pass / 2);
     node.appended(2, 3);
-    node.bench.advance_time(pass / 2);
+    node.advance_time(pass / 2);
     let effects = node.fire(Timer::Heartbeat);
     assert!(answers(&effects).is_empty(), "{effects:?}");
-    assert_eq!(node.machine().in_sync(), &[n(1), n(2)].into(), "3 is late, and leaves");
+    assert_eq!(node.machine.in_sync(), &[n(1), n(2)].into(), "3 is late, and leaves");
     let effects = node.appended(2, 4);
     assert!(matches!(answers(&effects)[..], [Ok(Answer::Written { acks: 2, .. })]), "{effects:?}");
 }
@@ -207,7 +198,7 @@ fn new_node_waits_for_peers_before_becoming_leader() {
     assert!(answers(&node.ask(1, Ask::Promote { force: false })).is_empty(), "it has heard nobody");
     node.receive(2, 1, Body::Alive { last: at(1, 3), leader: None });
     node.fire(Timer::Election);
-    assert_eq!(node.machine().role(), RoleName::Follower, "2 has more");
+    assert_eq!(node.machine.role(), RoleName::Follower, "2 has more");
     let mut node = TestNode::new(config(3));
     node.ask(1, Ask::Promote { force: false });
     node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
@@ -226,13 +217,13 @@ fn isolated_node_does_not_become_leader_in_sync_mode() {
     for (min_replicas, reaches_peer, leads) in [(1, false, false), (1, true, true), (0, false, true)] {
         let mut node = TestNode::new(Config { min_replicas, ..sync() });
         node.append(1, Position::ORIGIN, in_sync(), 2);
-        node.bench.advance_time(node.machine().config().timeout() * 2);
+        node.advance_time(node.machine.config().timeout() * 2);
         if reaches_peer {
             node.receive(2, 1, Body::Alive { last: Position::ORIGIN, leader: None });
         }
         node.fire(Timer::Election);
         // An isolated node must not become the leader. The other two nodes may have acknowledged newer writes without this node.
-        assert_eq!(node.machine().role() == RoleName::Leader, leads, "{min_replicas} {reaches_peer}");
+        assert_eq!(node.machine.role() == RoleName::Leader, leads, "{min_replicas} {reaches_peer}");
     }
 }
 
@@ -241,22 +232,21 @@ fn follower_keeps_uncommitted_entries_when_leader_changes() {
     let mut node = TestNode::new(config(2));
     node.append(1, Position::ORIGIN, entries(1, 1..=3, "a"), 1);
     node.append_in_epoch(3, Epoch { term: Term(2), history: 2 }, at(1, 3), Vec::new(), 1);
-    assert_eq!((node.machine().leader(), node.machine().log().last()), (Some(n(3)), at(1, 3)));
+    assert_eq!((node.machine.leader(), node.machine.log().last()), (Some(n(3)), at(1, 3)));
 }
 
 /// Node 2 has lost its disk, and with it its votes and writes. An earlier majority may have depended on those votes or writes.
 #[test]
 fn wiped_node_does_not_vote_until_it_has_caught_up() {
-    let config = Config { rule: Rule::Vote, replication: Replication::SemiSync, ..config(2) };
-    let machine = Replica::recover(config, []).unwrap().without_memory();
-    let mut node = TestNode { bench: Bench::start(machine), records: Vec::new() };
+    let machine = Replica::recover(votes(2), []).unwrap().without_memory();
+    let mut node = TestNode::start(machine);
     let grants_vote = |node: &mut TestNode, term| {
         let vote_request = Body::Claim { last: at(1, 5), transfer: true };
         sent_to(&node.receive(3, term, vote_request), 3).contains(&Body::Promise)
     };
     assert!(!grants_vote(&mut node, 2), "node 1 may have more than node 3");
     node.append(1, Position::ORIGIN, entries(1, 1..=5, "a"), 5);
-    assert_eq!(node.machine().promise().to, None, "a restart would begin anew");
+    assert_eq!(node.machine.promise().to, None, "a restart would begin anew");
     assert!(!grants_vote(&mut node, 2), "it may have promised that term to node 1");
     assert!(grants_vote(&mut node, 3));
 }
