@@ -30,24 +30,18 @@ impl Raft {
         match self.role {
             Role::Follower(Follower { leader: Some(_), .. }) => self.reason = Reason::HeartbeatTimeout,
             Role::Follower(_) if self.reason != Reason::Start => self.reason = Reason::NoLeader,
-            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_) => {}
+            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {}
+            Role::Leader(_) => return,
         }
-        match self.role {
-            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. }
-                if self.may_campaign() && !self.disk_stands_still(now) =>
-            {
-                if !matches!(self.role, Role::Follower(_)) {
-                    self.timeouts.on_election_failed();
-                }
-                let ballot = if self.config.pre_vote { Ballot::PreVote } else { Ballot::Vote };
-                self.campaign(now, ballot, false, out);
-            }
-            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {
-                self.become_follower(self.term(), None, out);
-                out.set_timer(Timer::Election, self.election_timeout());
-            }
-            Role::Leader(_) => {}
+        if !self.may_campaign() || self.disk_stands_still(now) {
+            self.become_follower(self.term(), None, out);
+            return out.set_timer(Timer::Election, self.election_timeout());
         }
+        if !matches!(self.role, Role::Follower(_)) {
+            self.timeouts.on_election_failed();
+        }
+        let ballot = if self.config.pre_vote { Ballot::PreVote } else { Ballot::Vote };
+        self.campaign(now, ballot, false, out);
     }
 
     /// Requests a vote from every voter. A pre-vote does not raise the term (thesis §9.6). `transfer` is true if the leader requested this
@@ -122,10 +116,9 @@ impl Raft {
         if !granted {
             return; // A rejection needs no action: the caller has adopted any newer term, and the election timer triggers a retry.
         }
-        let next_term = self.term().next();
         let current_term = self.term();
         let votes = match (&mut self.role, ballot) {
-            (Role::PreCandidate { granted }, Ballot::PreVote) if term == next_term => granted,
+            (Role::PreCandidate { granted }, Ballot::PreVote) if term == current_term.next() => granted,
             (Role::Candidate { granted }, Ballot::Vote) if term == current_term => granted,
             // A late vote for an election that has already ended.
             (Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } | Role::Leader(_), _) => return,

@@ -4,7 +4,7 @@ use super::configuration::{Change, Configuration, Refusal};
 use super::message::{Body, Event, Ticket};
 use super::progress::{CatchingUp, Flow, Progress};
 use super::reason::Reason;
-use super::role::{Leader, Role};
+use super::role::Role;
 use super::state::Raft;
 use super::types::{Entry, Payload, Position};
 use crate::mutant;
@@ -46,21 +46,12 @@ impl Raft {
     /// Checks that a membership change is allowed. The leader must have committed an entry in its current term, and no other change may be
     /// pending. Without these rules, two disjoint majorities could exist (thesis §4.1).
     fn may_change(&self) -> Result<(), Refusal> {
-        match &self.role {
-            Role::Leader(leader)
-                if self.commit_index < leader.first_of_term && !mutant!("change_before_first_commit") =>
-            {
-                Err(Refusal::NotReady)
-            }
-            Role::Leader(_)
-                if self.log.configuration_position().index > self.commit_index && !mutant!("two_changes_at_once") =>
-            {
-                Err(Refusal::ChangePending)
-            }
-            Role::Leader(Leader { transfer: Some(_), .. }) => Err(Refusal::ChangePending),
-            Role::Leader(_) => Ok(()),
-            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => Err(Refusal::NotLeader),
+        let Role::Leader(leader) = &self.role else { return Err(Refusal::NotLeader) };
+        if self.commit_index < leader.first_of_term && !mutant!("change_before_first_commit") {
+            return Err(Refusal::NotReady);
         }
+        let is_pending = self.log.configuration_position().index > self.commit_index && !mutant!("two_changes_at_once");
+        if is_pending || leader.transfer.is_some() { Err(Refusal::ChangePending) } else { Ok(()) }
     }
 
     fn append_configuration(&mut self, now: Time, configuration: Configuration, out: &mut Effects<Self>) -> Position {

@@ -37,15 +37,9 @@ impl Raft {
 
     /// Queues a proposal for the next batch. Drops the proposal if this node is not the leader.
     pub(super) fn propose(&mut self, ticket: Ticket, command: bytes::Bytes, out: &mut Effects<Self>) {
-        match &mut self.role {
-            Role::Leader(leader) => {
-                leader.proposals.push((ticket, command));
-                Self::flush_soon(out);
-            }
-            Role::Follower(_) | Role::PreCandidate { .. } | Role::Candidate { .. } => {
-                out.emit(Event::Dropped { tickets: vec![ticket] });
-            }
-        }
+        let Role::Leader(leader) = &mut self.role else { return out.emit(Event::Dropped { tickets: vec![ticket] }) };
+        leader.proposals.push((ticket, command));
+        Self::flush_soon(out);
     }
 
     /// Sends one append to each follower. This append carries the queued proposals, and also serves to confirm for pending reads that this

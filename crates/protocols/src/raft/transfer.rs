@@ -1,7 +1,5 @@
 //! Leadership transfer (thesis §3.10).
 
-use std::collections::BTreeMap;
-
 use super::configuration::Refusal;
 use super::message::{Ballot, Body, Event, Ticket};
 use super::reason::Reason;
@@ -29,28 +27,19 @@ impl Raft {
         if leader.transfer.is_some() {
             return Err(Refusal::ChangePending);
         }
-        match to {
-            None => self.best_follower().ok_or(Refusal::CannotLead),
-            Some(to) => match leader.progress.get(&to) {
-                // The successor must be a reachable voter. However, a newly elected leader does not know yet which followers are reachable,
-                // so it allows any voter. If that voter turns out to be unreachable, the transfer times out.
-                Some(progress)
-                    if (progress.reachable || self.commit_index < leader.first_of_term)
-                        && self.configuration().is_voter(to) =>
-                {
-                    Ok(to)
-                }
-                Some(_) => Err(Refusal::CannotLead),
-                None if to == self.config.id => Err(Refusal::CannotLead),
-                None => Err(Refusal::NotAMember),
-            },
-        }
+        let Some(to) = to else { return self.best_follower().ok_or(Refusal::CannotLead) };
+        let Some(progress) = leader.progress.get(&to) else {
+            return Err(if to == self.config.id { Refusal::CannotLead } else { Refusal::NotAMember });
+        };
+        // The successor must be a reachable voter. However, a newly elected leader does not know yet which followers are reachable,
+        // so it allows any voter. If that voter turns out to be unreachable, the transfer times out.
+        let may_be_reachable = progress.reachable || self.commit_index < leader.first_of_term;
+        if may_be_reachable && self.configuration().is_voter(to) { Ok(to) } else { Err(Refusal::CannotLead) }
     }
 
     /// Returns the reachable voter that has replicated the most entries.
     pub(super) fn best_follower(&self) -> Option<NodeId> {
-        let empty = BTreeMap::new();
-        let followers = self.progress().unwrap_or(&empty).iter();
+        let followers = self.progress()?.iter();
         let eligible = followers.filter(|(id, progress)| progress.reachable && self.configuration().is_voter(**id));
         eligible.max_by_key(|(_, progress)| progress.match_index).map(|(id, _)| *id)
     }
@@ -59,12 +48,8 @@ impl Raft {
     pub(super) fn continue_transfer(&mut self, from: NodeId, out: &mut Effects<Self>) {
         let last = self.log.last().index;
         let Role::Leader(leader) = &mut self.role else { return };
-        let Some(transfer) =
-            leader.transfer.as_mut().filter(|transfer| transfer.to == from && !transfer.has_sent_timeout_now)
-        else {
-            return;
-        };
-        if leader.progress.get(&from).is_some_and(|progress| progress.match_index == last) {
+        let Some(transfer) = leader.transfer.as_mut().filter(|transfer| transfer.to == from) else { return };
+        if !transfer.has_sent_timeout_now && leader.progress.get(&from).is_some_and(|known| known.match_index == last) {
             transfer.has_sent_timeout_now = true;
             self.send(from, Body::TimeoutNow, out);
         }

@@ -36,20 +36,16 @@ impl<A: Application> Replicated<A> {
 
     pub(super) fn continue_snapshot(&mut self, now: Time, out: &mut Effects<Self>) {
         let Some(own) = &mut self.snapshots.own else { return };
-        match self.state.next_chunk(own.view) {
-            Some(chunk) => {
-                own.bytes += chunk.len() as u64;
-                self.step_raft(now, Input::Requested(raft::Command::SnapshotChunk(chunk)), out);
-                out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
-            }
-            None => {
-                self.step_raft(now, Input::Requested(raft::Command::EndSnapshot), out);
-                if let Some(OwnSnapshot { view, bytes, waiting }) = self.snapshots.own.take() {
-                    self.state.close_view(view);
-                    self.snapshots.latest_bytes = bytes;
-                    waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Ok(Answer::Done) }));
-                }
-            }
+        if let Some(chunk) = self.state.next_chunk(own.view) {
+            own.bytes += chunk.len() as u64;
+            self.step_raft(now, Input::Requested(raft::Command::SnapshotChunk(chunk)), out);
+            return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+        }
+        self.step_raft(now, Input::Requested(raft::Command::EndSnapshot), out);
+        if let Some(OwnSnapshot { view, bytes, waiting }) = self.snapshots.own.take() {
+            self.state.close_view(view);
+            self.snapshots.latest_bytes = bytes;
+            waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Ok(Answer::Done) }));
         }
     }
 

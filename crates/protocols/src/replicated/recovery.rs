@@ -40,9 +40,8 @@ pub enum RecoverError {
 impl<A: Application> Replay<A> {
     /// Starts a recovery that restores the first snapshot in the records. `initial` holds the original members of the cluster.
     pub fn new(initial: raft::Configuration) -> Self {
-        let raft = raft::Recovery::new(initial);
         Self {
-            raft,
+            raft: raft::Recovery::new(initial),
             state: A::default(),
             snapshot_to_restore: 1,
             snapshots_seen: 0,
