@@ -174,13 +174,10 @@ impl Replica {
     }
 
     pub(super) fn on_pre_vote(&mut self, now: Time, from: NodeId, last: Position, out: &mut Effects<Self>) {
-        match &self.role {
-            Role::Leader(_) => self.send_heartbeat(now, from, out),
-            Role::Follower(_) | Role::Candidate(_) => {
-                if !self.is_rejoining && !self.has_live_leader(now) && last.reach() >= self.log.last().reach() {
-                    self.send(from, Body::Willing, out);
-                }
-            }
+        if matches!(self.role, Role::Leader(_)) {
+            self.send_heartbeat(now, from, out);
+        } else if !self.is_rejoining && !self.has_live_leader(now) && last.reach() >= self.log.last().reach() {
+            self.send(from, Body::Willing, out);
         }
     }
 

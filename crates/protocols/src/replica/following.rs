@@ -4,7 +4,7 @@
 use super::message::{Append, Body, Event, Rejected, RejectedWrite};
 use super::node::Replica;
 use super::record::Record;
-use super::role::{Diverged, Leadership, Objection, Role};
+use super::role::{Leadership, Objection, Role};
 use super::types::{Entry, Epoch, Offset, Payload, Position, Rule};
 use crate::kv::command::SessionRequest;
 use crate::mutant;
@@ -25,8 +25,7 @@ impl Replica {
         if !self.log.had(prev) || self.differs() {
             return self.send_histories(from, epoch, out);
         }
-        let has = |entry: &Entry| self.log.had(entry.position);
-        let known = entries.iter().position(|entry| !has(entry)).unwrap_or(entries.len());
+        let known = entries.iter().take_while(|entry| self.log.had(entry.position)).count();
         let new = &entries[known..];
         let matched = entries.last().map_or(prev, |entry| entry.position);
         if let Some(first) = new.first() {
@@ -46,10 +45,7 @@ impl Replica {
             out.persist(Record::Append(new.to_vec()));
             self.persist_commit(out);
         }
-        let commit = commit.min(matched.offset);
-        if commit > self.commit {
-            self.commit = commit;
-        }
+        self.commit = self.commit.max(commit.min(matched.offset));
         if matched.offset >= last {
             self.lag.caught_up_at = Some(now); // set this first: `apply` serves reads, which report the lag
         }
@@ -98,7 +94,7 @@ impl Replica {
             return;
         }
         let Role::Follower(follower) = &mut self.role else { return };
-        follower.diverged = Some(Diverged { fork });
+        follower.diverged = Some(fork);
         if writes.is_empty() || !complete {
             return self.on_saved(now, fork, out);
         }
@@ -134,7 +130,7 @@ impl Replica {
     /// that append, it repeats the rollback.
     pub(super) fn on_saved(&mut self, now: Time, fork: Position, out: &mut Effects<Self>) {
         let Role::Follower(follower) = &mut self.role else { return };
-        if follower.diverged != Some(Diverged { fork }) {
+        if follower.diverged != Some(fork) {
             return; // the leader changed while the writes were being saved
         }
         follower.diverged = None;

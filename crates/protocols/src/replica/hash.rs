@@ -38,18 +38,14 @@ impl Replica {
         self.state.close_view(view);
         let hash = StateHash(hasher.finalize().into());
         self.hashing.own = Some((at, hash));
-        match &self.role {
-            Role::Leader(_) => {
-                self.hashing.waiting_since = Some(now);
-                self.settle_hash(now, out);
-            }
-            Role::Follower(_) | Role::Candidate(_) => {
-                if let Some(leader) = self.leader() {
-                    self.send(leader, Body::Hashed { at, hash }, out);
-                }
-                self.compare(out);
-            }
+        if matches!(self.role, Role::Leader(_)) {
+            self.hashing.waiting_since = Some(now);
+            return self.settle_hash(now, out);
         }
+        if let Some(leader) = self.leader() {
+            self.send(leader, Body::Hashed { at, hash }, out);
+        }
+        self.compare(out);
     }
 
     /// Appends the leader's state hash to the log. Waits first until all live followers have reported their hashes, but at most for one
@@ -175,12 +171,9 @@ impl Replica {
     /// has no hash yet, or if it computed its latest hash at a log offset lower than the offset `at`.
     pub(super) fn verdict(&self, at: Option<Offset>) -> Option<Answer> {
         let (hashed_at, hash) = self.hashing.own.filter(|(hashed_at, _)| Some(hashed_at.offset) >= at)?;
-        let reported = if self.hashing.follower_hashes.0 == hashed_at {
-            self.hashing.follower_hashes.1.clone()
-        } else {
-            BTreeMap::new()
-        };
-        let followers = reported.into_iter().map(|(id, theirs)| (id, theirs == hash)).collect();
+        let (reported_at, reported) = &self.hashing.follower_hashes;
+        let current = reported.iter().filter(|_| *reported_at == hashed_at);
+        let followers = current.map(|(id, theirs)| (*id, *theirs == hash)).collect();
         Some(Answer::Verified { at: hashed_at.offset, hash, followers })
     }
 }

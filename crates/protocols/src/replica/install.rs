@@ -8,7 +8,7 @@ use super::message::{Base, Body, Chunk, Event, Rejected, RejectedWrite};
 use super::node::Replica;
 use super::parts::UndoList;
 use super::record::Record;
-use super::role::{Diverged, Flow, Follower, Incoming, Install, Progress, Role};
+use super::role::{Flow, Follower, Incoming, Install, Progress, Role};
 use super::types::{Entry, Epoch, Offset, Position};
 use crate::kv::command::{Operation, Versioned};
 use crate::kv::restore::Restorer;
@@ -53,7 +53,7 @@ impl Replica {
         }
     }
 
-    fn resend_soon(&mut self, out: &mut Effects<Self>) {
+    pub(super) fn resend_soon(&mut self, out: &mut Effects<Self>) {
         let resend = self.config.resend;
         let Role::Leader(leader) = &mut self.role else { return };
         if !std::mem::replace(&mut leader.is_resend_timer_set, true) {
@@ -255,7 +255,7 @@ impl Replica {
         incoming.complete_state = Some(state);
         if let Role::Follower(follower) = &mut self.role {
             follower.incoming = Some(incoming);
-            follower.diverged = Some(Diverged { fork });
+            follower.diverged = Some(fork);
         }
         self.counters.rejected += writes.len() as u64;
         out.emit(Event::Rejected(Rejected { fork, writes, complete: false }));

@@ -38,9 +38,7 @@ impl Replica {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.emit_role(reason, out);
         let mut payloads = vec![Payload::Begin];
-        if let Some(nodes) = self.first_in_sync_set() {
-            payloads.push(Payload::InSync(nodes));
-        }
+        payloads.extend(self.first_in_sync_set().map(Payload::InSync));
         self.append(now, payloads, out);
         self.advance_commit(now, out);
         self.complete_promotions(out);
@@ -111,11 +109,7 @@ impl Replica {
             self.send_heartbeat(now, from, out); // informs the stale leader of the current term and leader
             return false;
         }
-        let rival = match &self.role {
-            Role::Leader(_) => Some(self.config.id),
-            Role::Follower(follower) => follower.leader.map(|leadership| leadership.leader),
-            Role::Candidate(_) => None,
-        };
+        let rival = self.leader();
         let is_equal = term == self.term() && rival.is_some_and(|rival| rival != from);
         let is_worse = is_equal && !self.config.rule.prefers(from, rival.unwrap_or(from));
         if is_worse && !mutant!("replica_equal_term_deposes") {

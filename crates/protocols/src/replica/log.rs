@@ -79,8 +79,7 @@ impl Log {
 
     /// Returns the size of the entries after `offset`.
     pub fn bytes_after(&self, offset: Offset) -> u64 {
-        let from = self.index_of(offset.next()).unwrap_or(0);
-        self.entries.range(from.min(self.entries.len())..).map(|entry| entry.size() as u64).sum()
+        self.after(offset).map(|entry| entry.size() as u64).sum()
     }
 
     pub fn get(&self, offset: Offset) -> Option<&Entry> {

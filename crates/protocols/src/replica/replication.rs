@@ -2,7 +2,7 @@
 
 use bytes::Bytes;
 
-use super::message::{Append, Body, Timer};
+use super::message::{Append, Body};
 use super::node::Replica;
 use super::record::Record;
 use super::role::{Flow, Progress, Role};
@@ -114,8 +114,8 @@ impl Replica {
             let append = Append { epoch, sent: now, prev, entries, commit, last, bytes };
             out.send(to, super::message::Message { term: epoch.term, body: Body::Append(append) });
         }
-        if sent && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
-            out.set_timer(Timer::Resend, self.config.resend..=self.config.resend);
+        if sent {
+            self.resend_soon(out);
         }
     }
 
@@ -291,9 +291,8 @@ impl Replica {
             self.send_entries(now, id, out);
         }
         self.review_followers(now, out);
-        let Role::Leader(leader) = &mut self.role else { return };
-        if is_timer_needed && !std::mem::replace(&mut leader.is_resend_timer_set, true) {
-            out.set_timer(Timer::Resend, resend..=resend);
+        if is_timer_needed {
+            self.resend_soon(out);
         }
     }
 }

@@ -135,10 +135,8 @@ impl Replica {
     }
 
     fn value(&self, key: &Bytes, now: Time) -> Answer {
-        let (value, version) = match self.store().get(key) {
-            Some(found) => (Some(found.value.clone()), found.version),
-            None => (None, 0),
-        };
+        let (value, version) =
+            self.store().get(key).map_or((None, 0), |found| (Some(found.value.clone()), found.version));
         Answer::Value { value, version, role: self.role(), offset: self.applied, lag: self.lag(now) }
     }
 
@@ -146,14 +144,10 @@ impl Replica {
     pub(super) fn serve_reads(&mut self, now: Time, out: &mut Effects<Self>) {
         let mut ready = Vec::new();
         for (id, pending) in &self.requests {
-            match &pending.work {
-                Work::Read { key, after } if *after <= self.applied => ready.push((*id, key.clone())),
-                Work::Read { .. }
-                | Work::Write
-                | Work::StepDown
-                | Work::Promote { .. }
-                | Work::Verify { .. }
-                | Work::Snapshot => {}
+            if let Work::Read { key, after } = &pending.work
+                && *after <= self.applied
+            {
+                ready.push((*id, key.clone()));
             }
         }
         for (id, key) in ready {

@@ -24,8 +24,8 @@ pub(super) struct Follower {
     pub(super) leader: Option<Leadership>,
     /// The reason that this node will report if its election timeout expires and it starts an election.
     pub(super) reason: Reason,
-    /// Set while a rollback is waiting. The application must first save the affected writes in a file.
-    pub(super) diverged: Option<Diverged>,
+    /// The last entry shared with the leader, while a rollback is waiting. The application must first save the affected writes in a file.
+    pub(super) diverged: Option<Position>,
     /// Set once this node has warned its leader that a rollback would discard writes of this node. Never used with `Rule::Vote`.
     pub(super) objection: Option<Objection>,
     /// Set if this node's log has diverged and cannot be rolled back, so that the node needs a full copy of the leader's state. Holds the
@@ -46,12 +46,6 @@ pub(super) struct Leadership {
     pub(super) last_contact: Time,
     /// Time at which the leader sent its newest message, measured on the leader's clock.
     pub(super) sent: Time,
-}
-
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Diverged {
-    /// Last entry that this node and the leader have in common.
-    pub(super) fork: Position,
 }
 
 /// A follower's wait for the leader's response to a warning. The follower sends this warning before it rolls back writes. If the leader has

@@ -135,26 +135,14 @@ impl Replica {
     fn record_contact(&mut self, now: Time, from: NodeId, body: &Body, out: &mut Effects<Self>) {
         let peer = self.peers.entry(from).or_default();
         peer.last_contact = Some(now);
-        let last = match body {
-            Body::Alive { last, .. } | Body::Canvass { last } | Body::Claim { last, .. } => Some(*last),
-            Body::Append(append) => Some(Position { epoch: append.epoch, offset: append.last }),
-            Body::Willing
-            | Body::Promise
-            | Body::Appended { .. }
-            | Body::Histories { .. }
-            | Body::Chunk(_)
-            | Body::ChunkTaken { .. }
-            | Body::HandOver
-            | Body::TakeOver
-            | Body::Hashed { .. } => None,
-        };
-        peer.last = last.unwrap_or(peer.last);
         match body {
-            Body::Alive { leader, .. } => peer.leader = *leader,
-            Body::Append(_) => peer.leader = Some(from),
-            Body::Canvass { .. }
-            | Body::Willing
-            | Body::Claim { .. }
+            Body::Alive { last, leader } => (peer.last, peer.leader) = (*last, *leader),
+            Body::Canvass { last } | Body::Claim { last, .. } => peer.last = *last,
+            Body::Append(append) => {
+                peer.last = Position { epoch: append.epoch, offset: append.last };
+                peer.leader = Some(from);
+            }
+            Body::Willing
             | Body::Promise
             | Body::Appended { .. }
             | Body::Histories { .. }
