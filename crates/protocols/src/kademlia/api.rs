@@ -137,28 +137,15 @@ pub enum Event {
         nodes: usize,
     },
     /// The routing table for this address family is empty. The application should provide bootstrap addresses.
-    Alone {
-        family: Family,
-    },
-    Found {
-        id: RequestId,
-        found: Box<Found>,
-    },
+    Alone { family: Family },
+    /// A search has ended, with or without a result.
+    Found { id: RequestId, found: Box<Found> },
     /// A store request has ended, successfully or not.
-    Stored {
-        id: RequestId,
-        stored: Stored,
-    },
+    Stored { id: RequestId, stored: Stored },
     /// A query got a response or timed out. Reported only for searches with `trace` set.
-    Answered {
-        id: RequestId,
-        hop: Box<Hop>,
-    },
+    Answered { id: RequestId, hop: Box<Hop> },
     /// The node has received a query.
-    Queried {
-        from: Endpoint,
-        method: &'static str,
-    },
+    Queried { from: Endpoint, method: &'static str },
     /// The node has stored a new item or a new torrent peer.
     Kept {
         /// The id of the item, or the info hash of the torrent.
@@ -168,14 +155,9 @@ pub enum Event {
         seq: Option<i64>,
     },
     /// The node has rejected an item because a storage limit was reached.
-    Full {
-        target: Id,
-        from: Endpoint,
-    },
+    Full { target: Id, from: Endpoint },
     /// The node has deleted an item that was not renewed in time.
-    Expired {
-        target: Id,
-    },
+    Expired { target: Id },
     /// The node has chosen a new id, because its old id did not match its public IP address (BEP 42).
     Renamed {
         /// The public address of this node. The port is 0.

@@ -138,13 +138,9 @@ impl Kademlia {
         self.counts.writes += 1;
         self.networks.get_mut(&family).is_some_and(|network| network.items.restore(stored, self.counts.writes))
     }
-
-    pub(super) fn random_id(&mut self) -> Id {
-        random_id(&mut self.rng)
-    }
 }
 
-fn random_id(rng: &mut ChaCha8Rng) -> Id {
+pub(super) fn random_id(rng: &mut ChaCha8Rng) -> Id {
     let mut id = Id::default();
     rng.fill_bytes(&mut id.0);
     id

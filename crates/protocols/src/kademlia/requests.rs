@@ -48,7 +48,7 @@ impl Kademlia {
             }
             searching.lookups.insert(*family, lookup);
             if let Some(item) = network.items.get(target) {
-                searching.on_own_item(Contact { id: network.id, at: Endpoint::own(*family) }, item);
+                searching.verify_and_record(Contact { id: network.id, at: Endpoint::own(*family) }, item);
             }
         }
         self.searches.insert(id, Box::new(searching));
@@ -259,13 +259,8 @@ impl Kademlia {
             None => storing.abandon(place),
             Some(Step::Done) => {}
             Some(step) => {
-                self.start_query(
-                    now,
-                    contact.at,
-                    Some(contact.id),
-                    Purpose::Store { store, place, step, is_retry: false },
-                    out,
-                );
+                let purpose = Purpose::Store { store, place, step, is_retry: false };
+                self.start_query(now, contact.at, Some(contact.id), purpose, out);
             }
         }
         self.end_store_if_done(store, out);

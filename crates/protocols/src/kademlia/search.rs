@@ -96,11 +96,6 @@ impl SearchState {
         }
     }
 
-    /// Records a copy of the item from this node's own store.
-    pub(super) fn on_own_item(&mut self, own: Contact, item: &Item) {
-        self.verify_and_record(own, item);
-    }
-
     /// Records a reply. Returns true if the reply contains the requested item, or torrent peers that the search has not seen yet.
     pub(super) fn on_reply(&mut self, from: Contact, kind: QueryKind, reply: &Reply) -> bool {
         self.found.answered += 1;
@@ -123,7 +118,7 @@ impl SearchState {
     }
 
     /// Verifies an item and keeps the newest version seen. Returns the item if it is genuine.
-    fn verify_and_record(&mut self, holder: Contact, item: &Item) -> Option<Item> {
+    pub(super) fn verify_and_record(&mut self, holder: Contact, item: &Item) -> Option<Item> {
         let Search::Item { target, salt, .. } = &self.search else { return None };
         let mut item = item.clone();
         if let Some(signed) = &mut item.signed {

@@ -29,10 +29,7 @@ impl Kademlia {
         }
         self.counts.queries += 1;
         out.emit(Event::Queried { from, method: query.method.name() });
-        let body = match self.serve(now, from, message.is_from_netbelt(), query, out) {
-            Ok(reply) => Body::Reply(reply),
-            Err(refusal) => Body::Error(refusal),
-        };
+        let body = self.serve(now, from, message.is_from_netbelt(), query, out).map_or_else(Body::Error, Body::Reply);
         self.respond(now, from, message, body, out);
         let contact = Contact { id: query.id, at: from };
         self.verify_sender(now, contact, query.read_only, out);

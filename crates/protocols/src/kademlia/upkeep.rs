@@ -7,7 +7,7 @@ use super::api::{Event, Search};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
 use super::message::{Contact, Reply};
-use super::node::{Kademlia, Timer};
+use super::node::{Kademlia, Timer, random_id};
 use super::pending::{Purpose, SearchId, free_if_empty};
 use crate::mutant;
 use crate::protocol::{Effects, Time};
@@ -102,10 +102,8 @@ impl Kademlia {
         if let Some(ip) = elected
             && !network.id.fits(ip)
         {
-            let id = self.random_id().for_address(ip);
-            if let Some(network) = self.networks.get_mut(&family) {
-                network.set_id(id);
-            }
+            let id = random_id(&mut self.rng).for_address(ip);
+            network.set_id(id);
             out.emit(Event::Renamed { endpoint: Endpoint::new(ip, 0), id });
             self.searches.retain(|id, _| !matches!(id, SearchId::Join(of, _) if *of == family)); // the new id has different neighbours
             self.join(now, family, out);
@@ -139,13 +137,8 @@ impl Kademlia {
                 self.deadlines.set(now, at, out);
             }
             for (to, target) in offers {
-                self.start_query(
-                    now,
-                    to.at,
-                    Some(to.id),
-                    Purpose::Offer { target, is_put: false, is_retry: false },
-                    out,
-                );
+                let purpose = Purpose::Offer { target, is_put: false, is_retry: false };
+                self.start_query(now, to.at, Some(to.id), purpose, out);
             }
         }
     }
