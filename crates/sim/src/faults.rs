@@ -5,6 +5,7 @@ use std::fmt;
 use std::ops::RangeInclusive;
 use std::time::Duration;
 
+use netbelt_protocols::protocol::Time;
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 
@@ -224,8 +225,31 @@ pub fn draw_within(rng: &mut ChaCha8Rng, range: &RangeInclusive<Duration>) -> Du
     *range.start() + Duration::from_micros(rng.next_u64() % (spread + 1))
 }
 
-pub fn pick<T: Copy>(rng: &mut ChaCha8Rng, items: &[T]) -> T {
-    items[(rng.next_u64() % items.len() as u64) as usize]
+pub fn pick<T: Clone>(rng: &mut ChaCha8Rng, items: &[T]) -> T {
+    items[(rng.next_u64() % items.len() as u64) as usize].clone()
+}
+
+/// The random times at which a simulated operator sends its requests.
+#[derive(Debug)]
+pub(crate) struct Schedule {
+    /// Time of the next request. `None` if the operator is stopped.
+    pub(crate) next_at: Option<Time>,
+    mean_interval: Duration,
+}
+
+impl Schedule {
+    /// `rate` is the probability of a request per tick, in millionths.
+    pub(crate) fn new(rate: u32) -> Self {
+        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |fraction| fraction * 1_000_000);
+        Self { next_at: (rate > 0).then_some(Time::ZERO + mean_interval), mean_interval }
+    }
+
+    /// Returns true if a request is due, and then draws the time of the next one.
+    pub(crate) fn take_due(&mut self, now: Time, rng: &mut ChaCha8Rng) -> bool {
+        let Some(at) = self.next_at.as_mut().filter(|at| **at <= now) else { return false };
+        *at = now + draw_within(rng, &(Duration::ZERO..=self.mean_interval * 2));
+        true
+    }
 }
 
 #[cfg(test)]

@@ -47,7 +47,7 @@ fn moment(moment: &Moment) -> Value {
         }
         What::Changed { node, look } => {
             let mut facts = json!({ "id": node });
-            facts.as_object_mut().expect("it is one").extend(look.facts.clone());
+            merge_fields(&mut facts, look.facts.clone().into());
             (look.event, facts)
         }
         What::Persisted { node, records } => ("persist", json!({ "id": node, "records": records })),

@@ -5,6 +5,7 @@
 use serde_json::{Map, Value};
 
 use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::raft::Term;
 
 /// Named values, in display order.
 pub type Facts = Map<String, Value>;
@@ -71,6 +72,13 @@ impl Label {
     pub fn new(kind: &'static str, facts: Facts) -> Self {
         assert_not_reserved(&facts, &RESERVED_MESSAGE_FIELDS);
         Self { kind, facts }
+    }
+
+    /// Describes a message by its term, followed by the fields of the JSON object `details`.
+    pub(crate) fn in_term(kind: &'static str, term: Term, details: Value) -> Self {
+        let mut facts = facts([("term", term.0.into())]);
+        facts.extend(object(details));
+        Self::new(kind, facts)
     }
 }
 

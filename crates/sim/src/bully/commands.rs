@@ -136,10 +136,8 @@ impl Commands {
     /// Called when fault injection ends. From then on, commands do not exit by themselves.
     pub(super) fn on_healed(&mut self) {
         self.max_lifetime = None;
-        for slot in self.slots.values_mut() {
-            if let Some(running) = &mut slot.running {
-                running.self_exit_at = None;
-            }
+        for running in self.slots.values_mut().filter_map(|slot| slot.running.as_mut()) {
+            running.self_exit_at = None;
         }
     }
 

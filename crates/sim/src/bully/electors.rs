@@ -83,10 +83,7 @@ impl fmt::Display for Electors {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let Config { rule, quorum, sticky, heartbeat, timeout, grace, .. } = &self.config;
         let (quorum, sticky) = (on_off(*quorum), on_off(*sticky));
-        let rule = match rule {
-            Rule::Highest => "highest",
-            Rule::Lowest => "lowest",
-        };
+        let rule = rule.as_str();
         write!(
             f,
             "rule {rule}, quorum {quorum}, sticky {sticky}, heartbeat {heartbeat:?}, timeout {timeout:?}, grace {grace:?}, "

@@ -41,37 +41,25 @@ impl Picture<'_> {
             self.entry(sign, "still on its way", 0);
         }
         let lost = window.arrows.iter().filter(|arrow| arrow.lost.is_some()).count();
-        if lost > 0 {
-            self.entry(&cross(4.5, 2.0), "lost", lost);
-        }
+        self.counted(&cross(4.5, 2.0), "lost", lost);
         self.numbers();
         let marked = |which: fn(&Mark) -> bool| window.marks.iter().filter(|mark| which(mark)).count();
-        let crashes = marked(|mark| matches!(mark.what, MarkKind::Crash { .. }));
-        if crashes > 0 {
-            self.entry(&cross(7.0, 4.0), "crash", crashes);
-        }
+        self.counted(&cross(7.0, 4.0), "crash", marked(|mark| matches!(mark.what, MarkKind::Crash { .. })));
         let starts = marked(|mark| matches!(mark.what, MarkKind::Start { .. }));
-        if starts > 0 {
-            self.entry("<path d=\"M5 -8l14 8l-14 8z\" class=\"f-good\"/>", "restart", starts);
-        }
+        self.counted("<path d=\"M5 -8l14 8l-14 8z\" class=\"f-good\"/>", "restart", starts);
         let dashed = "fill=\"none\" class=\"s-bad\"";
         if !window.isolations.is_empty() {
             let rect = "<rect y=\"-7\" width=\"24\" height=\"14\" rx=\"4\"";
             self.entry(&format!("{rect} {dashed} stroke-width=\"2\" stroke-dasharray=\"5 3\"/>"), "cut off", 0);
         }
         let cuts = marked(|mark| matches!(mark.what, MarkKind::Cut { .. }));
-        if cuts > 0 {
-            let path = "<path d=\"M12 -8v16\" stroke-width=\"1.6\" stroke-dasharray=\"3 3\"";
-            self.entry(&format!("{path} {dashed}/>"), "one way of a link is cut", cuts);
-        }
+        let path = "<path d=\"M12 -8v16\" stroke-width=\"1.6\" stroke-dasharray=\"3 3\"";
+        self.counted(&format!("{path} {dashed}/>"), "one way of a link is cut", cuts);
         if marked(|mark| matches!(mark.what, MarkKind::Join { .. })) > 0 {
-            let path = "<path d=\"M12 -8v16\" stroke-width=\"1.6\" stroke-dasharray=\"3 3\"";
             self.entry(&format!("{path} fill=\"none\" class=\"s-good\"/>"), "joined again", 0);
         }
-        if !window.pauses.is_empty() {
-            let sign = "<rect y=\"-7\" width=\"24\" height=\"14\" fill=\"url(#paused)\"/>";
-            self.entry(sign, "paused", window.pauses.len());
-        }
+        let sign = "<rect y=\"-7\" width=\"24\" height=\"14\" fill=\"url(#paused)\"/>";
+        self.counted(sign, "paused", window.pauses.len());
         for note in &window.notes {
             self.pen.1 += ROW;
             let y = self.pen.1 + 5.0;
@@ -150,6 +138,13 @@ impl Picture<'_> {
             if entries().any(|entry| entry.text.is_empty()) {
                 self.entry("<text x=\"10\" y=\"5\" text-anchor=\"middle\">–</text>", "no-op of a new leader", 0);
             }
+        }
+    }
+
+    /// Adds a legend entry for a symbol that occurs `count` times, unless `count` is 0.
+    fn counted(&mut self, sign: &str, name: &str, count: usize) {
+        if count > 0 {
+            self.entry(sign, name, count);
         }
     }
 

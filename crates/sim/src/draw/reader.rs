@@ -376,10 +376,9 @@ impl Reader {
     /// nodes. A link that works in only one direction counts as connected.
     fn update_partitions(&mut self, at: f64) {
         let nodes: Vec<usize> = self.open.keys().copied().collect();
-        let mut current = BTreeSet::new();
-        for (first, last) in self.groups(&nodes) {
-            current.insert((first, last));
-            self.isolated.entry((first, last)).or_insert(at);
+        let current = self.groups(&nodes);
+        for group in &current {
+            self.isolated.entry(*group).or_insert(at);
         }
         let ended: Vec<_> = self.isolated.extract_if(.., |group, _| !current.contains(group)).collect();
         for ((first, last), from) in ended {

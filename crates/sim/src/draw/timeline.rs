@@ -158,46 +158,26 @@ pub(super) struct Mark {
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) enum MarkKind {
-    Commit {
-        node: usize,
-        index: u64,
-    },
+    /// A node's commit index rose to `index`.
+    Commit { node: usize, index: u64 },
     /// A candidate's progress: it has received `votes` votes, and the field `of` is the number of voters. `pre` is true for pre-votes.
-    Votes {
-        node: usize,
-        votes: usize,
-        of: usize,
-        pre: bool,
-    },
-    Crash {
-        node: usize,
-    },
-    Wipe {
-        node: usize,
-    },
-    Start {
-        node: usize,
-    },
-    Cut {
-        from: usize,
-        to: usize,
-    },
-    Join {
-        from: usize,
-        to: usize,
-    },
+    Votes { node: usize, votes: usize, of: usize, pre: bool },
+    /// A crash that leaves the disk intact.
+    Crash { node: usize },
+    /// A node lost its disk. The mark stands for the crash and the restart as well.
+    Wipe { node: usize },
+    /// A restart. The first start of a node has no mark.
+    Start { node: usize },
+    /// One direction of a link was cut. There is no mark if the cut begins a [`Partition`].
+    Cut { from: usize, to: usize },
+    /// One direction of a link was restored. There is no mark if this ends a [`Partition`].
+    Join { from: usize, to: usize },
+    /// All faults ended.
     Heal,
     /// A client sends a write to a leader, or receives the response.
-    Client {
-        node: usize,
-        text: String,
-        answered: bool,
-    },
+    Client { node: usize, text: String, answered: bool },
     /// Any other event that a protocol reports for a node.
-    Other {
-        node: usize,
-        text: String,
-    },
+    Other { node: usize, text: String },
 }
 
 impl Timeline {

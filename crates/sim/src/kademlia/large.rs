@@ -76,9 +76,8 @@ struct Outcome {
 impl Network {
     /// Builds the network. The nodes join one at a time, and bootstrap from earlier nodes. The optional churn period follows.
     pub fn stand(setup: Setup) -> Self {
-        let swarm = Swarm::new(setup.seed, setup.trips);
         let mut network = Self {
-            swarm,
+            swarm: Swarm::new(setup.seed, setup.trips),
             present: Vec::with_capacity(setup.nodes),
             leaving: BinaryHeap::new(),
             figures: Figures::default(),
@@ -197,8 +196,7 @@ impl Network {
         for (place, (_, node)) in struck.into_iter().enumerate() {
             if place < dead { self.swarm.leave(node) } else { self.swarm.silence(node) }
         }
-        let swarm = &self.swarm;
-        self.present.retain(|(_, node)| swarm.machine(*node).is_some());
+        self.present.retain(|(_, node)| self.swarm.machine(*node).is_some());
     }
 
     /// Returns `count` distinct random nodes.
@@ -323,16 +321,10 @@ impl Network {
         loop {
             for (node, event) in self.swarm.take_told() {
                 match event {
-                    Event::Answered { id, hop } => {
-                        if let Some((_, hops)) = pending.get_mut(&id) {
-                            hops.push(*hop);
-                        }
-                    }
-                    Event::Found { id, found } => {
-                        if let Some((at, hops)) = pending.remove(&id) {
-                            let (item_index, took) = (id.0 as usize, self.swarm.now().since(at));
-                            outcomes.insert(id, Outcome { item_index, node, took, hops, found: *found });
-                        }
+                    Event::Answered { id, hop } if let Some((_, hops)) = pending.get_mut(&id) => hops.push(*hop),
+                    Event::Found { id, found } if let Some((at, hops)) = pending.remove(&id) => {
+                        let (item_index, took) = (id.0 as usize, self.swarm.now().since(at));
+                        outcomes.insert(id, Outcome { item_index, node, took, hops, found: *found });
                     }
                     _ => {}
                 }

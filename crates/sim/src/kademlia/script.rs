@@ -37,18 +37,11 @@ pub struct DhtScript {
 
 enum PendingRequest {
     /// First phase of a `put`: the search for the closest nodes and for the current version.
-    Put {
-        name: Bytes,
-        text: Bytes,
-    },
+    Put { name: Bytes, text: Bytes },
     /// Second phase of a `put`: the new version is being stored.
-    Store {
-        name: Bytes,
-        version: i64,
-    },
-    Get {
-        name: Bytes,
-    },
+    Store { name: Bytes, version: i64 },
+    /// A `get`, which needs only a search.
+    Get { name: Bytes },
 }
 
 /// The queued commands that a node will pass to its DHT state machine.

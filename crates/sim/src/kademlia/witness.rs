@@ -7,8 +7,7 @@ use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::{Rng, SeedableRng};
 
 use netbelt_protocols::kademlia::{
-    Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Query, Reply, StoredItem,
-    Timer,
+    Body, Command, Config, Contact, Endpoint, Event, Family, Id, Kademlia, Message, Method, Reply, StoredItem, Timer,
 };
 use netbelt_protocols::protocol::{Effect, Effects, Input, NoRecord, Protocol, Time};
 
@@ -135,17 +134,13 @@ impl Protocol for Witness {
     type Event = Event;
 
     fn step(&mut self, now: Time, input: Input<Self>, out: &mut Effects<Self>) {
-        let put = match &input {
-            Input::Received {
-                message:
-                    Message {
-                        body:
-                            Body::Query(Query { method: Method::Put { item, .. } | Method::HandOver { item, .. }, .. }),
-                        ..
-                    },
-                ..
-            } => Some((item.target(), self.version(item.target()))),
-            _ => None,
+        let put = if let Input::Received { message, .. } = &input
+            && let Body::Query(query) = &message.body
+            && let Method::Put { item, .. } | Method::HandOver { item, .. } = &query.method
+        {
+            Some((item.target(), self.version(item.target())))
+        } else {
+            None
         };
         let input = match input {
             Input::Started => Input::Started,

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{Entry, Index, Position, Raft, Record, RoleName, Term};
+use netbelt_protocols::raft::{Entry, Index, Position, Raft, Record, RoleName, Term, invariants};
 
 /// Records all events of a simulation, and checks each new event against the earlier ones.
 #[derive(Debug, Default)]
@@ -173,6 +173,18 @@ fn has(raft: &Raft, position: Position) -> bool {
     position.index < raft.log().base().index || raft.log().contains(position)
 }
 
+/// Compares the complete logs of all pairs of nodes.
+pub(super) fn check_pairs(nodes: &[&Raft]) -> Result<(), String> {
+    for a in nodes {
+        for b in nodes {
+            invariants::log_matching(a, b)?;
+            invariants::committed_agree(a, b)?;
+            invariants::leader_completeness(a, b)?;
+        }
+    }
+    Ok(())
+}
+
 impl LogPositions {
     fn at(&self, index: Index) -> Option<Position> {
         match index.0.checked_sub(self.base.index.0)? {
@@ -224,15 +236,8 @@ mod tests {
         let mut raft = Raft::recover(Config::new(n(1), 0, [n(1)]), []).unwrap();
         let mut effects = Effects::new();
         raft.step(Time::after_epoch(Duration::from_secs(1)), Input::Started, &mut effects);
-        let records = effects.drain().filter_map(|effect| match effect {
-            Effect::Persist(record) => Some(record),
-            Effect::Send { .. }
-            | Effect::Meanwhile { .. }
-            | Effect::SetTimer(..)
-            | Effect::CancelTimer(_)
-            | Effect::Emit(_)
-            | Effect::EmitAtOnce(_) => None,
-        });
+        let records =
+            effects.drain().filter_map(|effect| if let Effect::Persist(record) = effect { Some(record) } else { None });
         (raft, records.collect())
     }
 

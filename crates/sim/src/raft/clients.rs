@@ -116,11 +116,8 @@ impl Load for Clients {
             let session = (has_session && matches!(operation, KvOperation::Write(..)))
                 .then(|| SessionId { client: self.name_of(client), sequence: *next_request });
             let called = now.since_epoch().as_micros() as u64;
-            self.send_request(
-                world,
-                next_request,
-                PendingRequest { client, node, key, called, session, tries: 0, operation },
-            );
+            let request = PendingRequest { client, node, key, called, session, tries: 0, operation };
+            self.send_request(world, next_request, request);
         }
     }
 
@@ -131,7 +128,7 @@ impl Load for Clients {
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
         let Some(request) = self.pending.get(&id) else { return Ok(()) };
-        let result = match (&request.operation, answer) {
+        match (&request.operation, answer) {
             (KvOperation::Write(..), Ok(Answer::Written(outcome @ (Outcome::Forgotten | Outcome::NameTaken)))) => {
                 return Err(format!("exactly-once: {id:?} got the answer {outcome:?}"));
             }
@@ -144,33 +141,28 @@ impl Load for Clients {
                 } else {
                     self.finish(world, id, None);
                 }
-                return Ok(());
             }
             (KvOperation::Write(write, _), Ok(Answer::Written(ref outcome)))
                 if let Some(write_result) = WriteResult::new(outcome) =>
             {
-                Some(KvOperation::Write(write.clone(), Some(write_result)))
+                self.finish(world, id, Some(KvOperation::Write(write.clone(), Some(write_result))));
             }
-            (KvOperation::Get(_), Ok(Answer::Value(value))) => Some(KvOperation::Get(Some(value.map(|v| v.value)))),
-            (KvOperation::Write(..), Err(RequestError::OutcomeUnknown)) => {
-                self.outcome_unknown(world, id);
-                return Ok(());
+            (KvOperation::Get(_), Ok(Answer::Value(value))) => {
+                self.finish(world, id, Some(KvOperation::Get(Some(value.map(|v| v.value)))));
             }
+            (KvOperation::Write(..), Err(RequestError::OutcomeUnknown)) => self.outcome_unknown(world, id),
             (KvOperation::Write(..), Err(RequestError::NoLeader | RequestError::Overloaded)) if request.tries > 0 => {
                 self.outcome_unknown(world, id); // this attempt had no effect, but an earlier attempt may have had one
-                return Ok(());
             }
             // The request certainly had no effect, so it is left out of the linearizability check.
             (_, Err(RequestError::NoLeader | RequestError::TooLate | RequestError::Overloaded)) => {
                 let request = self.pending.remove(&id).expect("it was there");
                 self.clients[request.client].in_flight = None;
-                return Ok(());
             }
             (operation, answer) => {
                 return Err(format!("{id:?} requested {operation:?} and got the unexpected answer {answer:?}"));
             }
-        };
-        self.finish(world, id, result);
+        }
         Ok(())
     }
 

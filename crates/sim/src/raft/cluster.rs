@@ -13,14 +13,14 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
-use std::ops::{AddAssign, RangeInclusive};
+use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use rand_chacha::ChaCha8Rng;
 use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
-use super::checker::Checker;
+use super::checker::{Checker, check_pairs};
 use super::clients::{CLIENT_TIMEOUT, Clients};
 use super::load::{Load, Node};
 use super::operator::{self, MEMBERS, Operator};
@@ -55,15 +55,7 @@ pub struct Figures {
     pub retried: usize,
 }
 
-impl AddAssign for Figures {
-    fn add_assign(&mut self, other: Self) {
-        self.leaders += other.leaders;
-        self.committed += other.committed;
-        self.answered += other.answered;
-        self.open += other.open;
-        self.retried += other.retried;
-    }
-}
+crate::add_by_field!(Figures: leaders, committed, answered, open, retried);
 
 impl fmt::Display for Figures {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -181,7 +173,7 @@ impl<L: Load> Scenario for Replicas<L> {
     }
 
     fn next_at(&self) -> Option<Time> {
-        [self.clients.next_at(), self.operator.next_at(), self.cleanup_at].into_iter().flatten().min()
+        [self.clients.next_at(), self.operator.schedule.next_at, self.cleanup_at].into_iter().flatten().min()
     }
 
     fn act(&mut self, world: &mut World<Node<L>>) {
@@ -199,8 +191,7 @@ impl<L: Load> Scenario for Replicas<L> {
                 self.on_answer(world, node, id, answer)
             }
             Occurrence::Emitted { node, event: Event::Changed { through } } => {
-                let latest = world.machine(node).map(L::latest_change);
-                match latest {
+                match world.machine(node).map(L::latest_change) {
                     Some(latest) if latest < through => {
                         Err(format!("{node} announced changes up to version {through}, but has only {latest}"))
                     }
@@ -236,7 +227,7 @@ impl<L: Load> Scenario for Replicas<L> {
 
     fn on_healed(&mut self, world: &mut World<Node<L>>) {
         self.clients.abandon(world);
-        self.operator.stop();
+        self.operator.schedule.next_at = None;
         self.cleanup_at = Some(world.now() + CLEANUP_INTERVAL);
         for node in world.peers().to_vec() {
             self.probe(world, node);
@@ -254,14 +245,7 @@ impl<L: Load> Scenario for Replicas<L> {
 
     /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
     fn check_end(&self, world: &World<Node<L>>) -> Result<(), String> {
-        let nodes: Vec<_> = world.machines().map(Replicated::raft).collect();
-        for a in &nodes {
-            for b in &nodes {
-                invariants::log_matching(a, b)?;
-                invariants::committed_agree(a, b)?;
-                invariants::leader_completeness(a, b)?;
-            }
-        }
+        check_pairs(&world.machines().map(Replicated::raft).collect::<Vec<_>>())?;
         self.clients.check_end(world, || self.checker.committed_log())
     }
 
@@ -271,13 +255,8 @@ impl<L: Load> Scenario for Replicas<L> {
 
     fn figures(&self) -> Figures {
         let (answered, open, retried) = self.clients.counts();
-        Figures {
-            leaders: self.checker.leaders.len(),
-            committed: self.checker.committed.len() as u64,
-            answered,
-            open,
-            retried,
-        }
+        let (leaders, committed) = (self.checker.leaders.len(), self.checker.committed.len() as u64);
+        Figures { leaders, committed, answered, open, retried }
     }
 }
 

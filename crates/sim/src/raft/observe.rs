@@ -1,14 +1,14 @@
 //! Describes Raft machines and messages for traces.
 
 use serde::Serialize;
-use serde_json::{Value, json};
+use serde_json::json;
 
 use crate::observe::{Facts, Label, Look, Observable, facts};
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
-    self, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Position, Raft, RoleName,
+    self, Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Raft, RoleName,
 };
-use netbelt_protocols::raft_kv::{self, Application, Forwarding, Replicated};
+use netbelt_protocols::raft_kv::{Application, Forwarding, Message, Replicated};
 
 /// The description of a log entry in traces and script output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]
@@ -87,64 +87,42 @@ impl Observable for Raft {
     fn label(message: &raft::Message) -> Label {
         let (kind, details) = match &message.body {
             Body::RequestVote { ballot, last, transfer } => {
-                let mut details = position_facts("last_index", "last_term", *last).to_vec();
-                details.extend(transfer.then_some(("transfer", json!(true))));
-                let kind = match ballot {
-                    Ballot::PreVote => "pre_vote",
-                    Ballot::Vote => "request_vote",
-                };
-                (kind, details)
+                let mut details = json!({ "last_index": last.index.0, "last_term": last.term.0 });
+                if *transfer {
+                    details["transfer"] = json!(true);
+                }
+                (if *ballot == Ballot::PreVote { "pre_vote" } else { "request_vote" }, details)
             }
-            Body::Vote { ballot, granted } => (
-                match ballot {
-                    Ballot::PreVote => "pre_vote_reply",
-                    Ballot::Vote => "request_vote_reply",
-                },
-                vec![("granted", json!(granted))],
-            ),
-            Body::Append(append) => {
-                let mut details = position_facts("prev_index", "prev_term", append.prev).to_vec();
-                details.push(("entries", append.entries.iter().map(|entry| json!(EntryLabel::new(entry))).collect()));
-                details.push(("commit", json!(append.commit.0)));
+            Body::Vote { ballot: Ballot::PreVote, granted } => ("pre_vote_reply", json!({ "granted": granted })),
+            Body::Vote { ballot: Ballot::Vote, granted } => ("request_vote_reply", json!({ "granted": granted })),
+            Body::Append(Append { prev, entries, commit, .. }) => {
+                let entries: Vec<_> = entries.iter().map(EntryLabel::new).collect();
+                let details = json!({ "prev_index": prev.index.0, "prev_term": prev.term.0, "entries": entries, "commit": commit.0 });
                 ("append_entries", details)
             }
-            Body::Appended { outcome, .. } => (
-                "append_entries_reply",
-                match outcome {
-                    AppendOutcome::Matched(index) => vec![("success", json!(true)), ("match_index", json!(index.0))],
-                    AppendOutcome::Conflict { prev, first, .. } => vec![
-                        ("success", json!(false)),
-                        ("prev_index", json!(prev.index.0)),
-                        ("try_index", json!(first.0)),
-                    ],
-                },
-            ),
-            Body::ReadIndex { .. } => ("read_index", Vec::new()),
-            Body::ReadIndexIs { index, .. } => ("read_index_reply", vec![("index", json!(index.0))]),
+            Body::Appended { outcome: AppendOutcome::Matched(index), .. } => {
+                ("append_entries_reply", json!({ "success": true, "match_index": index.0 }))
+            }
+            Body::Appended { outcome: AppendOutcome::Conflict { prev, first, .. }, .. } => {
+                ("append_entries_reply", json!({ "success": false, "prev_index": prev.index.0, "try_index": first.0 }))
+            }
+            Body::ReadIndex { .. } => ("read_index", json!({})),
+            Body::ReadIndexIs { index, .. } => ("read_index_reply", json!({ "index": index.0 })),
             Body::InstallSnapshot(InstallSnapshot { last, number, done, .. }) => {
-                let mut details = position_facts("last_index", "last_term", *last).to_vec();
-                details.extend([("chunk", json!(number)), ("done", json!(done))]);
+                let details =
+                    json!({ "last_index": last.index.0, "last_term": last.term.0, "chunk": number, "done": done });
                 ("install_snapshot", details)
             }
             Body::Installing { last, next } => {
-                let mut details = position_facts("last_index", "last_term", *last).to_vec();
-                details.push(("next_chunk", json!(next)));
+                let details = json!({ "last_index": last.index.0, "last_term": last.term.0, "next_chunk": next });
                 ("install_snapshot_reply", details)
             }
-            Body::TimeoutNow => ("timeout_now", Vec::new()),
-            Body::Heartbeat { .. } => ("heartbeat", Vec::new()),
-            Body::HeartbeatReply { .. } => ("heartbeat_reply", Vec::new()),
+            Body::TimeoutNow => ("timeout_now", json!({})),
+            Body::Heartbeat { .. } => ("heartbeat", json!({})),
+            Body::HeartbeatReply { .. } => ("heartbeat_reply", json!({})),
         };
-        labelled(kind, message.term, details)
+        Label::in_term(kind, message.term, details)
     }
-}
-
-fn position_facts(index: &'static str, term: &'static str, position: Position) -> [(&'static str, Value); 2] {
-    [(index, json!(position.index.0)), (term, json!(position.term.0))]
-}
-
-fn labelled(kind: &'static str, term: raft::Term, details: Vec<(&'static str, Value)>) -> Label {
-    Label::new(kind, facts([("term", json!(term.0))].into_iter().chain(details)))
 }
 
 impl<A: Application> Observable for Replicated<A> {
@@ -152,14 +130,12 @@ impl<A: Application> Observable for Replicated<A> {
         self.raft().looks(number)
     }
 
-    fn label(message: &raft_kv::Message) -> Label {
+    fn label(message: &Message) -> Label {
         match message {
-            raft_kv::Message::Raft(message) => Raft::label(message),
-            raft_kv::Message::Forward { id, term, .. } => labelled("forward", *term, vec![("request", json!(id.0))]),
-            raft_kv::Message::Administer { id, term, .. } => {
-                labelled("administer", *term, vec![("request", json!(id.0))])
-            }
-            raft_kv::Message::Forwarded { id, term, result } => {
+            Message::Raft(message) => Raft::label(message),
+            Message::Forward { id, term, .. } => Label::in_term("forward", *term, json!({ "request": id.0 })),
+            Message::Administer { id, term, .. } => Label::in_term("administer", *term, json!({ "request": id.0 })),
+            Message::Forwarded { id, term, result } => {
                 let result = match result {
                     Forwarding::Applied(_) => "applied",
                     Forwarding::NotLeader => "not_leader",
@@ -167,7 +143,7 @@ impl<A: Application> Observable for Replicated<A> {
                     Forwarding::Done => "done",
                     Forwarding::Refused(_) => "refused",
                 };
-                labelled("forward_reply", *term, vec![("request", json!(id.0)), ("result", json!(result))])
+                Label::in_term("forward_reply", *term, json!({ "request": id.0, "result": result }))
             }
         }
     }

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
 
-use crate::faults::{Kind, TICK, draw_within, pick};
+use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{Change, RoleName};
 use netbelt_protocols::raft_kv::{
     Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
@@ -23,10 +22,7 @@ pub(super) const MEMBERS: Kind = Kind::Own("members");
 
 /// Sends administrative requests at random intervals.
 pub(super) struct Operator {
-    /// Time of the next request. `None` if the operator is stopped.
-    next_at: Option<Time>,
-    /// Mean time between two requests.
-    mean_interval: Duration,
+    pub(super) schedule: Schedule,
     pending: BTreeMap<RequestId, Option<NodeId>>,
     nodes: usize,
     initial_nodes: usize,
@@ -35,26 +31,14 @@ pub(super) struct Operator {
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(nodes: usize, rate: u32) -> Self {
-        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |fraction| fraction * 1_000_000);
-        let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
-        Self { next_at, mean_interval, pending: BTreeMap::new(), nodes, initial_nodes: nodes }
-    }
-
-    pub(super) const fn next_at(&self) -> Option<Time> {
-        self.next_at
-    }
-
-    pub(super) fn stop(&mut self) {
-        self.next_at = None;
+        Self { schedule: Schedule::new(rate), pending: BTreeMap::new(), nodes, initial_nodes: nodes }
     }
 
     /// Sends a random request if one is due.
     pub(super) fn send_request(&mut self, world: &mut World<Replicated<impl Application>>, next_request: &mut u64) {
-        let now = world.now();
-        if self.next_at.is_none_or(|at| at > now) {
+        if !self.schedule.take_due(world.now(), world.rng()) {
             return;
         }
-        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.mean_interval * 2)));
         let peers = world.peers().to_vec();
         let at = pick(world.rng(), &peers);
         let member = pick(world.rng(), &peers);

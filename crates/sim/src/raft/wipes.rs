@@ -74,9 +74,8 @@ pub fn run(seed: u64) -> Result<Report, String> {
         let config = raft::Config { id, boot_nonce, ..config.clone() };
         RaftKv::recover(config, u64::MAX, records).expect("the configuration and its records are valid")
     };
-    let world = World::new(rng.next_u64(), nodes.clone(), Box::new(spawn), Keep::Nothing);
     let mut run = Run {
-        world,
+        world: World::new(rng.next_u64(), nodes.clone(), Box::new(spawn), Keep::Nothing),
         rng,
         directories: BTreeMap::new(),
         nodes,
@@ -267,8 +266,7 @@ impl Run {
         let node = pick(&mut self.rng, &self.nodes);
         let id = self.next_request();
         let is_write = self.acknowledged.is_empty() || self.rng.next_u64().is_multiple_of(2);
-        let key =
-            if is_write { Bytes::from(format!("k{}", id.0)) } else { pick_one(&mut self.rng, &self.acknowledged) };
+        let key = if is_write { Bytes::from(format!("k{}", id.0)) } else { pick(&mut self.rng, &self.acknowledged) };
         let ask = if is_write { write(&key) } else { Ask::Read(Query::Get { key: key.clone() }) };
         if self.send_request(node, id, ask) {
             self.pending = Some((id, key, is_write));
@@ -306,8 +304,4 @@ impl Run {
 fn write(key: &Bytes) -> Ask {
     let set = Operation::Set { key: key.clone(), value: Bytes::from_static(b"kept"), condition: None };
     Ask::Write(SessionRequest::once(set).encode())
-}
-
-fn pick_one(rng: &mut ChaCha8Rng, keys: &[Bytes]) -> Bytes {
-    keys[(rng.next_u64() % keys.len() as u64) as usize].clone()
 }

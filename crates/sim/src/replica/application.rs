@@ -55,16 +55,11 @@ impl Applications {
     /// Completes the actions that are due: saving rolled-back writes, and telling nodes the names of their peers.
     pub(super) fn act(&mut self, world: &mut World<Replica>, ledger: &mut Ledger) {
         let now = world.now();
-        let due: Vec<_> = self.saving.iter().filter(|(_, (at, _))| *at <= now).map(|(node, _)| *node).collect();
-        for node in due {
-            if let Some((_, rejected)) = self.saving.remove(&node) {
-                keep(ledger, &rejected);
-                world.request(node, Command::Saved { fork: rejected.fork });
-            }
+        for (node, (_, rejected)) in self.saving.extract_if(.., |_, (at, _)| *at <= now) {
+            keep(ledger, &rejected);
+            world.request(node, Command::Saved { fork: rejected.fork });
         }
-        let due: Vec<_> = self.introductions.iter().filter(|(_, at)| **at <= now).map(|(pair, _)| *pair).collect();
-        for (node, peer) in due {
-            self.introductions.remove(&(node, peer));
+        for ((node, peer), _) in self.introductions.extract_if(.., |_, at| *at <= now) {
             world.request(node, Command::Introduced { peer });
         }
     }

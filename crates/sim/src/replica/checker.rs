@@ -2,6 +2,8 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytes::Bytes;
+
 use super::chains::{Chains, Write};
 use super::disks::Disk;
 use netbelt_protocols::node_id::NodeId;
@@ -36,7 +38,8 @@ impl Guarantees {
 /// Records all events of a simulation, and checks each new event against the earlier ones.
 #[derive(Debug, Default)]
 pub(super) struct Checker {
-    guarantees: Guarantees,
+    /// A script sets these after its nodes have started, because only then is their configuration known.
+    pub(super) guarantees: Guarantees,
     pub(super) chains: Chains,
     disks: BTreeMap<NodeId, Disk>,
     /// For each node and epoch (period of leadership), the highest offset that the node has ever stored. Truncation does not lower it.
@@ -64,12 +67,6 @@ struct LastCheck {
 impl Checker {
     pub(super) fn new(guarantees: Guarantees) -> Self {
         Self { guarantees, ..Self::default() }
-    }
-
-    /// Sets the guarantees to check. A simulation script calls this after its nodes have started, because only then is their configuration
-    /// known.
-    pub(super) const fn set_guarantees(&mut self, guarantees: Guarantees) {
-        self.guarantees = guarantees;
     }
 
     /// Forgets the commit and applied offsets of a crashed node, because a restart may lower them.
@@ -132,9 +129,7 @@ impl Checker {
         let (now, before) = (machine.promise(), disk.promise);
         if now.term < before.term || now.term == before.term && now.to != before.to {
             return Err(format!(
-                "durability: {node} has the promise {:?} on its disk, but restarts with {:?}",
-                disk.promise,
-                machine.promise()
+                "durability: {node} has the promise {before:?} on its disk, but restarts with {now:?}"
             ));
         }
         if !machine.log().had(disk.log.last()) {
@@ -165,20 +160,11 @@ impl Checker {
         }
     }
 
-    /// Returns the position before the leader's first entry of `term`, or `None` if `machine` is not the leader of that term.
-    pub(super) fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
-        position_before_term(machine, term)
-    }
-
     /// Checks the vote, the applied offset and the commit offset of a node that has no pending disk writes.
     pub(super) fn on_settled(&mut self, now: Time, node: NodeId, machine: &Replica) -> Result<(), String> {
-        let disk = self.disks.entry(node).or_default();
-        if disk.promise != machine.promise() {
-            return Err(format!(
-                "durability: {node} works with the promise {:?}, but its disk has {:?}",
-                machine.promise(),
-                disk.promise
-            ));
+        let (used, stored) = (machine.promise(), self.disks.entry(node).or_default().promise);
+        if used != stored {
+            return Err(format!("durability: {node} works with the promise {used:?}, but its disk has {stored:?}"));
         }
         let before = self.last_checks.entry(node).or_default();
         let (commit, applied) = (machine.commit(), machine.applied());
@@ -289,8 +275,8 @@ impl Checker {
     pub(super) fn on_read(
         &self,
         node: NodeId,
-        key: &bytes::Bytes,
-        value: Option<&bytes::Bytes>,
+        key: &Bytes,
+        value: Option<&Bytes>,
         offset: Offset,
     ) -> Result<(), String> {
         let Some(last) = self.at(node, offset) else { return Ok(()) };
@@ -326,13 +312,8 @@ impl Checker {
     pub(super) fn check_state(&self, node: NodeId, machine: &Replica) -> Result<(), String> {
         let Some(last) = machine.log().position(machine.applied()) else { return Ok(()) };
         let expected = self.chains.store(last);
-        let found: BTreeMap<_, _> = machine
-            .store()
-            .list(b"", None, usize::MAX)
-            .items
-            .into_iter()
-            .map(|(key, versioned)| (key, versioned.value))
-            .collect();
+        let items = machine.store().list(b"", None, usize::MAX).items;
+        let found: BTreeMap<_, _> = items.into_iter().map(|(key, versioned)| (key, versioned.value)).collect();
         if expected == found {
             return Ok(());
         }
@@ -340,7 +321,8 @@ impl Checker {
     }
 }
 
-fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
+/// Returns the position before the leader's first entry of `term`, or `None` if `machine` is not the leader of that term.
+pub(super) fn position_before_term(machine: &Replica, term: Term) -> Option<Position> {
     if machine.role() != RoleName::Leader || machine.term() != term {
         return None;
     }

@@ -30,7 +30,7 @@ use rand_chacha::rand_core::Rng;
 use serde::Serialize;
 
 use super::application::{Applications, replaced};
-use super::checker::{Checker, Guarantees};
+use super::checker::{Checker, Guarantees, position_before_term};
 use super::clients::{Clients, ask_to_write};
 use super::ledger::{Ledger, Losses};
 use super::operator::{OPERATOR, Operator};
@@ -209,7 +209,7 @@ impl Scenario for Cluster {
     }
 
     fn next_at(&self) -> Option<Time> {
-        let all = [self.clients.next_at(), self.operator.next_at(), self.applications.next_at(), self.probe_at];
+        let all = [self.clients.next_at(), self.operator.schedule.next_at, self.applications.next_at(), self.probe_at];
         all.into_iter().flatten().min()
     }
 
@@ -250,7 +250,7 @@ impl Scenario for Cluster {
 
     fn on_healed(&mut self, world: &mut World<Replica>) {
         self.clients.abandon();
-        self.operator.stop();
+        self.operator.schedule.next_at = None;
         self.probe_at = Some(world.now());
     }
 
@@ -404,8 +404,7 @@ impl Cluster {
         if !self.only_crashes || self.has_forked || self.config.replication != Replication::Sync {
             return Ok(());
         }
-        let Some(term_start) = world.machine(node).and_then(|machine| Checker::position_before_term(machine, term))
-        else {
+        let Some(term_start) = world.machine(node).and_then(|machine| position_before_term(machine, term)) else {
             return Ok(());
         };
         let min_uptime = *self.config.election_timeout.end() * 2;
@@ -526,13 +525,9 @@ fn draw_config(rng: &mut ChaCha8Rng, plan: &Plan, peers: &[NodeId]) -> Config {
     let mut below = |most: u64| rng.next_u64() % most;
     let rule = [Rule::Vote, Rule::Vote, Rule::Lowest, Rule::Highest][below(4) as usize];
     let replication = Replication::ALL[below(3) as usize];
-    let find = |name, all: &[&'static str]| {
-        let chosen = plan.choice(name)?;
-        all.iter().position(|known| *known == chosen)
-    };
-    let rule = find("rule", &Rule::ALL.map(Rule::as_str)).map_or(rule, |place| Rule::ALL[place]);
-    let drawn = find("replication", &Replication::ALL.map(Replication::as_str));
-    let replication = drawn.map_or(replication, |place| Replication::ALL[place]);
+    let rule = Rule::ALL.into_iter().find(|rule| plan.choice("rule") == Some(rule.as_str())).unwrap_or(rule);
+    let chosen = Replication::ALL.into_iter().find(|mode| plan.choice("replication") == Some(mode.as_str()));
+    let replication = chosen.unwrap_or(replication);
     let followers = peers.len() - 1;
     let replication = if followers == 0 { Replication::Async } else { replication };
     // `min_replicas` is random unless the user sets it, and this is its lower bound. In `semi-sync` mode with `Rule::Vote`, each write must

@@ -51,12 +51,10 @@ impl Ledger {
 
     /// Counts the writes that are missing from the log that ends at position `last`.
     pub(super) fn losses(&self, chains: &Chains, last: Position) -> Losses {
-        let is_lost =
-            |(epoch, offset): &(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
         Losses {
             acknowledged: self.acknowledged.len() as u64,
-            lost: self.acknowledged.keys().filter(|write| is_lost(write)).count() as u64,
-            lost_after_read: self.seen.iter().filter(|write| is_lost(write)).count() as u64,
+            lost: self.acknowledged.keys().filter(|write| is_lost(chains, last, write)).count() as u64,
+            lost_after_read: self.seen.iter().filter(|write| is_lost(chains, last, write)).count() as u64,
             rejected: self.rejected.len() as u64,
         }
     }
@@ -65,9 +63,7 @@ impl Ledger {
     /// write that was compacted into a snapshot before its rollback is exempt, because the node could not save it individually.
     pub(super) fn check_nothing_vanishes(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let vanished = |write: &&(Epoch, Offset)| {
-            !chains.holds(last, Position { epoch: write.0, offset: write.1 })
-                && !self.rejected.contains(*write)
-                && !self.compacted.contains(*write)
+            is_lost(chains, last, write) && !self.rejected.contains(*write) && !self.compacted.contains(*write)
         };
         match self.acknowledged.keys().find(vanished) {
             Some((epoch, offset)) => Err(format!(
@@ -88,9 +84,7 @@ impl Ledger {
     pub(super) fn check_nothing_is_lost(&self, chains: &Chains, last: Position) -> Result<(), String> {
         let both = [("acknowledged", &self.acknowledged.keys().copied().collect()), ("read", &self.seen)];
         for (how, writes) in both {
-            let is_lost =
-                |(epoch, offset): &&(Epoch, Offset)| !chains.holds(last, Position { epoch: *epoch, offset: *offset });
-            if let Some((epoch, offset)) = writes.iter().find(is_lost) {
+            if let Some((epoch, offset)) = writes.iter().find(|write| is_lost(chains, last, write)) {
                 return Err(format!(
                     "no write is lost: offset {offset:?} of {epoch:?} was {how}, but is missing at the end"
                 ));
@@ -121,4 +115,8 @@ impl Ledger {
             None => Ok(()),
         }
     }
+}
+
+fn is_lost(chains: &Chains, last: Position, &(epoch, offset): &(Epoch, Offset)) -> bool {
+    !chains.holds(last, Position { epoch, offset })
 }

@@ -43,7 +43,7 @@ pub(super) fn entry_text(entry: &Entry) -> String {
     }
 }
 
-fn text(bytes: &[u8]) -> String {
+pub(super) fn text(bytes: &[u8]) -> String {
     String::from_utf8_lossy(bytes).into_owned()
 }
 
@@ -78,36 +78,28 @@ impl Observable for Replica {
     }
 
     fn label(message: &Message) -> Label {
-        let last = |last: &Position| vec![("last", json!(last.offset.0)), ("last_term", json!(last.epoch.term.0))];
+        let last = |last: &Position| json!({ "last": last.offset.0, "last_term": last.epoch.term.0 });
         let (kind, details) = match &message.body {
             Body::Alive { last: at, .. } => ("alive", last(at)),
             Body::Canvass { last: at } => ("canvass", last(at)),
-            Body::Willing => ("willing", Vec::new()),
+            Body::Willing => ("willing", json!({})),
             Body::Claim { last: at, .. } => ("claim", last(at)),
-            Body::Promise => ("promise", Vec::new()),
+            Body::Promise => ("promise", json!({})),
             Body::Append(Append { prev, entries, commit, .. }) => {
                 let kind = if entries.is_empty() { "heartbeat" } else { "append" };
-                let details = vec![
-                    ("prev", json!(prev.offset.0)),
-                    ("entries", entries.iter().map(entry_facts).collect()),
-                    ("commit", json!(commit.0)),
-                ];
-                (kind, details)
+                let entries: Vec<_> = entries.iter().map(entry_facts).collect();
+                (kind, json!({ "prev": prev.offset.0, "entries": entries, "commit": commit.0 }))
             }
-            Body::Appended { matched, .. } => ("append_reply", vec![("matched", json!(matched.0))]),
-            Body::Histories { last, whole, .. } => {
-                ("histories", vec![("last", json!(last.0)), ("whole", json!(whole))])
-            }
+            Body::Appended { matched, .. } => ("append_reply", json!({ "matched": matched.0 })),
+            Body::Histories { last, whole, .. } => ("histories", json!({ "last": last.0, "whole": whole })),
             Body::Chunk(Chunk { base, number, done, .. }) => {
-                ("chunk", vec![("at", json!(base.at.offset.0)), ("chunk", json!(number)), ("done", json!(done))])
+                ("chunk", json!({ "at": base.at.offset.0, "chunk": number, "done": done }))
             }
-            Body::ChunkTaken { at, next, .. } => {
-                ("chunk_reply", vec![("at", json!(at.offset.0)), ("next_chunk", json!(next))])
-            }
-            Body::HandOver => ("hand_over", Vec::new()),
-            Body::TakeOver => ("take_over", Vec::new()),
-            Body::Hashed { at, .. } => ("hashed", vec![("at", json!(at.offset.0))]),
+            Body::ChunkTaken { at, next, .. } => ("chunk_reply", json!({ "at": at.offset.0, "next_chunk": next })),
+            Body::HandOver => ("hand_over", json!({})),
+            Body::TakeOver => ("take_over", json!({})),
+            Body::Hashed { at, .. } => ("hashed", json!({ "at": at.offset.0 })),
         };
-        Label::new(kind, facts([("term", json!(message.term.0))].into_iter().chain(details)))
+        Label::in_term(kind, message.term, details)
     }
 }

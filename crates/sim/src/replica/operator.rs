@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use rand_chacha::rand_core::Rng;
 
-use crate::faults::{Kind, TICK, draw_within, pick};
+use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
-use netbelt_protocols::protocol::Time;
 use netbelt_protocols::replica::{Ask, Command, Replica, RequestId};
 
 const REQUEST_TIMEOUT: Duration = Duration::from_millis(500);
@@ -18,10 +17,7 @@ pub(super) const OPERATOR: Kind = Kind::Own("operator");
 /// Sends administrative requests at random intervals.
 #[derive(Debug)]
 pub(super) struct Operator {
-    /// Time of the next request. `None` if the operator is stopped.
-    next_at: Option<Time>,
-    /// Mean time between two requests.
-    mean_interval: Duration,
+    pub(super) schedule: Schedule,
     /// True if the operator may force the promotion of a node whose log is behind.
     may_force: bool,
     pending: BTreeSet<RequestId>,
@@ -30,26 +26,14 @@ pub(super) struct Operator {
 impl Operator {
     /// Creates an operator. `rate` is the probability of a request per tick, in millionths.
     pub(super) fn new(rate: u32, may_force: bool) -> Self {
-        let mean_interval = TICK.checked_div(rate).map_or(Duration::ZERO, |fraction| fraction * 1_000_000);
-        let next_at = (rate > 0).then_some(Time::ZERO + mean_interval);
-        Self { next_at, mean_interval, may_force, pending: BTreeSet::new() }
-    }
-
-    pub(super) const fn next_at(&self) -> Option<Time> {
-        self.next_at
-    }
-
-    pub(super) fn stop(&mut self) {
-        self.next_at = None;
+        Self { schedule: Schedule::new(rate), may_force, pending: BTreeSet::new() }
     }
 
     /// Sends a random request if one is due.
     pub(super) fn send_request(&mut self, world: &mut World<Replica>, next_request: &mut u64) {
-        let now = world.now();
-        if self.next_at.is_none_or(|at| at > now) {
+        if !self.schedule.take_due(world.now(), world.rng()) {
             return;
         }
-        self.next_at = Some(now + draw_within(world.rng(), &(Duration::ZERO..=self.mean_interval * 2)));
         let peers = world.peers().to_vec();
         let (at, to) = (pick(world.rng(), &peers), pick(world.rng(), &peers));
         let leader = world.machine(at).and_then(Replica::leader).unwrap_or(at);

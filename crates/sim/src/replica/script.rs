@@ -12,7 +12,7 @@ use serde_json::{Value, json};
 use super::chains::Write;
 use super::checker::{Checker, Guarantees};
 use super::clients::ask_to_write;
-use super::observe::{MESSAGE_TYPES, entry_facts, entry_text};
+use super::observe::{MESSAGE_TYPES, entry_facts, entry_text, text};
 use crate::observe::{Facts, Look, facts, object};
 use crate::script::{Alarm, Answer, Field, Late, LostWrite, Nodes, Scripted, Words, switch};
 use netbelt_protocols::kv::command::Operation;
@@ -296,29 +296,24 @@ impl Scripted for ReplicaScript {
     /// `rejected` lists the writes that the node saved to a file because of a rollback.
     fn state(nodes: &Nodes<Self>, node: usize) -> Facts {
         nodes.describe(node, |machine, _| {
-        let items = machine.store().list(b"", None, usize::MAX).items;
-        let text = |bytes: &[u8]| String::from_utf8_lossy(bytes).into_owned();
-        let store: Vec<_> = items.iter().map(|(key, at)| format!("{}={}", text(key), text(&at.value))).collect();
-        let log: Vec<_> = machine.log().after(machine.log().base().at.offset).map(entry_text).collect();
-        let script = &nodes.own;
-        let last = machine.log().last();
-        let lacks = script.acknowledged.iter().filter(|write| !script.checker.chains.holds(last, write.entry));
-        let rejected: Vec<_> = script.rejected.get(&node).into_iter().flatten().map(|(_, text)| text.clone()).collect();
-        let is = [
-            ("diverged", machine.is_diverged()),
-            ("resyncing", machine.is_resyncing()),
-            ("differs", machine.differs()),
-        ];
-        let is: Vec<_> = is.into_iter().filter(|(_, is)| *is).map(|(word, _)| word.to_owned()).collect();
-let lacks: Vec<_> = lacks.map(|lacking| write_text(&lacking.write)).collect();
-let in_sync: Vec<_> = machine.in_sync().iter().copied().map(Self::number).collect();
-json!({
+            let items = machine.store().list(b"", None, usize::MAX).items;
+            let store: Vec<_> = items.iter().map(|(key, at)| format!("{}={}", text(key), text(&at.value))).collect();
+            let log: Vec<_> = machine.log().after(machine.log().base().at.offset).map(entry_text).collect();
+            let script = &nodes.own;
+            let last = machine.log().last();
+            let lacks = script.acknowledged.iter().filter(|write| !script.checker.chains.holds(last, write.entry));
+            let lacks: Vec<_> = lacks.map(|lacking| write_text(&lacking.write)).collect();
+            let rejected: Vec<_> = script.rejected.get(&node).into_iter().flatten().map(|(_, text)| text.clone()).collect();
+            let is = [("diverged", machine.is_diverged()), ("resyncing", machine.is_resyncing()), ("differs", machine.differs())];
+            let is: Vec<_> = is.into_iter().filter(|(_, is)| *is).map(|(word, _)| word.to_owned()).collect();
+            let in_sync: Vec<_> = machine.in_sync().iter().copied().map(Self::number).collect();
+            json!({
                 "state": machine.role().as_str(), "term": machine.term().0, "leader": machine.leader().map(Self::number),
                 "last": last.offset.0, "applied": machine.applied().0, "store": list(&store), "log": list(&log), "in_sync": in_sync,
                 "lacks": list(&lacks), "rejected": list(&rejected), "is": list(&is),
                 "put": script.put_results.get(&node), "got": script.get_results.get(&node),
             })
-})
+        })
     }
 
     fn asks(application: &mut Application, _: &Replica) -> Vec<Command> {
@@ -335,13 +330,10 @@ json!({
         self.checker.on_event(Self::peer(node), &event)?;
         match event {
             Event::Answered { id, answer } => self.on_answer(node, machine, id, &answer)?,
+            Event::Rejected(rejected) if application.saves_by_hand => application.waiting.push(rejected),
             Event::Rejected(rejected) => {
-                if application.saves_by_hand {
-                    application.waiting.push(rejected);
-                } else {
-                    self.save_rejected(node, &rejected);
-                    application.saved.push(rejected.fork);
-                }
+                self.save_rejected(node, &rejected);
+                application.saved.push(rejected.fork);
             }
             Event::RoleChanged { role: RoleName::Leader, term, .. } => {
                 self.checker.on_leader(Self::peer(node), term, Some(machine))?;
@@ -366,7 +358,7 @@ json!({
         let all = *self.guarantees.get_or_insert(own);
         self.guarantees =
             Some(Guarantees { votes: all.votes && own.votes, is_lossless: all.is_lossless && own.is_lossless });
-        self.checker.set_guarantees(self.guarantees.filter(|_| !self.is_wiped).unwrap_or_default());
+        self.checker.guarantees = self.guarantees.filter(|_| !self.is_wiped).unwrap_or_default();
         self.check_count += 1;
         self.checker.on_settled(Time::after_epoch(Duration::from_micros(self.check_count)), Self::peer(node), machine)
     }

@@ -13,6 +13,7 @@ use std::collections::BTreeSet;
 use serde_json::json;
 
 use crate::observe::{Facts, Look, facts};
+use crate::raft::checker::check_pairs;
 use crate::raft::observe::{EntryLabel, MESSAGE_TYPES, is_called};
 use crate::script::{Alarm, Answer, Field, Late, Nodes, Scripted, Words, settings, switch};
 use netbelt_protocols::node_id::NodeId;
@@ -283,13 +284,6 @@ impl Scripted for RaftScript {
 
     fn check(nodes: &Nodes<Self>) -> Result<(), String> {
         invariants::election_safety(nodes.machines())?;
-        for a in nodes.settled() {
-            for b in nodes.settled() {
-                invariants::log_matching(a, b)?;
-                invariants::committed_agree(a, b)?;
-                invariants::leader_completeness(a, b)?;
-            }
-        }
-        Ok(())
+        check_pairs(&nodes.settled().collect::<Vec<_>>())
     }
 }

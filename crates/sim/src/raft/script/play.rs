@@ -96,7 +96,7 @@ pub(super) fn progress(nodes: &Nodes<RaftScript>, node: usize) -> Answer {
             Flow::Replicate { in_flight, .. } => ("replicate", in_flight.len()),
             Flow::Snapshot(_) => ("snapshot", 0),
         };
-object(json!({
+        object(json!({
             "id": node, "peer": number(*peer), "match_index": progress.match_index.0, "next_index": progress.next_index.0,
             "flow": flow, "in_flight": in_flight,
         }))
