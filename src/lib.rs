@@ -1,40 +1,75 @@
-//! netbelt: a set of small networking tools that share one library.
+//! The library that netbelt's tools are made of.
 //!
-//! The library consists of four crates, so that a change recompiles only the affected ones. This crate contains the tools, and re-exports
-//! the modules of the other three. Read the crates in this order:
+//! | to build | start at | run |
+//! |---|---|---|
+//! | a durable service that replicates your own state machine with Raft | [`service`] | `replicated_counter` |
+//! | a client of `raft-node`, with failover, safe retries and watches | [`client`] | `kv_client` |
+//! | a node or a client of a DHT with signed values | [`client::dht`] | `dht_put_get` |
+//! | a protocol of your own, as a state machine without I/O | [`protocol`] | `gossip` |
+//! | a bounded pool of workers with ordered results | [`pool`] | `pool` |
+//! | lines or length-prefixed frames on a stream | [`codec`] | |
 //!
-//! 1. `crates/protocols` has the protocols as plain state machines, and the simulator: [`protocol`], [`node_id`], [`quorum`], [`deadlines`],
-//!    [`wire`], [`host`], [`raft`], [`bully`], [`kv`], [`raft_kv`], [`replica`], [`kademlia`], [`dht`], [`founding`], [`sim`],
-//!    [`defaults`].
-//! 2. `crates/sync` synchronises directories: [`merge`], [`folder`], [`sync`].
-//! 3. `crates/net` has the sockets, the log on disk and HTTP: [`net`], [`http`], [`datagram`], [`threads`].
-//! 4. In this crate, [`echo`] and [`pool`] do sequential I/O as plain async code. [`cli`] has the code that all binaries share, [`tools`]
-//!    has the code of each tool, and [`programs`] has their main functions.
+//! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
+//! tokio runtime, and logs through `tracing`.
+//!
+//! ```no_run
+//! # async fn example() -> anyhow::Result<()> {
+//! let client = netbelt::client::Client::new(["127.0.0.1:7001", "127.0.0.1:7002"]);
+//! let item = client.put("colour", "green").await?;
+//! println!("{} has version {}", item.key, item.version);
+//! # Ok(()) }
+//! ```
+//!
+//! The other modules are the tools' plumbing. They are hidden here, and their released items keep compiling.
 
+#![warn(missing_docs)]
+
+#[doc(hidden)]
 pub mod cli;
 mod command;
+#[doc(hidden)]
 pub mod defaults;
+#[doc(hidden)]
 pub mod echo;
 mod local_cluster;
+#[doc(hidden)]
 pub mod programs;
 pub mod service;
+#[doc(hidden)]
 pub mod tools;
 
-pub use netbelt_net::{client, codec, datagram, http, net, threads};
+#[doc(inline)]
+pub use netbelt_net::{client, codec};
+#[doc(hidden)]
+pub use netbelt_net::{datagram, http, net, threads};
+#[doc(inline)]
 pub use netbelt_pool as pool;
-pub use netbelt_protocols::{
-    bully, deadlines, dht, founding, host, kademlia, node_id, protocol, quorum, raft, raft_kv, replica, replicated,
-    wire,
-};
+#[doc(hidden)]
+pub use netbelt_protocols::{bully, deadlines, dht, founding, host, kademlia, node_id, quorum, raft, raft_kv, replica, replicated, wire};
+#[doc(hidden)]
 pub use netbelt_sync::{folder, merge, sync};
 
-/// A replicated key-value store.
+/// A protocol of your own, as a state machine without I/O.
+///
+/// Implement [`Protocol`](protocol::Protocol), and [`Wire`](protocol::Wire) for its messages. A [`Driver`](protocol::Driver) runs its timers,
+/// and sends its messages over [`Udp`](protocol::Udp). `examples/gossip` is a whole program.
+pub mod protocol {
+    #[doc(inline)]
+    pub use netbelt_net::net::driver::{Driver, Handle, Stopped};
+    #[doc(inline)]
+    pub use netbelt_net::net::{udp::Udp, writer::NoJournal};
+    pub use netbelt_protocols::protocol::*;
+    #[doc(inline)]
+    pub use netbelt_protocols::wire::{Wire, WireError, at_end};
+}
+
+#[doc(hidden)]
 pub mod kv {
     pub use netbelt_protocols::kv::*;
     pub use netbelt_protocols::raft_kv::{self, RaftKv};
 }
 
-/// The deterministic simulator, with virtual time, a faulty network, and disks that lose unsynced writes.
+#[doc(hidden)]
 pub mod sim {
     pub use netbelt_sim::*;
     pub use netbelt_sync::sim as sync;

@@ -11,8 +11,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use bytes::{Buf, BufMut, Bytes, BytesMut};
-use netbelt::protocol::{Effects, Input, NoRecord, Protocol, Time};
-use netbelt::wire::{Wire, WireError, at_end};
+use netbelt::protocol::{Effects, Input, NoRecord, Protocol, Time, Wire, WireError, at_end};
 
 /// Interval between two gossip rounds of a node.
 const PERIOD: RangeInclusive<Duration> = Duration::from_millis(80)..=Duration::from_millis(120);

@@ -10,9 +10,7 @@ mod machine;
 use std::time::Duration;
 
 use machine::{Gossip, Raise, Raised};
-use netbelt::net::driver::Driver;
-use netbelt::net::udp::Udp;
-use netbelt::net::writer::NoJournal;
+use netbelt::protocol::{Driver, NoJournal, Udp};
 
 const NODES: usize = 5;
 

@@ -3,7 +3,9 @@
 //! 1. [`threads`]: starts threads without panicking at system limits;
 //! 2. [`net`]: the task that owns a protocol machine, with its sockets and its log on disk;
 //! 3. [`http`]: client requests, and peer connections on the same port;
-//! 4. [`datagram`]: UDP as plain asynchronous code, without a protocol machine.
+//! 4. [`node`], [`service`]: the runtime of a cluster node, and a user's state machine on it;
+//! 5. [`client`]: the clients of the store and of the DHT;
+//! 6. [`datagram`], [`codec`]: UDP and framing as plain asynchronous code.
 
 #[doc(hidden)]
 pub mod atomic_file;

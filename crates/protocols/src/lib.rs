@@ -22,12 +22,14 @@ pub mod kademlia;
 pub mod kv;
 pub mod mutants;
 pub mod node_id;
+#[warn(missing_docs)]
 pub mod protocol;
 pub mod quorum;
 pub mod raft;
 mod renamed;
 pub mod replica;
 pub mod replicated;
+#[warn(missing_docs)]
 pub mod state_machine;
 mod term;
 pub mod wire;

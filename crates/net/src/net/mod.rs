@@ -22,6 +22,7 @@ pub mod advertise;
 pub mod beacon;
 pub mod bind;
 pub mod disk;
+#[warn(missing_docs)]
 pub mod driver;
 pub mod fault_injection;
 pub mod full_disk;
@@ -38,6 +39,7 @@ pub mod tcp;
 pub mod tcp_info;
 pub mod tls;
 pub mod transport;
+#[warn(missing_docs)]
 pub mod udp;
 pub mod unix;
 pub mod writer;

@@ -27,13 +27,17 @@ pub mod sse;
 pub(crate) mod testing;
 
 /// A type with a binary encoding.
+#[warn(missing_docs)]
 pub trait Wire: Sized {
+    /// Appends the encoding to `out`.
     fn encode(&self, out: &mut BytesMut);
 
     /// Decodes a value that fills `bytes` exactly. The value may share memory with `bytes`.
     fn decode(bytes: Bytes) -> Result<Self, WireError>;
 }
 
+/// The reason why bytes are not the encoding of a value.
+#[warn(missing_docs)]
 #[derive(Clone, Debug, PartialEq, Eq, Error)]
 pub enum WireError {
     /// The input ends in the middle of a value.
@@ -42,10 +46,12 @@ pub enum WireError {
     /// This many extra bytes follow the value.
     #[error("{0} bytes too many")]
     TooLong(usize),
+    /// A tag has no meaning.
     #[error("unknown {what} {value}")]
     Unknown {
         /// Name of the field that has the unknown value.
         what: &'static str,
+        /// The value.
         value: u8,
     },
     /// The named field has an invalid value.

@@ -15,6 +15,6 @@ mod load;
 pub mod observe;
 mod operator;
 pub mod script;
-#[doc(hidden)]
+#[warn(missing_docs)]
 pub mod service;
 pub mod wipes;
