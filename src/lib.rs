@@ -26,6 +26,7 @@
 
 #[doc(hidden)]
 pub mod cli;
+#[allow(missing_docs, reason = "public only through the hidden `cli`")]
 mod command;
 #[doc(hidden)]
 pub mod defaults;
@@ -45,7 +46,9 @@ pub use netbelt_net::{datagram, http, net, threads};
 #[doc(inline)]
 pub use netbelt_pool as pool;
 #[doc(hidden)]
-pub use netbelt_protocols::{bully, deadlines, dht, founding, host, kademlia, node_id, quorum, raft, raft_kv, replica, replicated, wire};
+pub use netbelt_protocols::{
+    bully, deadlines, dht, founding, host, kademlia, node_id, quorum, raft, raft_kv, replica, replicated, wire,
+};
 #[doc(hidden)]
 pub use netbelt_sync::{folder, merge, sync};
 

@@ -42,12 +42,12 @@ use crate::net::bind::BindError;
 use crate::threads;
 
 /// Converts a bind error to a `Failure` with an exit code and a remedy.
-fn bind_failure(error: &BindError) -> Failure {
-    let (kind, remedy) = match error {
+fn bind_failure(error: BindError) -> Failure {
+    let (kind, remedy) = match &error {
         BindError::Resolve(error) => (resolve_kind(error), String::new()),
         BindError::Port { source, .. } => (Kind::Local, bind_remedy(source, "--listen", "")),
     };
-    Failure::new(kind, format!("{error}{remedy}"))
+    Failure::of(kind, error).remedy(remedy)
 }
 
 /// Returns the exit code for a failed name resolution.

@@ -113,7 +113,7 @@ impl Listen<'_> {
                 )));
             }
         }
-        tcp::bind(&listen, &addrs).map_err(|error| bind_failure(&error))
+        tcp::bind(&listen, &addrs).map_err(bind_failure)
     }
 }
 

@@ -2,7 +2,7 @@
 //! is in the library, never in `released/`.
 //!
 //! `released/` was generated once from the JSON of rustdoc (`RUSTC_BOOTSTRAP=1 rustdoc -Zunstable-options --output-format=json`), and
-//! compiled against the release itself. Items with `#[doc(hidden)]` carry no promise. Each other item has these lines:
+//! compiled against the release itself. Items that were hidden in the release carry no promise. Each other item has these lines:
 //!
 //! | item | line |
 //! |---|---|

@@ -174,7 +174,7 @@ fn unresolvable_rust_path_is_detected() {
         "wire::raft",
         "net::disk::beginning",
         "story::Band",
-        "raft_kv::nowhere",
+        "replicated::nowhere",
         "net::disk::ANYTHING",
         "net::nowhere::Log",
         "Raft::gathers",

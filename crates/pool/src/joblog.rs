@@ -78,18 +78,18 @@ struct RunCounts {
 /// The reason why a job log cannot be used. The file is left unchanged.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
-    #[error("--joblog {}: {error}", path.display())]
+    #[error("{}: {error}", path.display())]
     Io { path: PathBuf, error: io::Error },
     /// The file is not empty, and a new log would overwrite it.
-    #[error("--joblog {} is not empty: continue it with --resume, or choose another file", path.display())]
+    #[error("{} is not empty", path.display())]
     Exists { path: PathBuf },
     /// Another process has locked the log.
-    #[error("--joblog {} is in use by another worker-pool: wait for it, or choose another file", path.display())]
+    #[error("{} is in use", path.display())]
     InUse { path: PathBuf },
     /// The log is not a regular file, so it cannot be read back.
-    #[error("--resume requires a regular file, but --joblog {} is something else", path.display())]
+    #[error("{} is not a regular file", path.display())]
     NoFile { path: PathBuf },
-    #[error("cannot resume --joblog {}: line {line} is invalid, because {what} (the file is unchanged)", path.display())]
+    #[error("{}: line {line} is invalid, because {what}", path.display())]
     Format {
         path: PathBuf,
         /// Line number, starting at 1.

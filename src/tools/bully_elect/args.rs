@@ -8,7 +8,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
-use crate::command::{Common, Failure, Kind, OrFail, args, origin};
+use crate::command::{Common, Failure, Kind, args, origin};
 use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "bully-elect";
@@ -178,7 +178,13 @@ impl Args {
                 "--data-dir has no effect without --quorum: add --quorum, or remove --data-dir",
             ));
         }
-        Bully::recover(self.config(), []).or_fail(Kind::Usage)?;
-        Ok(())
+        Bully::recover(self.config(), []).map(drop).map_err(|error| {
+            let is_short = matches!(error, crate::bully::ConfigError::TimeoutTooShort { .. });
+            Failure::of(Kind::Usage, error).remedy(if is_short {
+                ": raise --timeout, or lower --heartbeat or --grace"
+            } else {
+                ""
+            })
+        })
     }
 }

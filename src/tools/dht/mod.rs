@@ -98,7 +98,7 @@ impl NetworkOptions {
 impl From<Error> for Failure {
     fn from(error: Error) -> Self {
         let (kind, remedy) = match error {
-            Error::Bind(error) => return bind_failure(&error),
+            Error::Bind(error) => return bind_failure(error),
             Error::Partial(error, state) => return Self::from(*error).remedy(format!("; {state}")),
             Error::InvalidKey(_) => (Kind::Local, ". Restore it, or name another file with --key"),
             Error::InvalidName(_) | Error::TooLarge => (Kind::Usage, ""),

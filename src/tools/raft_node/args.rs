@@ -8,10 +8,10 @@ use std::time::Duration;
 use clap::Parser;
 
 use super::peer::{self, Peer};
-use crate::command::{Common, Failure, Kind, OrFail, args, origin};
+use crate::command::{Common, Failure, Kind, args, origin};
 use crate::defaults::MIN_SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
-use crate::raft::Config;
+use crate::raft::{Config, ConfigError};
 use crate::tools::key_options::Security;
 
 /// Run one node of a replicated key-value store (Raft)
@@ -134,7 +134,14 @@ impl Args {
                 )));
             }
         }
-        self.timing().validate().or_fail(Kind::Usage)
+        self.timing().validate().map_err(|error| {
+            let is_slow = matches!(error, ConfigError::HeartbeatTooSlow { .. });
+            Failure::of(Kind::Usage, error).remedy(if is_slow {
+                ": raise --election-timeout or lower --heartbeat"
+            } else {
+                ""
+            })
+        })
     }
 }
 

@@ -18,7 +18,7 @@ use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::tls::Keyring;
 use crate::node_id::NodeId;
 use crate::raft::{Checkpoint, HardState, Member, Position};
-use crate::raft_kv::PROTOCOL;
+use crate::replicated::PROTOCOL;
 use crate::tools::entropy;
 use crate::tools::node::{data_dir_failure, node_failure};
 
@@ -139,7 +139,9 @@ async fn check_other_members(
         let status = match answer.await {
             Ok(Ok(status)) => status,
             Ok(Err(error)) if error.is_key_mismatch() => {
-                return Err(Failure::new(Kind::Peer, format!("{name} runs, but its data cannot be compared: {error}")));
+                return Err(
+                    Failure::of(Kind::Peer, error).context(format!("{name} runs, but its data cannot be compared"))
+                );
             }
             Ok(Err(_)) | Err(_) => continue,
         };

@@ -8,10 +8,10 @@ use std::time::Duration;
 use clap::Parser;
 
 use super::peer::{self, Peer};
-use crate::command::{Common, Failure, Kind, OrFail, args, origin};
+use crate::command::{Common, Failure, Kind, args, origin};
 use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_BACKLOG, REPLICA_HASH_EVERY};
 use crate::node_id::NodeId;
-use crate::replica::{Config, Replication, Rule};
+use crate::replica::{Config, ConfigError, Replication, Rule};
 use crate::tools::key_options::Security;
 
 pub(super) const NAME: &str = "replica-node";
@@ -244,7 +244,29 @@ impl Args {
                  with the new settings",
             ));
         }
-        self.config().validate().or_fail(Kind::Usage)
+        self.config().validate().map_err(config_failure)
+    }
+}
+
+pub(super) fn config_failure(error: ConfigError) -> Failure {
+    match error {
+        ConfigError::TooFewPeers { needed, followers } => {
+            let has = match followers {
+                0 => "there is none".to_owned(),
+                1 => "there is only 1".to_owned(),
+                followers => format!("there are only {followers}"),
+            };
+            Failure::usage(format!(
+                "--min-replicas {needed} needs as many peers, but {has}: lower --min-replicas, or add peers"
+            ))
+        }
+        ConfigError::NoReplicas => Failure::usage(
+            "--replication semi-sync does not wait for any follower with --min-replicas 0: raise it, or use --replication async",
+        ),
+        ConfigError::TimeoutTooShort { .. } => {
+            Failure::of(Kind::Usage, error).remedy(": raise --election-timeout to three heartbeats or more")
+        }
+        error => Failure::of(Kind::Usage, error),
     }
 }
 

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use netbelt_net::node::replica::{self, Config, Print};
 use netbelt_net::node::{Error, Site};
 
-use super::args::{Args, NAME, peers_option_name};
+use super::args::{Args, NAME, config_failure, peers_option_name};
 use super::report;
 use crate::command::events::Events;
 use crate::command::{Failure, Output, ready, signals};
@@ -63,6 +63,11 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
 }
 
 fn failure(error: Error) -> Failure {
+    if let Error::Config(cause) = error {
+        return cause
+            .downcast()
+            .map_or_else(|other| node_failure(Error::Config(other)), |error| config_failure(*error));
+    }
     let Error::OtherMembers { dir, stored, given, .. } = error else { return node_failure(error) };
     Failure::local(format!(
         "{} belongs to the nodes {}, but {} and --id name {}. With --rule vote the nodes must stay the same: name the nodes of the \

@@ -48,7 +48,7 @@ pub(super) fn config(keep: Keep) -> Config {
 }
 
 pub(super) async fn listen(addr: &str) -> Result<(TcpListener, SocketAddr), Failure> {
-    let listener = tcp::bind(addr, &resolve(addr).await?).map_err(|error| bind_failure(&error))?;
+    let listener = tcp::bind(addr, &resolve(addr).await?).map_err(bind_failure)?;
     listener.local_addr().map(|addr| (listener, addr)).or_local(|| "cannot listen")
 }
 

@@ -183,7 +183,7 @@ pub(super) async fn run(options: Options, output: &Output) -> Result<(), Failure
 /// Binds the listener. Returns it together with its actual address, which includes the port that the system chose.
 async fn listen(place: &str) -> Result<(Listener, String), Failure> {
     let Some(path) = unix_path(place) else {
-        let listener = tcp::bind(place, &resolve(place).await?).map_err(|error| bind_failure(&error))?;
+        let listener = tcp::bind(place, &resolve(place).await?).map_err(bind_failure)?;
         let addr = listener.local_addr().or_fail(Kind::Local)?;
         if !addr.ip().is_loopback() {
             tracing::warn!("{addr} is reachable from other machines, and the server accepts every client");

@@ -379,11 +379,28 @@ impl Options {
             }
             None => Joblog::create(path).map(|log| (Some(log), None)),
         };
-        opened.map_err(|error| match error {
-            LogError::Exists { .. } | LogError::NoFile { .. } => Failure::of(Kind::Usage, error),
-            LogError::Io { .. } | LogError::InUse { .. } | LogError::Format { .. } => Failure::of(Kind::Local, error),
-        })
+        opened.map_err(joblog_failure)
     }
+}
+
+pub(super) fn joblog_failure(error: LogError) -> Failure {
+    let (kind, text) = match &error {
+        LogError::Io { .. } => (Kind::Local, format!("--joblog {error}")),
+        LogError::Exists { .. } => {
+            (Kind::Usage, format!("--joblog {error}: continue it with --resume, or choose another file"))
+        }
+        LogError::InUse { .. } => {
+            (Kind::Local, format!("--joblog {error} by another worker-pool: wait for it, or choose another file"))
+        }
+        LogError::Format { .. } => (Kind::Local, format!("cannot resume --joblog {error} (the file is unchanged)")),
+        LogError::NoFile { path } => {
+            return Failure::usage(format!(
+                "--resume requires a regular file, but --joblog {} is something else",
+                path.display()
+            ));
+        }
+    };
+    Failure::of(kind, error).context(text)
 }
 
 fn no_workdir(dir: &Path, error: io::Error) -> Failure {

@@ -159,7 +159,7 @@ impl Printer {
                 {
                     Failure::new(Kind::ClosedPipe, "")
                 }
-                error => Failure::of(Kind::Local, error),
+                error => super::options::joblog_failure(error),
             })?;
         }
         match job.ending.error {

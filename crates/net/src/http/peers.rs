@@ -238,7 +238,7 @@ mod tests {
         links.set(others, |to, addr: String, outbox: Arc<Outbox>| {
             let own_addr = own_addr.clone();
             async move {
-                link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, Plain)).await
+                link::keep_up(&addr, &outbox, || dial(&addr, TEST_PROTOCOL, (id, &own_addr, None), to, Plain)).await;
             }
         });
         let (sender, receiver) = mpsc::unbounded_channel();

@@ -84,10 +84,12 @@ impl Udp {
         Ok(Self { socket, is_v6, requesters, metrics: UdpMetrics::default(), outbox: Outbox::default() })
     }
 
+    /// Returns the bound address.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
         self.socket.local_addr()
     }
 
+    /// Returns the counters of dropped datagrams.
     pub const fn metrics(&self) -> &UdpMetrics {
         &self.metrics
     }

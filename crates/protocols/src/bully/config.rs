@@ -39,8 +39,7 @@ pub enum ConfigError {
     NoHeartbeat,
     /// The timeout is too short. A partitioned leader could still be stopping its child process when another node becomes the leader.
     #[error(
-        "the heartbeat ({heartbeat:?}) and the grace ({grace:?}) together must be shorter than the timeout ({timeout:?}): raise \
-         --timeout, or lower --heartbeat or --grace"
+        "the heartbeat ({heartbeat:?}) and the grace ({grace:?}) together must be shorter than the timeout ({timeout:?})"
     )]
     TimeoutTooShort { heartbeat: Duration, grace: Duration, timeout: Duration },
 }

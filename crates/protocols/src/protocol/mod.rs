@@ -85,12 +85,15 @@ pub(crate) mod testing;
 pub struct Time(Duration);
 
 impl Time {
+    /// The start time.
     pub const ZERO: Self = Self(Duration::ZERO);
 
+    /// Returns the point this long after the start time.
     pub const fn after_epoch(since_epoch: Duration) -> Self {
         Self(since_epoch)
     }
 
+    /// Returns the time since the start time.
     pub const fn since_epoch(self) -> Duration {
         self.0
     }
@@ -115,7 +118,9 @@ impl Debug for Time {
     }
 }
 
+/// The state machine of one node. The same inputs at the same times must give the same effects.
 pub trait Protocol: Sized {
+    /// The name of another node, such as its `SocketAddr`.
     type Peer: Copy + Ord + Debug;
     /// A decoded message between nodes.
     type Message: Clone + Debug;
@@ -145,13 +150,16 @@ pub enum NoRecord {}
 pub enum Input<P: Protocol> {
     /// The first input after construction or recovery.
     Started,
+    /// A message from a peer.
     Received {
         /// The sender. The transport determines this value, so it does not depend on the content of the message.
         from: P::Peer,
+        /// The decoded message.
         message: P::Message,
     },
     /// A timer expired. Timers do not repeat.
     Elapsed(P::Timer),
+    /// A request from the local application.
     Requested(P::Command),
     /// A disk write has completed. The driver itself releases the effects that waited for the write. A state machine therefore needs this
     /// input only to adapt its timeouts to the speed of the disk.
@@ -168,6 +176,7 @@ pub enum Effect<P: Protocol> {
     /// Make this record durable; every later effect waits for it.
     Persist(P::Record),
     /// Send a message. The message may be lost, delayed, duplicated or reordered.
+    #[expect(missing_docs)]
     Send { to: P::Peer, message: P::Message },
     /// Start a timer with a random duration from the range, replacing any running timer of the same name. A timer of length zero expires
     /// once all queued inputs have been handled.
@@ -178,42 +187,52 @@ pub enum Effect<P: Protocol> {
     Emit(P::Event),
     /// If a disk write is pending, send this message immediately, without waiting for the write. Otherwise drop the message. It is then
     /// redundant, because no write delays the regular messages.
+    #[expect(missing_docs)]
     Meanwhile { to: P::Peer, message: P::Message },
     /// Report an event to the local application immediately, ahead of any effects that wait for the disk.
     EmitAtOnce(P::Event),
 }
 
+/// The effects of a step, in order. Effects after a `persist` wait until its record is durable.
 pub struct Effects<P: Protocol>(Vec<Effect<P>>);
 
 impl<P: Protocol> Effects<P> {
+    /// Returns an empty list.
     pub const fn new() -> Self {
         Self(Vec::new())
     }
 
+    /// Appends [`Effect::Persist`].
     pub fn persist(&mut self, record: P::Record) {
         self.0.push(Effect::Persist(record));
     }
 
+    /// Appends [`Effect::Send`].
     pub fn send(&mut self, to: P::Peer, message: P::Message) {
         self.0.push(Effect::Send { to, message });
     }
 
+    /// Appends [`Effect::SetTimer`].
     pub fn set_timer(&mut self, timer: P::Timer, length: RangeInclusive<Duration>) {
         self.0.push(Effect::SetTimer(timer, length));
     }
 
+    /// Appends [`Effect::CancelTimer`].
     pub fn cancel_timer(&mut self, timer: P::Timer) {
         self.0.push(Effect::CancelTimer(timer));
     }
 
+    /// Appends [`Effect::Emit`].
     pub fn emit(&mut self, event: P::Event) {
         self.0.push(Effect::Emit(event));
     }
 
+    /// Appends [`Effect::Meanwhile`].
     pub fn meanwhile(&mut self, to: P::Peer, message: P::Message) {
         self.0.push(Effect::Meanwhile { to, message });
     }
 
+    /// Appends [`Effect::EmitAtOnce`].
     pub fn emit_at_once(&mut self, event: P::Event) {
         self.0.push(Effect::EmitAtOnce(event));
     }
@@ -223,6 +242,7 @@ impl<P: Protocol> Effects<P> {
         self.0.drain(..)
     }
 
+    /// Returns the effects in order.
     pub fn as_slice(&self) -> &[Effect<P>] {
         &self.0
     }

@@ -73,8 +73,7 @@ pub enum ConfigError {
     Incomplete(#[from] Incomplete),
     /// The heartbeat interval is zero, or so long that followers could time out between two heartbeats.
     #[error(
-        "the heartbeat ({heartbeat:?}) must be at most half of the shortest election timeout ({election:?}), and above zero: \
-         raise --election-timeout or lower --heartbeat"
+        "the heartbeat ({heartbeat:?}) must be at most half of the shortest election timeout ({election:?}), and above zero"
     )]
     HeartbeatTooSlow {
         heartbeat: Duration,

@@ -70,10 +70,7 @@ pub enum ConfigError {
     #[error("the heartbeat must be longer than zero, such as 2s")]
     NoHeartbeat,
     /// The election timeout is too short: it could expire between two heartbeats of a live leader.
-    #[error(
-        "the election timeout ({timeout:?}) must be longer than the heartbeat ({heartbeat:?}): raise --election-timeout to three \
-         heartbeats or more"
-    )]
+    #[error("the election timeout ({timeout:?}) must be longer than the heartbeat ({heartbeat:?})")]
     TimeoutTooShort {
         heartbeat: Duration,
         /// The shortest election timeout.
@@ -83,19 +80,10 @@ pub enum ConfigError {
     #[error("the shortest election timeout ({start:?}) is longer than the longest ({end:?}): write SHORTEST..LONGEST")]
     NoTimeout { start: Duration, end: Duration },
     /// The cluster has fewer followers than a write requires.
-    #[error(
-        "--min-replicas {needed} needs as many peers, but {}: lower --min-replicas, or add peers",
-        match followers {
-            0 => "there is none".to_owned(),
-            1 => "there is only 1".to_owned(),
-            followers => format!("there are only {followers}"),
-        }
-    )]
+    #[error("a write needs {needed} followers, but the node has {followers} peers")]
     TooFewPeers { needed: usize, followers: usize },
     /// `semi-sync` with zero replicas would give no more safety than `async`.
-    #[error(
-        "--replication semi-sync does not wait for any follower with --min-replicas 0: raise it, or use --replication async"
-    )]
+    #[error("semi-synchronous replication needs at least one follower for each write")]
     NoReplicas,
 }
 

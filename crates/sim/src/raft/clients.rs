@@ -15,7 +15,7 @@ use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionReque
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::Entry;
-use netbelt_protocols::raft_kv::{self, Answer, Ask, KeyValue, Query, RaftKv, RequestError, RequestId};
+use netbelt_protocols::replicated::{self, Answer, Ask, KeyValue, Query, RaftKv, RequestError, RequestId};
 
 /// Request timeout of a client without a session.
 pub(super) const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
@@ -227,7 +227,7 @@ impl Clients {
             Some(_) => draw_within(world.rng(), &(Duration::from_millis(1)..=SESSION_TIMEOUT)),
             None => CLIENT_TIMEOUT,
         };
-        let is_accepted = world.request(request.node, raft_kv::Command { id, ask, timeout });
+        let is_accepted = world.request(request.node, replicated::Command { id, ask, timeout });
         let client = &mut self.clients[request.client];
         if is_accepted {
             client.in_flight = Some(id);

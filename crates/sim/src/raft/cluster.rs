@@ -31,7 +31,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::progress::Window;
 use netbelt_protocols::raft::{self, RoleName, invariants};
-use netbelt_protocols::raft_kv::{self, Answer, Event, Replicated, RequestError, RequestId};
+use netbelt_protocols::replicated::{self, Answer, Event, Replicated, RequestError, RequestId};
 
 /// Time limit for every node to serve a write after the faults end: ten times the longest election timeout.
 pub const RECOVERY: Duration = Duration::from_secs(3);
@@ -41,10 +41,13 @@ const SNAPSHOT_EVERY: u64 = 2000;
 /// After the faults end, removed nodes are shut down at this interval.
 const CLEANUP_INTERVAL: Duration = Duration::from_millis(50);
 
+/// The counts of simulated runs.
+#[warn(missing_docs)]
 #[derive(Clone, Copy, Debug, Default, Serialize)]
 pub struct Figures {
     /// Number of terms that had a leader.
     pub leaders: usize,
+    /// Number of committed log entries.
     pub committed: u64,
     /// Number of requests that returned a result.
     pub answered: usize,
@@ -301,6 +304,6 @@ impl<L: Load> Replicas<L> {
         let id = RequestId(self.next_request);
         self.next_request += 1;
         self.probes.insert(id, node);
-        world.request(node, raft_kv::Command { id, ask: L::probe(node), timeout: CLIENT_TIMEOUT });
+        world.request(node, replicated::Command { id, ask: L::probe(node), timeout: CLIENT_TIMEOUT });
     }
 }

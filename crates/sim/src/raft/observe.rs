@@ -8,7 +8,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{
     self, Append, AppendOutcome, Ballot, Body, Entry, InstallSnapshot, Member, Payload, Raft, RoleName,
 };
-use netbelt_protocols::raft_kv::{Application, Forwarding, Message, Replicated};
+use netbelt_protocols::replicated::{Application, Forwarding, Message, Replicated};
 
 /// The description of a log entry in traces and script output.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize)]

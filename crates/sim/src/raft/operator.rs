@@ -9,7 +9,7 @@ use crate::faults::{Kind, Schedule, pick};
 use crate::world::World;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, RoleName};
-use netbelt_protocols::raft_kv::{
+use netbelt_protocols::replicated::{
     Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
 };
 

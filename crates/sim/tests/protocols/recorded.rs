@@ -12,8 +12,8 @@ use netbelt_protocols::kv::command::{Condition, Operation, Outcome, SessionId, S
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::raft::{self, Change, Configuration, Index, Member};
-use netbelt_protocols::raft_kv::{self, Administration, Forwarding};
 use netbelt_protocols::replica;
+use netbelt_protocols::replicated::{self, Administration, Forwarding};
 use netbelt_protocols::wire::{Wire, hex};
 
 #[track_caller]
@@ -103,7 +103,7 @@ fn raft_messages_keep_their_wire_format() {
 
 #[test]
 fn forwarded_requests_keep_their_wire_format() {
-    use raft_kv::{Message, RequestId};
+    use replicated::{Message, RequestId};
     let (id, term) = (RequestId(3), raft::Term(7));
     let (key, value) = (Bytes::from_static(b"k"), Bytes::from_static(b"v"));
     let session = Some(SessionId { client: Bytes::from_static(b"me"), sequence: 4 });

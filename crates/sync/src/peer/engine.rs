@@ -19,10 +19,11 @@ use super::last_in_sync::LastInSync;
 use super::paths::put_path;
 use super::request::{PendingRequest, RecentNotices, Request, Response};
 use super::rules_channel::RulesSender;
-use super::status::{Amount, SyncStatus, counted};
+use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
+use netbelt_net::helpers::counted;
 use netbelt_protocols::protocol::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.

@@ -12,10 +12,11 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use super::error::{Error, cannot};
 use super::home::Home;
 use super::request::{Request, parse_moment};
-use super::status::{Amount, counted};
+use super::status::Amount;
 use super::{control, last_in_sync, lines};
 use crate::folder::{Contents, Disk, Inventory};
 use crate::merge::{DeviceId, Entry, Event, EventId, History, Moment, RelPath, Tree, WallTime};
+use netbelt_net::helpers::counted;
 
 /// Maximum size of a file that is compared line by line.
 pub const MAX_TEXT_BYTES: u64 = 4 << 20;

@@ -1,5 +1,6 @@
 //! The synchronisation status of a directory, as it crosses the control socket.
 
+use netbelt_net::helpers::counted;
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
@@ -73,8 +74,4 @@ impl SyncStatus {
             && peers.iter().any(|peer| self.lacking.contains(*peer))
             && peers.iter().all(|peer| self.lacking.contains(*peer) || self.is_in_step(peer))
     }
-}
-
-pub(super) fn counted(count: u64, what: &str) -> String {
-    format!("{count} {what}{}", if count == 1 { "" } else { "s" })
 }

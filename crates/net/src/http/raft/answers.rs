@@ -4,7 +4,7 @@ use hyper::StatusCode;
 
 use crate::http::reply::Refusal;
 use netbelt_protocols::raft;
-use netbelt_protocols::raft_kv::{Answer, RequestError};
+use netbelt_protocols::replicated::{Answer, RequestError};
 
 /// The state machine's response to a request.
 pub(super) type RequestResult = Result<Answer, RequestError>;

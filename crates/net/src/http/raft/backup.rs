@@ -20,7 +20,7 @@ use crate::http::request::Parameters;
 use netbelt_protocols::defaults::{CLIENT_STALL, REQUEST_TIMEOUT};
 use netbelt_protocols::kv::backup::{Header, Writer};
 use netbelt_protocols::kv::view::ViewId;
-use netbelt_protocols::raft_kv::{Ask, OpenedView, RequestError};
+use netbelt_protocols::replicated::{Ask, OpenedView, RequestError};
 
 /// Response header with the index of the last log entry that the backup includes.
 pub const THROUGH: HeaderName = HeaderName::from_static("netbelt-through");

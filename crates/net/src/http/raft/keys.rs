@@ -9,7 +9,7 @@ use crate::http::kv::keys::{condition_of, key_in_path, limit_of, parse_set_body,
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
-use netbelt_protocols::raft_kv::{Ask, Query};
+use netbelt_protocols::replicated::{Ask, Query};
 
 pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();

@@ -29,7 +29,7 @@ use crate::net::identity::random_id::{MemberAddr, RandomId};
 use crate::net::peer_addrs::is_addr;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Change, Configuration};
-use netbelt_protocols::raft_kv::{Administration, Application, Ask, Query, RequestError};
+use netbelt_protocols::replicated::{Administration, Application, Ask, Query, RequestError};
 
 pub(super) fn handles_path(path: &str) -> bool {
     path == "/members" || path == "/leader" || path.starts_with("/members/")

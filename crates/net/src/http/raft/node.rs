@@ -20,7 +20,7 @@ use crate::http::upgrade::Admission;
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::raft::RoleName;
-use netbelt_protocols::raft_kv::{
+use netbelt_protocols::replicated::{
     Administration, Answer, Application, Ask, Command, Replicated, RequestError, RequestId,
 };
 

@@ -18,7 +18,7 @@ use crate::net::advertise::ServerAddress;
 use crate::net::identity::known_peers::{Hello, PeerRejected};
 use crate::net::session::Session;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft_kv::PROTOCOL;
+use netbelt_protocols::replicated::PROTOCOL;
 
 /// The data that a node needs to dial its peers.
 #[derive(Clone, Debug)]

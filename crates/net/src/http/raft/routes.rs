@@ -22,7 +22,7 @@ use crate::http::upgrade;
 use crate::http::{monitor, partition, peers};
 use crate::net::driver::{Handle, Stopped};
 use netbelt_protocols::mutant;
-use netbelt_protocols::raft_kv::{Application, Ask, KeyValue, RaftKv};
+use netbelt_protocols::replicated::{Application, Ask, KeyValue, RaftKv};
 
 /// The HTTP API of a Raft node.
 #[derive(Clone)]

@@ -9,7 +9,7 @@ use super::answers::RequestResult;
 use crate::http::feed::Feed;
 use crate::http::pending::PendingRequests;
 use netbelt_protocols::raft::RoleName;
-use netbelt_protocols::raft_kv::Event;
+use netbelt_protocols::replicated::Event;
 
 /// Forwards the state machine's events to pending requests and watchers. Cheap to clone.
 #[derive(Clone, Default)]

@@ -34,8 +34,8 @@ use netbelt_protocols::defaults::MAX_REQUESTS;
 use netbelt_protocols::kv::changes::Change;
 use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::raft::{Config, Configuration, Record};
-use netbelt_protocols::raft_kv::RaftKv;
-use netbelt_protocols::raft_kv::{self, Ask, Event, Query, RequestId};
+use netbelt_protocols::replicated::RaftKv;
+use netbelt_protocols::replicated::{self, Ask, Event, Query, RequestId};
 
 const TIMEOUT: Duration = Duration::from_secs(20);
 
@@ -444,7 +444,7 @@ async fn rejected_writes_never_take_effect() {
     let overloaded = &chaos.nodes[0];
     for number in 0..MAX_REQUESTS as u64 {
         let id = RequestId(u64::MAX - number);
-        let command = raft_kv::Command { id, ask: Ask::Read(Query::Version), timeout: Duration::from_secs(2) };
+        let command = replicated::Command { id, ask: Ask::Read(Query::Version), timeout: Duration::from_secs(2) };
         overloaded.handle.request(command).await.unwrap();
     }
     chaos.send_batch().await;

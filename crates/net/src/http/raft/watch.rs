@@ -35,7 +35,7 @@ use super::store::StoreApi;
 use crate::http::events;
 use crate::http::reply::{Refusal, Reply, no_content};
 use crate::http::request::Parameters;
-use netbelt_protocols::raft_kv::Query;
+use netbelt_protocols::replicated::Query;
 
 /// Handles `GET /watch`.
 pub(super) async fn start(node: &StoreApi, request: &Request<Incoming>) -> Result<Reply, Refusal> {

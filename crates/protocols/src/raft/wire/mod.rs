@@ -13,7 +13,7 @@ use crate::node_id::NodeId;
 use crate::wire::{Wire, WireError, at_end, put_sized, take_bool, take_sized};
 
 mod tag {
-    //! The first byte of a message. Tags 7, 8 and 12 are used by the messages of `raft_kv`.
+    //! The first byte of a message. Tags 7, 8 and 12 are used by the messages of `replicated`.
     pub(super) const REQUEST_VOTE: u8 = 1;
     pub(super) const VOTE: u8 = 2;
     pub(super) const APPEND: u8 = 3;
