@@ -13,6 +13,20 @@ pub async fn at(time: Option<Instant>) {
     }
 }
 
+/// Waits for `event`, or for ever if there is none.
+pub async fn or_never<T>(event: Option<impl Future<Output = T>>) -> T {
+    match event {
+        Some(event) => event.await,
+        None => std::future::pending().await,
+    }
+}
+
+/// Returns `time` in nanoseconds, or `u64::MAX` if it is longer.
+#[inline]
+pub fn nanoseconds(time: Duration) -> u64 {
+    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
+}
+
 /// Returns the time since the Unix epoch, from the same clock as the kernel's receive timestamps.
 pub fn unix_time() -> Duration {
     UNIX_EPOCH.elapsed().unwrap_or_default()

@@ -13,7 +13,6 @@
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
-use std::future;
 use std::io;
 use std::mem;
 use std::os::unix::ffi::OsStrExt;
@@ -38,6 +37,7 @@ use super::groups::{Groups, Pause};
 use super::termination::Family;
 use super::{family, files};
 use netbelt_net::backoff::Backoff;
+use netbelt_net::helpers::or_never;
 use netbelt_protocols::defaults::GROUP_PAUSE;
 
 /// The pool polls for the exit of a process group at growing intervals, because each poll reads all of `/proc`. This is the maximum.
@@ -502,14 +502,6 @@ impl Stream {
         let result = or_never(self.pipe.as_mut().map(|pipe| self.capture.fill(pipe))).await;
         self.pipe = None;
         result
-    }
-}
-
-/// Waits for `event`, or for ever if there is none.
-pub(crate) async fn or_never<T>(event: Option<impl Future<Output = T>>) -> T {
-    match event {
-        Some(event) => event.await,
-        None => future::pending().await,
     }
 }
 

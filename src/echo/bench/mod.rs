@@ -20,11 +20,12 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use netbelt_net::helpers::nanoseconds;
 use tokio::sync::Semaphore;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use self::client::{Client, Shared, nanoseconds};
+use self::client::{Client, Shared};
 pub use self::load::{Exchange, Load, Tally};
 pub(crate) use self::load::{RateCheck, Stall};
 use super::registry::{Registry, lock};

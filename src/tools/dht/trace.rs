@@ -1,8 +1,8 @@
 //! The output of `--trace`: one line for each queried node.
 
 use std::io::Write;
-use std::time::Duration;
 
+use netbelt_net::helpers::nanoseconds;
 use serde_json::json;
 
 use crate::command::Output;
@@ -45,10 +45,6 @@ pub(super) fn print_hop(hop: &Hop, output: &Output) {
         hop.at,
     );
     let _ = stdio::stderr().write_all(line.as_bytes()); // an error on stderr cannot be reported
-}
-
-fn nanoseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// Formats the name and version of a node's DHT software. By convention, the four bytes are two letters and two version numbers.

@@ -13,12 +13,13 @@ use std::io::{self, Read};
 use std::os::unix::fs::{DirBuilderExt, FileExt, OpenOptionsExt};
 use std::path::Path;
 use std::sync::PoisonError;
-use std::time::{Duration, SystemTime};
+use std::time::Duration;
 
 use tokio::task::JoinSet;
 
 use super::request::{Request, is_idempotency_key_rejected};
 use super::{Client, Error};
+use crate::helpers::{nanoseconds, unix_time};
 use crate::http::client::Response;
 use netbelt_protocols::defaults::MAX_CLIENT_BYTES;
 
@@ -43,10 +44,8 @@ pub(super) struct ClientName {
 impl ClientName {
     /// Returns the next idempotency key, `NAME:NUMBER`.
     pub(super) fn next_key(&mut self) -> String {
-        #[expect(clippy::disallowed_methods, reason = "a number that was used before must not come again")]
-        let now = SystemTime::now().duration_since(SystemTime::UNIX_EPOCH).unwrap_or_default();
-        let now = u64::try_from(now.as_nanos()).unwrap_or(u64::MAX);
-        self.last_number = now.max(self.last_number.saturating_add(1));
+        // Use the wall clock, because a number that was used before must not come again.
+        self.last_number = nanoseconds(unix_time()).max(self.last_number.saturating_add(1));
         let named = format!("{}:{}", self.name, self.last_number);
         // Save the client name for later runs only if it has the `;since=VERSION` suffix. Without the suffix, the cluster could evict the
         // name and later mistake it for a new one.

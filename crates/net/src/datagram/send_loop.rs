@@ -12,7 +12,7 @@ use super::payloads::{Feeder, InputError, Payloads};
 use super::sender::{Pace, Sender};
 use super::stamp::{Machine, Stamp};
 use super::table::is_unsent;
-use crate::helpers::{at, latency_histogram, unix_time};
+use crate::helpers::{at, latency_histogram, or_never, unix_time};
 use crate::net::receiver::{Datagram, Details, Receiver};
 use netbelt_protocols::defaults::{UDP_MAX_DATAGRAM, UDP_RECEIVE_BATCH};
 
@@ -118,9 +118,9 @@ impl SendLoop {
                 }), if wait_reply.is_some() => return Ok(received.map(|_| Step::Replies)?),
                 ready = self.plan.sender.ready(), if now > 0 => ready.and_then(|()| self.send_now(now))?,
                 () = at(next), if next.is_some() => {}
-                count = receive_lines(&mut self.plan.feeder, &mut lines), if ready == 0 => {
+                count = or_never(self.plan.feeder.as_mut().map(|feeder| feeder.recv_many(&mut lines, UDP_RECEIVE_BATCH))), if ready == 0 => {
                     if count == 0 {
-                        self.plan.feeder = None;
+                        self.plan.feeder = None; // the input has ended
                     }
                     for line in lines {
                         match line {
@@ -210,13 +210,5 @@ impl Totals {
         }
         // Without an echoed stamp, the round-trip time is known only if one datagram was sent.
         on_reply(reply, None, self.last_sent_at.filter(|_| self.sent == 1).map(|last| last.elapsed()));
-    }
-}
-
-/// Waits for more lines from stdin and appends them to `lines`. Returns their number, or 0 at the end of the input.
-async fn receive_lines(feeder: &mut Option<Feeder>, lines: &mut Vec<Result<Vec<u8>, InputError>>) -> usize {
-    match feeder {
-        Some(feeder) => feeder.recv_many(lines, UDP_RECEIVE_BATCH).await,
-        None => std::future::pending().await,
     }
 }

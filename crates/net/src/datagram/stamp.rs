@@ -15,6 +15,8 @@
 
 use std::time::Duration;
 
+use crate::helpers::nanoseconds;
+
 pub const STAMP_BYTES: usize = 48;
 const MAGIC: &[u8; 7] = b"NBSTAMP";
 
@@ -68,10 +70,6 @@ impl Stamp {
         };
         (is_end || stamp.number > 0).then_some(stamp)
     }
-}
-
-fn nanoseconds(time: Duration) -> u64 {
-    u64::try_from(time.as_nanos()).unwrap_or(u64::MAX)
 }
 
 /// The identity of this computer. A receiver compares the send time with its own clock only if the sender runs on the same computer.

@@ -17,8 +17,8 @@ use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, 
 use super::watchdog::{GUARD, this_program};
 use crate::exit::ExitWatch;
 use crate::family;
-use crate::process::or_never;
 use crate::termination::Family;
+use netbelt_net::helpers::or_never;
 
 /// How long the guard process may take to start. The value is generous, because the computer may be heavily loaded.
 const GUARD_START: Duration = Duration::from_secs(5);

@@ -30,8 +30,9 @@ use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use crate::family;
-use crate::process::{NOT_EXECUTABLE, locations, or_never};
+use crate::process::{NOT_EXECUTABLE, locations};
 use crate::termination::Family;
+use netbelt_net::helpers::or_never;
 
 /// Name of the hidden subcommand that runs the guard.
 pub const GUARD: &str = "guard";

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::{self, BufReader, BufWriter, Read, Seek, Write};
-use std::time::{SystemTime, UNIX_EPOCH};
 
 use async_nats::header::NATS_EXPECTED_LAST_MESSAGE_ID;
 use async_nats::{HeaderMap, HeaderValue};
 use bytes::Bytes;
 use futures_util::{StreamExt, stream};
+use netbelt_net::helpers::unix_time;
 
 use super::error::Error;
 use super::records::{MAX_LINE_BYTES, QueuedJob, RESULT, Run, unique_id};
@@ -111,7 +111,7 @@ pub async fn submit(
 
 /// Returns true if the server may have forgotten the ids of the run's jobs.
 fn is_old(run: &Run) -> bool {
-    run.submitted_at.saturating_add(DUPLICATE_WINDOW.as_secs()) < now()
+    run.submitted_at.saturating_add(DUPLICATE_WINDOW.as_secs()) < unix_time().as_secs()
 }
 
 fn other_list(id: &str) -> SubmitError {
@@ -146,8 +146,8 @@ async fn new_run(queue: &Queue, run: String, list: &List) -> Result<Run, SubmitE
     if !has_room(queue, jobs, bytes).await? {
         return Err(SubmitError::NoRoom { jobs, bytes });
     }
-    let run =
-        Run { run, list: list.hash.clone(), jobs, submitted_at: now(), is_complete: false, has_fingerprints: true };
+    let submitted_at = unix_time().as_secs();
+    let run = Run { run, list: list.hash.clone(), jobs, submitted_at, is_complete: false, has_fingerprints: true };
     let run = run.claim(queue).await?;
     if run.list == list.hash { Ok(run) } else { Err(other_list(&run.run)) }
 }
@@ -200,9 +200,4 @@ impl List {
             file.read_exact(&mut line).map(|()| line)
         })
     }
-}
-
-#[expect(clippy::disallowed_methods, reason = "a later process must know the age of the run")]
-fn now() -> u64 {
-    SystemTime::now().duration_since(UNIX_EPOCH).map_or(0, |since| since.as_secs())
 }

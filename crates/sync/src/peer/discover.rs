@@ -16,6 +16,7 @@ use super::error::Error;
 use crate::merge::DeviceId;
 use netbelt_net::backoff::Backoff;
 use netbelt_net::datagram::socket::{own_addresses, own_interfaces};
+use netbelt_net::helpers::or_never;
 use netbelt_net::net::beacon::Beacon;
 
 /// IPv4 multicast group with organisation-local scope, which routers do not forward outside the organisation (RFC 2365).
@@ -79,8 +80,8 @@ impl Group {
     pub(super) async fn receive(&self, buffer: &mut [u8]) -> (usize, SocketAddr) {
         loop {
             tokio::select! {
-                () = wait_readable(self.v4.as_ref()) => {}
-                () = wait_readable(self.v6.as_ref()) => {}
+                _ = or_never(self.v4.as_ref().map(UdpSocket::readable)) => {}
+                _ = or_never(self.v6.as_ref().map(UdpSocket::readable)) => {}
             }
             // Ignore receive errors, because they only report that an earlier send failed.
             let sockets = [&self.v4, &self.v6].into_iter().flatten();
@@ -88,13 +89,6 @@ impl Group {
                 return received;
             }
         }
-    }
-}
-
-async fn wait_readable(socket: Option<&UdpSocket>) {
-    match socket {
-        Some(socket) => drop(socket.readable().await),
-        None => std::future::pending().await,
     }
 }
 

@@ -23,7 +23,7 @@ use super::status::{Amount, SyncStatus};
 use crate::folder::{Change, Disk};
 use crate::merge::{DeviceId, RelPath, WallTime};
 use crate::sync::{Clock, Copies, Engine, Keep, Message, Notice, Work};
-use netbelt_net::helpers::counted;
+use netbelt_net::helpers::{counted, unix_time};
 use netbelt_protocols::protocol::Time;
 
 /// Maximum bytes queued for one peer. The value keeps a fast network busy, but does not delay small messages for long.
@@ -85,8 +85,7 @@ pub(super) fn clock(epoch: Instant) -> Clock {
 }
 
 pub(super) fn wall_time() -> WallTime {
-    let wall = std::time::UNIX_EPOCH.elapsed().unwrap_or_default();
-    WallTime(i64::try_from(wall.as_nanos()).unwrap_or(i64::MAX))
+    WallTime(i64::try_from(unix_time().as_nanos()).unwrap_or(i64::MAX))
 }
 
 pub enum Event<'a> {

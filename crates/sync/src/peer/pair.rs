@@ -14,6 +14,7 @@ use super::discover::{Group, with_port};
 use super::error::Error;
 use super::home::{Home, entropy};
 use crate::merge::DeviceId;
+use netbelt_net::helpers::or_never;
 use netbelt_net::net::noise::{CompletedHandshake, End, HandshakeError, Introduction, shake_hands};
 use netbelt_net::net::pairing::{Announcement, Code, Pairing, PairingMessage};
 use netbelt_net::net::{session::Session, tcp};
@@ -69,12 +70,7 @@ pub async fn find(
     // Handshakes run concurrently, so that a client that sends nothing cannot block other clients.
     let (mut handshakes, mut dialled) = (JoinSet::new(), BTreeSet::new());
     loop {
-        let announcement = async {
-            match &group {
-                Some(group) => group.receive(&mut buffer).await,
-                None => std::future::pending().await,
-            }
-        };
+        let announcement = or_never(group.as_ref().map(|group| group.receive(&mut buffer)));
         let has_room = handshakes.len() < MAX_HANDSHAKES;
         tokio::select! {
             () = sleep_until(next) => {
