@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use crate::client::dht::{Error, Node, NodeConfig, Notice};
 use crate::command::signals::{Signal, Signals};
-use crate::command::{Common, Failure, Kind, OrFail, Output, Tool, ready};
+use crate::command::{Common, Failure, Kind, Output, Tool, ready};
 use netbelt_net::node::reach::guess_advertised_addr;
 
 mod args;
@@ -26,8 +26,7 @@ impl Tool for Args {
         ready::forget(self.ready_file.as_deref());
         // `--quiet` suppresses events, unless `--json` is given. The "ready" line is printed in any case.
         let events = if self.common.quiet { output.beside(true) } else { output.clone() };
-        let reporter = Reporter::start(&events, self.common.verbose > 0);
-        let reporter = Arc::new(reporter.or_local(|| "cannot start the thread that prints events")?);
+        let reporter = Arc::new(Reporter::start(&events, self.common.verbose > 0)?);
         let mut config = NodeConfig::new(&self.listen, self.entrance.names());
         (config.state, config.keep, config.read_only) = (self.state, self.keep, self.read_only);
         let (files, printer) = (config.clone(), Arc::clone(&reporter));
@@ -64,7 +63,7 @@ impl Tool for Args {
         let ended = node.stop().await;
         totals(&node, "summary").await;
         drop(node); // no event may follow the summary
-        reporter.finish().await;
+        reporter.events.finish().await;
         Ok(ended?)
     }
 }

@@ -1,16 +1,13 @@
 //! Prints the events of a node as text or as JSON.
 
-use std::io;
 use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::time::Instant;
-use tokio_util::sync::CancellationToken;
 
-use crate::command::Output;
 use crate::command::events::Events;
-use crate::defaults::DRAIN;
+use crate::command::{Failure, Output};
 use crate::kademlia::{Event, Family, Id, Kademlia};
 use crate::tools::counted;
 
@@ -20,7 +17,7 @@ const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 /// Prints events without ever blocking on the output.
 #[derive(Debug)]
 pub(super) struct Reporter {
-    events: Events,
+    pub(super) events: Events,
     json: bool,
     /// Whether the text output includes every query and every chunk.
     verbose: bool,
@@ -31,9 +28,8 @@ pub(super) struct Reporter {
 
 impl Reporter {
     /// Starts the thread that prints events to `output`.
-    pub(super) fn start(output: &Output, verbose: bool) -> io::Result<Self> {
-        // `Events` cancels its token if the output is closed. The node must keep running in that case, so pass an unused token.
-        let events = Events::start_on(output.stream(), CancellationToken::new())?;
+    pub(super) fn start(output: &Output, verbose: bool) -> Result<Self, Failure> {
+        let events = Events::of_node(output)?;
         Ok(Self { events, json: output.is_json(), verbose, started: Instant::now(), warn_at: Instant::now().into() })
     }
 
@@ -118,13 +114,6 @@ impl Reporter {
                  announcements: {announcements}, known nodes: {nodes}"
             )
         });
-    }
-
-    /// Waits a limited time until all events are printed.
-    pub(super) async fn finish(&self) {
-        if !self.events.written_within(DRAIN / 5).await {
-            tracing::debug!("the last events were not printed in time");
-        }
     }
 
     /// Prints an event only with `--json` or `--verbose`.

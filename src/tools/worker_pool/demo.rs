@@ -85,8 +85,5 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
         "event": "summary", "jobs": done, "workers": workers, "ok": done, "seconds": seconds, "interrupted": interrupted,
     });
     output.result(&event, || format!("{done} jobs by {workers} workers in {seconds:.3} s"))?;
-    match signal {
-        Some(signal) => Err(Failure::new(Kind::Interrupted { signal }, "")),
-        None => Ok(()),
-    }
+    signal.map_or(Ok(()), |signal| Err(Failure::new(Kind::Interrupted { signal }, "")))
 }

@@ -19,7 +19,7 @@ pub(super) async fn run(
     output: &Output,
 ) -> Result<(), Failure> {
     let mut signals = Signals::install()?;
-    let interruption = async { Failure::new(Kind::Interrupted { signal: signals.stop().await }, "interrupted") };
+    let interruption = async { crate::tools::interrupted(signals.stop().await) };
     let options = command::arguments().any(|word| word == "--").then_some(&up.options[..]);
     let choose = || Ok(Cluster { launcher, ..choose(kind, dir, up)? });
     let (cluster, leaders) = crate::local_cluster::up::run(dir, options, choose, interruption).await?;
