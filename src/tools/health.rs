@@ -1,6 +1,5 @@
 //! The `health` subcommand of `raft-node` and `replica-node`. It checks a node from a script, or in a container that has no curl.
 
-use clap::{Args as _, Command};
 use serde_json::json;
 
 use crate::client::Error;
@@ -9,9 +8,7 @@ use crate::command::{Failure, Kind, Output, args, escape};
 use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
 
-pub(super) const HEALTH: &str = "health";
-
-/// Options of the `health` subcommand.
+/// Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached, 5 if the key is wrong
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// The address of the node
@@ -21,11 +18,9 @@ pub struct Options {
     keys: KeyFiles,
 }
 
-/// Builds the `health` subcommand of `tool`. `port` is the tool's default port, for the example in the help.
-pub(super) fn command(tool: &str, port: u16) -> Command {
-    Options::augment_args(Command::new(HEALTH))
-        .about("Print whether a node is healthy: exit 0 if it is, 1 if it is not, 3 if it cannot be reached, 5 if the key is wrong")
-        .after_help(format!("Example:\n  {tool} health 127.0.0.1:{port}"))
+/// Returns the end of the help. `port` is the default port of `tool`.
+pub(super) fn example(tool: &str, port: u16) -> String {
+    format!("Example:\n  {tool} health 127.0.0.1:{port}")
 }
 
 /// Prints the health of a node, and fails unless the node is healthy.

@@ -1,4 +1,13 @@
-//! Command-line parsing for tools that start a node by default, but also have subcommands.
+//! Command-line parsing for tools whose subcommands clap cannot derive alone.
+
+/// Returns the command of a node with the options `T`, which a subcommand replaces.
+pub(super) fn node_command<T: clap::CommandFactory>() -> clap::Command {
+    T::command()
+        .subcommand_negates_reqs(true)
+        .args_conflicts_with_subcommands(true)
+        .disable_help_subcommand(true)
+        .propagate_version(true)
+}
 
 /// Implements clap's `Parser` for a tool's `Invocation` type. This is a macro, because each tool has its own public `Invocation`.
 /// The type needs two functions: `definition` returns the clap command, and `read` converts the parsed arguments.
@@ -9,10 +18,6 @@ macro_rules! impl_parser {
         impl clap::CommandFactory for $invocation {
             fn command() -> clap::Command {
                 Self::definition()
-                    .subcommand_negates_reqs(true)
-                    .args_conflicts_with_subcommands(true)
-                    .disable_help_subcommand(true)
-                    .propagate_version(true)
             }
 
             fn command_for_update() -> clap::Command {

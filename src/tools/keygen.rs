@@ -6,16 +6,13 @@ use std::os::fd::AsFd;
 use std::os::unix::fs::OpenOptionsExt;
 use std::path::{Path, PathBuf};
 
-use clap::{Args as _, Command};
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::key_options::read_keys;
 use crate::command::{Failure, Kind, OrFail, Output};
 use crate::net::tls::Key;
 
-pub(super) const KEYGEN: &str = "keygen";
-
-/// Options of the `keygen` subcommand.
+/// Print a new key file, which encrypts a cluster and admits only holders of the key
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// Print a key file for clients, derived from KEY_FILE; a node cannot join with it
@@ -28,12 +25,6 @@ pub struct Options {
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
 }
-
-pub(super) fn command(tool: &str) -> Command {
-    Options::augment_args(Command::new(KEYGEN)).long_about(None).about(ABOUT).after_help(examples(tool))
-}
-
-pub(super) const ABOUT: &str = "Print a new key file, which encrypts a cluster and admits only holders of the key";
 
 pub(super) fn examples(tool: &str) -> String {
     format!(

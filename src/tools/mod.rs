@@ -30,6 +30,7 @@ pub mod worker_pool;
 use std::fmt::Display;
 use std::io::{self, ErrorKind};
 use std::net::SocketAddr;
+use std::path::PathBuf;
 
 use hdrhistogram::Histogram;
 use netbelt_net::helpers::{at, counted};
@@ -104,6 +105,12 @@ fn join_remedy(reason: &io::Error) -> &'static str {
 /// Returns a random number from the operating system.
 fn entropy() -> Result<u64, Failure> {
     getrandom::u64().or_local(|| "cannot get random numbers from the system")
+}
+
+/// Returns the directory in the XDG `variable`, or else `in_home` in the home directory. A relative path counts as unset.
+fn user_dir(variable: &str, in_home: &str) -> Option<PathBuf> {
+    let given = std::env::var_os(variable).map(PathBuf::from).filter(|dir| dir.is_absolute());
+    given.or_else(|| Some(std::env::home_dir().filter(|dir| dir.is_absolute())?.join(in_home)))
 }
 
 fn interrupted(signal: u8) -> Failure {

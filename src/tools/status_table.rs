@@ -5,10 +5,21 @@ use std::fmt::Display;
 use serde_json::{Value, json};
 use tokio::task::JoinSet;
 
-use crate::client::{Client, Error, Status};
+use crate::client::{Error, Status};
 use crate::command::escape::escaped;
 use crate::command::signals::interruptible;
-use crate::command::{Failure, Kind, Output};
+use crate::command::{Failure, Kind, Output, args};
+use crate::tools::key_options::KeyFiles;
+
+/// Print the state of each node as a table
+#[derive(Clone, Debug, clap::Args)]
+pub(super) struct Options {
+    /// Addresses of the nodes
+    #[arg(value_name = "HOST:PORT", required = true, value_parser = args::node_address)]
+    nodes: Vec<String>,
+    #[command(flatten)]
+    keys: KeyFiles,
+}
 
 /// Layout of the status table of one tool.
 pub(super) struct StatusTable {
@@ -28,7 +39,8 @@ const HEALTH_WIDTH: usize = 20;
 
 impl StatusTable {
     /// Requests the status of all nodes concurrently, and prints a row for each node.
-    pub(super) async fn print(&self, client: &Client, output: &Output) -> Result<(), Failure> {
+    pub(super) async fn print(&self, tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
+        let client = super::client::new(&options.nodes, tool, &options.keys)?;
         let mut requests = JoinSet::new();
         for (place, addr) in client.nodes().iter().cloned().enumerate() {
             let client = client.clone();

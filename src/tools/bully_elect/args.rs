@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use clap::Parser;
 
-use crate::bully::{Bully, Config, Id, InvalidId, Rule, UnknownRule};
+use crate::bully::{Bully, Config, Id, InvalidId, Rule};
 use crate::command::{Common, Failure, Kind, args, origin};
 use crate::tools::key_options::Security;
 
@@ -55,7 +55,7 @@ pub(super) struct Args {
     #[arg(long = "peer", env = "PEER_IDS", value_name = "ID=HOST:PORT", value_delimiter = ',', value_parser = peer)]
     pub(super) peers: Vec<Option<(Id, String)>>,
     /// Which running node leads: the node with the highest ID, or the node with the lowest
-    #[arg(long, value_name = "highest|lowest", default_value = "highest", value_parser = rule)]
+    #[arg(long, value_name = "highest|lowest", default_value = "highest")]
     pub(super) rule: Rule,
     /// Allow a leader only with a majority of the nodes, so that a network partition cannot produce two leaders
     #[arg(long)]
@@ -109,12 +109,8 @@ pub(super) struct Args {
     pub(super) command: Vec<OsString>,
 }
 
-fn id(text: &str) -> Result<Id, String> {
+pub(super) fn id(text: &str) -> Result<Id, String> {
     text.trim().parse().map_err(|error: InvalidId| error.to_string())
-}
-
-fn rule(text: &str) -> Result<Rule, String> {
-    text.parse().map_err(|error: UnknownRule| error.to_string())
 }
 
 /// Parses `ID=HOST:PORT`. Returns `None` for an empty item of the comma-separated list.

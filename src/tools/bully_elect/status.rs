@@ -5,8 +5,8 @@ use std::time::Duration;
 use serde_json::json;
 use tokio::time::Instant;
 
-use super::args::NAME;
-use crate::bully::{Id, InvalidId};
+use super::args::{NAME, id};
+use crate::bully::Id;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, args};
 use crate::defaults::{STATUS_TIMEOUT, WAIT_PAUSE};
@@ -14,35 +14,20 @@ use crate::tools::client;
 use crate::tools::key_options::KeyFiles;
 use crate::tools::status_table::{StatusTable, cell};
 
-/// Print the state of each node as a table
-#[derive(Clone, Debug, clap::Args)]
-#[command(
-    about = "Print the state of each node as a table",
-    after_help = "Examples:\n  \
-        bully-elect status 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103\n  \
-        bully-elect status 127.0.0.1:7101 --json | jq .leaderId\n\n\
-        Exit codes: 0 at least one node answered, 2 wrong command line, 3 no node answered"
-)]
-pub(super) struct StatusOptions {
-    /// Addresses of the nodes
-    #[arg(value_name = "HOST:PORT", required = true, value_parser = args::node_address)]
-    nodes: Vec<String>,
-    #[command(flatten)]
-    keys: KeyFiles,
-}
+pub(super) const EXAMPLES: &str = "Examples:\n  \
+    bully-elect status 127.0.0.1:7101 127.0.0.1:7102 127.0.0.1:7103\n  \
+    bully-elect status 127.0.0.1:7101 --json | jq .leaderId\n\n\
+    Exit codes: 0 at least one node answered, 2 wrong command line, 3 no node answered";
 
 /// Wait until a node knows a leader, and print the ID of the leader
 #[derive(Clone, Debug, clap::Args)]
-#[command(
-    about = "Wait until a node knows a leader, and print the ID of the leader",
-    after_help = "Examples:\n  \
-        bully-elect wait 127.0.0.1:7101\n  \
-        bully-elect wait 127.0.0.1:7101 --leader 3 --timeout 30s\n\n\
-        After a crash of the leader, the other nodes report it as the leader until their\n\
-        timeout expires. To wait for the next leader, use --leader.\n\n\
-        Exit codes: 0 the node knows the leader, 2 wrong command line, 124 the time limit\n\
-        expired"
-)]
+#[command(after_help = "Examples:\n  \
+    bully-elect wait 127.0.0.1:7101\n  \
+    bully-elect wait 127.0.0.1:7101 --leader 3 --timeout 30s\n\n\
+    After a crash of the leader, the other nodes report it as the leader until their\n\
+    timeout expires. To wait for the next leader, use --leader.\n\n\
+    Exit codes: 0 the node knows the leader, 2 wrong command line, 124 the time limit\n\
+    expired")]
 pub(super) struct WaitOptions {
     /// Address of the node to ask; the node does not have to run yet
     #[arg(value_name = "HOST:PORT", value_parser = args::node_address)]
@@ -57,11 +42,7 @@ pub(super) struct WaitOptions {
     keys: KeyFiles,
 }
 
-fn id(text: &str) -> Result<Id, String> {
-    text.trim().parse().map_err(|error: InvalidId| error.to_string())
-}
-
-const TABLE: StatusTable = StatusTable {
+pub(super) const TABLE: StatusTable = StatusTable {
     fields: "nodeId role term leaderId peers netbelt protocol rule quorum sticky heartbeatMs timeoutMs graceMs \
              command health warnings leaderForMs electionReason lastFsyncUs",
     id_width: 6,
@@ -72,11 +53,6 @@ const TABLE: StatusTable = StatusTable {
         format!("{:<20}", if alive.is_empty() { "-".to_owned() } else { alive.join(",") })
     },
 };
-
-/// Prints a row for each node.
-pub(super) async fn status(options: &StatusOptions, output: &Output) -> Result<(), Failure> {
-    TABLE.print(&client::new(&options.nodes, NAME, &options.keys)?, output).await
-}
 
 /// Waits until the node reports a leader. With `--leader`, waits for that specific leader.
 pub(super) async fn wait(options: &WaitOptions, output: &Output) -> Result<(), Failure> {

@@ -9,7 +9,7 @@ use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use crate::client::dht::{self, Client, Config, Error, Notice};
 use crate::command::{Common, Failure, Kind, OrFail, Output, args, signals};
 use crate::kademlia::{Event, Item};
-use crate::tools::bind_failure;
+use crate::tools::{bind_failure, user_dir};
 
 mod trace;
 
@@ -123,9 +123,7 @@ pub(super) fn key_path(key: Option<&Path>) -> Result<PathBuf, Failure> {
 
 /// Returns the user's data directory for netbelt.
 fn data_directory() -> Option<PathBuf> {
-    let data = std::env::var_os("XDG_DATA_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
-    let home = || std::env::home_dir().filter(|dir| dir.is_absolute()).map(|home| home.join(".local/share"));
-    Some(data.or_else(home)?.join("netbelt"))
+    user_dir("XDG_DATA_HOME", ".local/share").map(|dir| dir.join("netbelt"))
 }
 
 /// Appends items to the file given with `--save`, if any.

@@ -4,10 +4,10 @@
 mod cluster;
 
 use clap::error::ErrorKind;
-use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches, Parser};
+use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
 
 use crate::command::{Common, Failure, Output, Tool};
-use crate::tools;
+use crate::tools::{self, invocation::impl_parser};
 
 const CLUSTER: &str = "cluster";
 
@@ -25,11 +25,11 @@ pub(crate) struct Invocation {
     cluster: cluster::Options,
 }
 
-impl Parser for Invocation {}
+impl_parser!(Invocation);
 
-impl CommandFactory for Invocation {
+impl Invocation {
     /// Includes the definitions of all tools, for `netbelt help TOOL` and for completions.
-    fn command() -> Command {
+    fn definition() -> Command {
         Common::augment_args(Command::new("netbelt"))
             .about("Small networking tools that run alone, print JSON lines and compose in shell scripts")
             .long_about(None)
@@ -56,13 +56,7 @@ impl CommandFactory for Invocation {
             ])
     }
 
-    fn command_for_update() -> Command {
-        Self::command()
-    }
-}
-
-impl FromArgMatches for Invocation {
-    fn from_arg_matches(matches: &ArgMatches) -> Result<Self, clap::Error> {
+    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
         match matches.subcommand().expect("a subcommand is required") {
             (CLUSTER, options) => Ok(Self {
                 common: Common::from_arg_matches(matches)?,
@@ -72,10 +66,6 @@ impl FromArgMatches for Invocation {
                 Err(clap::Error::raw(ErrorKind::ArgumentConflict, format!("options must follow the name '{tool}'")))
             }
         }
-    }
-
-    fn update_from_arg_matches(&mut self, matches: &ArgMatches) -> Result<(), clap::Error> {
-        Self::from_arg_matches(matches).map(|parsed| *self = parsed)
     }
 }
 

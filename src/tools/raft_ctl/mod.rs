@@ -1,7 +1,5 @@
 //! `raft-ctl`: the command-line client of a Raft key-value cluster.
 
-use std::env;
-use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Parser, Subcommand};
@@ -11,7 +9,7 @@ use crate::command::signals::interruptible;
 use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
 use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::{client, keygen};
+use crate::tools::{client, keygen, user_dir};
 
 mod backup;
 mod bench;
@@ -163,7 +161,7 @@ enum Command {
     ///
     /// The benchmark writes the keys bench/0, bench/1, ... and does not delete them.
     Bench(bench::Options),
-    #[command(about = keygen::ABOUT, long_about = None, after_help = keygen::examples("raft-ctl"))]
+    #[command(after_help = keygen::examples("raft-ctl"))]
     Keygen(keygen::Options),
 }
 
@@ -181,7 +179,7 @@ impl Tool for Args {
         let mut client = client::new(&self.nodes, "raft-node", &self.keys)?;
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
-        client.state_dir = state_dir();
+        client.state_dir = user_dir("XDG_STATE_HOME", ".local/state").map(|dir| dir.join("netbelt/raft-ctl"));
         client.stale = matches!(self.command, Command::Get { stale: true, .. } | Command::List { stale: true, .. });
         match self.command {
             // These commands handle signals themselves, because they print a summary when they are interrupted.
@@ -209,12 +207,6 @@ impl Tool for Args {
             Command::Cut { peers } => interruptible(members::cut(&client, &peers, output)).await,
         }
     }
-}
-
-fn state_dir() -> Option<PathBuf> {
-    let given = env::var_os("XDG_STATE_HOME").map(PathBuf::from).filter(|dir| dir.is_absolute());
-    let dir = given.or_else(|| Some(env::home_dir().filter(|dir| dir.is_absolute())?.join(".local/state")))?;
-    Some(dir.join("netbelt/raft-ctl"))
 }
 
 fn key(text: &str) -> Result<String, String> {

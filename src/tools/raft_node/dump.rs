@@ -15,18 +15,15 @@ use crate::raft::Index;
 use crate::tools::backup_target::{BackupTarget, is_stdout};
 use crate::tools::node::{data_dir_failure, node_failure};
 
-pub(super) const NAME: &str = "dump";
-pub(super) const ABOUT: &str = "Back up the data directory of a stopped node";
-pub(super) const AFTER_HELP: &str = "The command only reads the directory. raft-ctl restore writes the backup into a cluster.\n\n\
+/// Back up the data directory of a stopped node
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "The command only reads the directory. raft-ctl restore writes the backup into a cluster.\n\n\
     Examples:\n  \
     raft-node dump --data-dir n1.raft --out n1.backup\n  \
     raft-node dump --data-dir n1.raft | zstd > n1.backup.zst\n  \
     raft-node dump --data-dir n1.raft --committed-only --json --out n1.backup\n\n\
     Exit codes: 0 done, 2 wrong command line, 6 the directory is in use or damaged, or the\n\
-    backup cannot be written";
-
-/// Options of `raft-node dump`.
-#[derive(Clone, Debug, clap::Args)]
+    backup cannot be written")]
 pub struct Options {
     /// Data directory of a stopped node, or a copy of one
     #[arg(long, value_name = "DIR")]

@@ -1,13 +1,12 @@
 //! Parses the command line of `raft-node`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Args as _, Command, CommandFactory, FromArgMatches};
+use clap::{ArgMatches, Args as _, Command, FromArgMatches};
 
 use super::args::Args;
 use super::dump;
 use crate::command::{Common, Failure, Output, Tool};
-use crate::tools::health::{self, HEALTH};
-use crate::tools::invocation::impl_parser;
-use crate::tools::keygen::{self, KEYGEN};
+use crate::tools::invocation::{impl_parser, node_command};
+use crate::tools::{health, keygen};
 
 #[derive(Debug)]
 pub enum Invocation {
@@ -22,26 +21,21 @@ impl_parser!(Invocation);
 
 impl Invocation {
     fn definition() -> Command {
-        let dump = dump::Options::augment_args(Command::new(dump::NAME));
-        Args::command()
-            .subcommand(dump.about(dump::ABOUT).after_help(dump::AFTER_HELP))
-            .subcommand(health::command(Args::NAME, 7001))
-            .subcommand(keygen::command(Args::NAME))
+        node_command::<Args>().subcommands([
+            dump::Options::augment_args(Command::new("dump")),
+            health::Options::augment_args(Command::new("health")).after_help(health::example(Args::NAME, 7001)),
+            keygen::Options::augment_args(Command::new("keygen")).after_help(keygen::examples(Args::NAME)),
+        ])
     }
 
     fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        match matches.subcommand() {
-            Some((HEALTH, of_health)) => {
-                Ok(Self::Health(health::Options::from_arg_matches(of_health)?, Common::from_arg_matches(matches)?))
-            }
-            Some((KEYGEN, of_keygen)) => {
-                Ok(Self::Keygen(keygen::Options::from_arg_matches(of_keygen)?, Common::from_arg_matches(matches)?))
-            }
-            Some((_, of_dump)) => {
-                Ok(Self::Dump(dump::Options::from_arg_matches(of_dump)?, Common::from_arg_matches(matches)?))
-            }
-            None => Args::from_arg_matches(matches).map(|args| Self::Serve(Box::new(args))),
-        }
+        let common = Common::from_arg_matches(matches)?;
+        Ok(match matches.subcommand() {
+            Some(("health", options)) => Self::Health(health::Options::from_arg_matches(options)?, common),
+            Some(("keygen", options)) => Self::Keygen(keygen::Options::from_arg_matches(options)?, common),
+            Some((_, options)) => Self::Dump(dump::Options::from_arg_matches(options)?, common),
+            None => Self::Serve(Box::new(Args::from_arg_matches(matches)?)),
+        })
     }
 }
 

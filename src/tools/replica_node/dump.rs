@@ -11,15 +11,12 @@ use crate::tools::key_options::KeyFiles;
 
 /// Print all keys and values as JSON lines, for example as a backup
 #[derive(Clone, Debug, clap::Args)]
-#[command(
-    about = "Print all keys and values as JSON lines, for example as a backup",
-    after_help = "The output shows the data at one moment, even if clients write at the same time. It is\n\
-        complete only if the exit code is 0.\n\n\
-        Examples:\n  \
-        replica-node dump 127.0.0.1:4001 >backup.jsonl\n  \
-        replica-node dump 127.0.0.1:4001 --prefix user/ | jq -r .key\n\n\
-        Exit codes: 0 complete, 2 wrong command line, 3 no node or no leader, 5 invalid answer"
-)]
+#[command(after_help = "The output shows the data at one moment, even if clients write at the same time. It is\n\
+    complete only if the exit code is 0.\n\n\
+    Examples:\n  \
+    replica-node dump 127.0.0.1:4001 >backup.jsonl\n  \
+    replica-node dump 127.0.0.1:4001 --prefix user/ | jq -r .key\n\n\
+    Exit codes: 0 complete, 2 wrong command line, 3 no node or no leader, 5 invalid answer")]
 pub(super) struct Options {
     /// Address of any node; the data comes from its leader
     #[arg(value_name = "HOST:PORT", value_parser = args::node_address)]

@@ -14,15 +14,12 @@ use crate::tools::node::data_dir_failure;
 
 /// Print the writes that a node rolled back because its leader did not have them
 #[derive(Clone, Debug, clap::Args)]
-#[command(
-    about = "Print the writes that a node rolled back because its leader did not have them",
-    after_help = "The node can be running. Each write is a line of DIR/rejected/TERM-OFFSET.jsonl, and\n\
-        --json prints these lines. The exit code is 0 even if there are no such writes.\n\n\
-        Examples:\n  \
-        replica-node rejected node-1.replica\n  \
-        replica-node rejected node-1.replica --json |\n    \
-        jq -r 'select(.acknowledged) | .key'"
-)]
+#[command(after_help = "The node can be running. Each write is a line of DIR/rejected/TERM-OFFSET.jsonl, and\n\
+    --json prints these lines. The exit code is 0 even if there are no such writes.\n\n\
+    Examples:\n  \
+    replica-node rejected node-1.replica\n  \
+    replica-node rejected node-1.replica --json |\n    \
+    jq -r 'select(.acknowledged) | .key'")]
 pub(super) struct Options {
     /// Data directory of the node
     #[arg(value_name = "DIR")]

@@ -21,18 +21,15 @@ use crate::tools::{client, counted};
 
 /// Write the keys of a dump, or writes that were rolled back, to the leader
 #[derive(Clone, Debug, clap::Args)]
-#[command(
-    about = "Write the keys of a dump, or writes that were rolled back, to the leader",
-    after_help = "The command reads all files before it writes. If a key occurs more than once, its newest\n\
-        write counts.\n\n\
-        Examples:\n  \
-        replica-node restore 127.0.0.1:4001 backup.jsonl\n  \
-        replica-node restore 127.0.0.1:4001 node-1.replica/rejected/*.jsonl\n  \
-        jq -c 'select(.acknowledged)' node-1.replica/rejected/*.jsonl |\n    \
-        replica-node restore 127.0.0.1:4001 --force\n\n\
-        Exit codes: 0 done, 1 a line or a key is not valid, 2 wrong command line,\n\
-        3 no node or no leader, 6 a file cannot be read"
-)]
+#[command(after_help = "The command reads all files before it writes. If a key occurs more than once, its newest\n\
+    write counts.\n\n\
+    Examples:\n  \
+    replica-node restore 127.0.0.1:4001 backup.jsonl\n  \
+    replica-node restore 127.0.0.1:4001 node-1.replica/rejected/*.jsonl\n  \
+    jq -c 'select(.acknowledged)' node-1.replica/rejected/*.jsonl |\n    \
+    replica-node restore 127.0.0.1:4001 --force\n\n\
+    Exit codes: 0 done, 1 a line or a key is not valid, 2 wrong command line,\n\
+    3 no node or no leader, 6 a file cannot be read")]
 pub(super) struct Options {
     /// Address of any node; the writes go to its leader
     #[arg(value_name = "HOST:PORT", value_parser = args::node_address)]

@@ -49,11 +49,8 @@ pub struct Args {
 
 #[derive(Debug, Subcommand)]
 enum Command {
-    /// Run a server that echoes everything it receives
     Serve(serve::Options),
-    /// Send a message or stdin, and print the replies
     Send(send::Options),
-    /// Measure the throughput and latency of an echo server
     Bench(bench::Options),
 }
 
