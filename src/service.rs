@@ -51,7 +51,9 @@
 //! # Limits
 //! - A command with an unknown outcome is not retried. To retry safely, put an id into the command, and let `apply` remember it.
 //! - The state is in memory. A snapshot converts it to JSON and back in one step, which must be shorter than the election timeout.
-//! - A command, an output and a reply have at most 1 MiB of JSON. JSON has no NaN, and no maps whose keys are tuples or structs.
+//! - A command, an output and a reply have at most 1 MiB of JSON.
+//! - JSON has no NaN or infinity, and no maps whose keys are tuples or structs. While the state has one, nodes log an error and take no
+//!   snapshot, so the log grows, and a node that needs a snapshot stays behind.
 //! - A node panics at a command that it cannot read. Upgrade all nodes before you send a new kind of command.
 
 pub use netbelt_net::service::*;

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::StatusCode;
-use netbelt_protocols::defaults::{MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
+use netbelt_protocols::defaults::{DRAIN, MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
 pub use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::{InJson, JsonError};
@@ -146,6 +146,7 @@ pub struct Service<S: JsonMachine> {
     addr: SocketAddr,
     timeout: Duration,
     stop: DropGuard,
+    released: CancellationToken,
     node: JoinHandle<Result<(), Error>>,
 }
 
@@ -154,7 +155,7 @@ impl<S: JsonMachine> Service<S> {
     pub async fn start(mut config: Config) -> Result<Self, Error> {
         let addrs = address::resolve(&config.listen).await.map_err(BindError::Resolve)?;
         config.check(&addrs)?;
-        let (id, stop) = (config.id, CancellationToken::new());
+        let (id, stop, released) = (config.id, CancellationToken::new(), CancellationToken::new());
         let timing = raft::timing(id, config.heartbeat, config.election_timeout);
         timing.validate().map_err(Error::config)?;
         let listener = tcp::bind(&config.listen, &addrs)?;
@@ -188,8 +189,16 @@ impl<S: JsonMachine> Service<S> {
             place,
             snapshot_every: config.snapshot_every,
         };
-        let (node, api) = raft::start(site, raft, config.name, Arc::new(|_| ()), |api, _| ServiceApi(api))?;
-        Ok(Self { api, addr, timeout: config.request_timeout, stop: stop.drop_guard(), node: tokio::spawn(node) })
+        let (node, api) =
+            raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;
+        Ok(Self {
+            api,
+            addr,
+            timeout: config.request_timeout,
+            stop: stop.drop_guard(),
+            released,
+            node: tokio::spawn(node),
+        })
     }
 
     /// Returns the address on which the node listens.
@@ -217,7 +226,7 @@ impl<S: JsonMachine> Service<S> {
         Ok(self.api.remove_member(id, self.timeout).await?)
     }
 
-    /// Waits until the node has failed, for example because of its disk. [`stop`](Self::stop) returns the reason.
+    /// Waits until the node has failed, for example because its disk is full. [`stop`](Self::stop) returns the reason.
     pub async fn failed(&self) {
         self.stop.token().cancelled().await;
     }
@@ -228,6 +237,8 @@ impl<S: JsonMachine> Service<S> {
     /// If the state machine has panicked.
     pub async fn stop(self) -> Result<(), Error> {
         drop(self.stop);
-        self.node.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()))
+        let result = self.node.await.unwrap_or_else(|error| std::panic::resume_unwind(error.into_panic()));
+        let _ = tokio::time::timeout(DRAIN, self.released.cancelled()).await; // a stalled disk keeps the directory locked
+        result
     }
 }

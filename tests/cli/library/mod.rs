@@ -1,3 +1,4 @@
 //! Tests of the documented library, together with the tools.
 
+mod client;
 mod service;

@@ -11,6 +11,7 @@ use tokio::task::spawn_blocking;
 
 use crate::common::cluster::reserve_port;
 use crate::common::http::send_request;
+use crate::common::mount::Mount;
 use crate::common::{ProcessResult, raft_ctl, raft_node, run};
 
 /// A list of texts. The output of a command is the new length.
@@ -133,7 +134,7 @@ async fn bad_requests_are_rejected_without_effect() {
 }
 
 #[tokio::test]
-async fn command_without_majority_is_not_done() {
+async fn query_without_majority_is_not_done() {
     let dir = tempfile::tempdir().unwrap();
     let mut config = config(dir.path(), 1);
     config.peers.insert(id(2), format!("127.0.0.1:{}", reserve_port()));
@@ -174,4 +175,45 @@ async fn nodes_of_one_process_use_their_own_keys() {
     ctl(two.addr(), &["members", "--key-file", &key]).await.expect(0);
     ctl(two.addr(), &["members"]).await.expect(5);
     ctl(plain.addr(), &["members"]).await.expect(0);
+}
+
+#[tokio::test]
+async fn node_fails_if_its_disk_is_full() {
+    let dir = tempfile::tempdir().unwrap();
+    let Some(mount) = Mount::tmpfs(&dir.path().join("disk"), "40m") else { return };
+    let service = start(&config(&mount.0, 1)).await;
+    first(&service, 1).await;
+    while service.apply(&"x".repeat(900_000)).await.is_ok() {}
+    tokio::time::timeout(Duration::from_secs(30), service.failed()).await.unwrap();
+    assert!(matches!(service.stop().await, Err(Error::Halted { .. })));
+}
+
+#[tokio::test]
+async fn node_cannot_join_cluster_of_another_service() {
+    let dir = tempfile::tempdir().unwrap();
+    let [one, mut other] = [1, 2].map(|number| config(dir.path(), number));
+    (other.name, other.join, other.request_timeout) = ("other", Some(one.listen.clone()), Duration::from_millis(100));
+    let (one, other) = (start(&one).await, start(&other).await);
+    let refusal = async { while !other.query(&1).await.unwrap_err().to_string().contains("another program, list") {} };
+    tokio::time::timeout(Duration::from_secs(30), refusal).await.unwrap();
+    assert!(!ctl(one.addr(), &["members"]).await.expect(0).stdout.contains("n2"));
+}
+
+#[tokio::test]
+async fn stopped_node_is_disconnected_for_its_peers() {
+    let dir = tempfile::tempdir().unwrap();
+    let mut configs = [1, 2, 3].map(|number| config(dir.path(), number));
+    let peers: BTreeMap<_, _> = configs.iter().map(|config| (config.id, config.listen.clone())).collect();
+    configs.iter_mut().for_each(|config| config.peers = peers.clone());
+    let (one, two, three) = (start(&configs[0]).await, start(&configs[1]).await, start(&configs[2]).await);
+    first(&three, 1).await;
+    three.stop().await.unwrap();
+    // A follower sends nothing to another follower, so only the end of the socket tells it.
+    for addr in [one.addr(), two.addr()] {
+        let is_missed = move || {
+            let status = send_request(addr, "GET", "/status", "").unwrap().text();
+            if status.contains("is not connected") { Ok(()) } else { Err(status) }
+        };
+        spawn_blocking(move || crate::common::eventually("the end of the link", is_missed)).await.unwrap();
+    }
 }

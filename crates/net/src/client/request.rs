@@ -103,8 +103,13 @@ impl Client {
             match self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await {
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
-                // This node rejected the idempotency key, but an earlier attempt may have applied the write. Report the outcome as unknown.
-                Ok(answer) if unknown.is_some() && is_idempotency_key_rejected(&answer) => break,
+                // This node rejected the request or its idempotency key, but an earlier attempt may have applied the write.
+                Ok(answer)
+                    if unknown.is_some()
+                        && (is_idempotency_key_rejected(&answer) || is_write && is_turned_away(&answer)) =>
+                {
+                    break;
+                }
                 Ok(answer) => return Ok(answer),
                 Err(error) if error.is_key_mismatch() && !matches!(last, Some(Ok(_))) => last = Some(Err(error.into())),
                 Err(error @ ClientError::Connect { .. }) => {
@@ -126,6 +131,11 @@ impl Client {
         }
         request.send(&mut self.connect(node).await?, timeout + Duration::from_millis(500)).await
     }
+}
+
+/// Returns true if the response is about this node or this connection, and not the result of the request.
+fn is_turned_away(answer: &Response) -> bool {
+    !answer.status.is_success() && !matches!(answer.status, StatusCode::PRECONDITION_FAILED | StatusCode::NOT_FOUND)
 }
 
 /// Returns true if the node rejected the write's idempotency key. If this was the first use of the key, the write was not applied.

@@ -86,14 +86,14 @@ pub(super) async fn dial(
     dialled.unwrap_or_else(|_| Err(DialError::TimedOut { addr: addr.to_owned() }))
 }
 
-/// The cancellation token of each peer's current incoming stream.
+/// The cancellation token of each peer's current incoming stream, and the parent of all these tokens.
 #[derive(Debug, Default)]
-pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>);
+pub(super) struct Streams(Mutex<BTreeMap<NodeId, CancellationToken>>, pub(super) CancellationToken);
 
 impl Streams {
     /// Registers a new stream from the given peer, and cancels that peer's previous stream. Returns the new stream's cancellation token.
     fn register(&self, from: NodeId) -> CancellationToken {
-        let replaced = CancellationToken::new();
+        let replaced = self.1.child_token();
         let mut streams = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         if let Some(older) = streams.insert(from, replaced.clone()) {
             older.cancel();

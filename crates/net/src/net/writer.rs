@@ -166,6 +166,16 @@ pub fn write_now(log: &mut Log, record: &impl Wire) -> Result<(), disk::Error> {
 impl<R: Wire + Send + 'static> Writer<R> {
     /// Starts the thread that writes `log`. The thread exits when the writer is dropped.
     pub fn start(log: Log, metrics: DiskMetrics, kind: RecordKind<R>) -> std::io::Result<Self> {
+        Self::holding(log, metrics, kind, ())
+    }
+
+    /// Like `start`, and drops `held`, such as the lock of the directory, after the log is closed.
+    pub(crate) fn holding(
+        log: Log,
+        metrics: DiskMetrics,
+        kind: RecordKind<R>,
+        held: impl Send + 'static,
+    ) -> std::io::Result<Self> {
         let (batches, queue) = mpsc::unbounded_channel();
         let (report, done) = mpsc::unbounded_channel();
         let thread = Thread {
@@ -179,7 +189,10 @@ impl<R: Wire + Send + 'static> Writer<R> {
             complete: None,
         };
         let counted = metrics.clone();
-        threads::spawn("disk", move || thread.run(queue, &report, &counted))?;
+        threads::spawn("disk", move || {
+            thread.run(queue, &report, &counted);
+            drop(held);
+        })?;
         Ok(Self { batches, done, is_writing: false, metrics })
     }
 }

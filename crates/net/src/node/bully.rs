@@ -50,9 +50,9 @@ pub fn start(
 ) -> Result<(Node, Handle<Bully>, Instant), Error> {
     let (machine, stored) = recover(&site, &config)?;
     let Config { machine: settings, peers, faults: (delay, loss), command, .. } = config;
-    let (mut dir, mut known, mut writer) = (None, None, None);
-    if let Some((data_dir, log, peers)) = stored {
-        (dir, writer) = (Some(data_dir), Some(start_writer(log, Some(&peers), RECORDS)?));
+    let (mut known, mut writer) = (None, None);
+    if let Some((dir, log, peers)) = stored {
+        writer = Some(start_writer(log, Some(&peers), RECORDS, dir)?);
         known = Some(Arc::new(peers));
     }
     let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
@@ -110,7 +110,7 @@ pub fn start(
         tracing::error!("{error}. This node exits"); // another node takes over
         failing.fail(Error::Halted { reason: error.to_string() });
     };
-    Ok((Box::pin(site.launch((tasks, dir), api, driver, on_stop, halt)), handle, epoch))
+    Ok((Box::pin(site.launch(tasks, api, driver, on_stop, halt)), handle, epoch))
 }
 
 /// Returns the settings that must be the same on every node.

@@ -127,10 +127,10 @@ impl Site {
         Ok(Roster::new(self.id, settings, RandomId(entropy()?), peers, known, links).with_keyring(self.keyring.clone()))
     }
 
-    /// Serves `api`, and returns the node. `dir` stays locked until the node ends. See [`node::run`] for `on_stop` and `halt`.
+    /// Serves `api`, and returns the node. See [`node::run`] for `on_stop` and `halt`.
     pub(super) fn launch<P, T, J, F>(
         self,
-        (tasks, dir): (Tasks, impl Send + 'static),
+        tasks: Tasks,
         api: impl AsyncHandler,
         driver: Driver<P, T, J, F>,
         on_stop: impl Future<Output = ()> + Send + 'static,
@@ -143,7 +143,7 @@ impl Site {
         F: FnMut(P::Event),
     {
         let server = tokio::spawn(server::serve_with(self.listener, api, self.keyring, self.stop.clone()));
-        let held = (dir, tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
+        let held = (tasks.ended.clone().drop_guard(), self.stop.clone().drop_guard());
         async move {
             let _held = held;
             node::run(driver, server, self.stop, on_stop, halt).await?;

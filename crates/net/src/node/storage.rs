@@ -36,17 +36,18 @@ pub(super) fn reserve(log: &mut Log, snapshot_bytes: u64) -> Reserve {
     reserve
 }
 
-/// Starts the thread that writes `log`. `known` gets the metrics too, so that it does not save itself while the disk is stalled.
+/// Starts the thread that writes `log`, and keeps `lock` until it ends. `known` gets the metrics, so that it saves nothing on a stalled disk.
 pub(super) fn start_writer<R: Wire + Send + 'static>(
     log: Log,
     known: Option<&KnownPeers>,
     kind: RecordKind<R>,
+    lock: impl Send + 'static,
 ) -> Result<(Writer<R>, DiskMetrics), Error> {
     let metrics = DiskMetrics::default();
     if let Some(known) = known {
         known.watch(metrics.clone());
     }
-    let writer = Writer::start(log, metrics.clone(), kind);
+    let writer = Writer::holding(log, metrics.clone(), kind, lock);
     Ok((writer.map_err(|source| Error::Io { doing: "start the disk thread".to_owned(), source })?, metrics))
 }
 

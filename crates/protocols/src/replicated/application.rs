@@ -35,8 +35,8 @@ pub trait Application:
     /// Returns the key-value store, if this is one. Only the store has clusters from earlier releases, and keys in its status.
     fn as_store(&self) -> Option<&State>;
 
-    /// Freezes the state for a snapshot.
-    fn open_view(&mut self) -> ViewId;
+    /// Freezes the state for a snapshot. Returns `None` if the state cannot be stored, so that the node must keep its log.
+    fn open_view(&mut self) -> Option<ViewId>;
 
     /// Returns `None` at the end of the view.
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes>;

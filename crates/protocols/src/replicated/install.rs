@@ -13,7 +13,7 @@ impl<A: Application> Replicated<A> {
     pub(super) fn offer_chunk(&mut self, now: Time, to: NodeId, number: u64, out: &mut Effects<Self>) {
         if number == 0 {
             self.close_install(to);
-            let view = self.state.open_view();
+            let Some(view) = self.state.open_view() else { return };
             let data = self.state.next_chunk(view);
             self.snapshots.installs.insert(to, Install { view, number: 0, data });
         }

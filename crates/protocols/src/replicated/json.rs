@@ -155,20 +155,20 @@ impl<S: JsonMachine> Application for InJson<S> {
         None
     }
 
-    /// # Panics
-    /// If the snapshot cannot be read back, because it would replace the only other copy of the state, the log.
-    fn open_view(&mut self) -> ViewId {
+    /// Reads the snapshot back, because it will replace the only other copy of the state, the log.
+    fn open_view(&mut self) -> Option<ViewId> {
         let mut bytes = vec![FORMAT, self.cluster.is_some().into()];
         bytes.put_u64(self.cluster.unwrap_or_default());
         bytes.put_u64(self.version);
         let header = bytes.len();
         let written = serde_json::to_writer(&mut bytes, &self.machine.snapshot());
         if let Err(error) = written.and_then(|()| serde_json::from_slice::<S::Snapshot>(&bytes[header..])) {
-            panic!("the snapshot of the state machine does not survive JSON: {error}");
+            tracing::error!("no snapshot is possible, because the state does not survive JSON: {error}");
+            return None;
         }
         (self.snapshot_bytes, self.next_view) = (bytes.len() as u64, self.next_view + 1);
         self.views.insert(ViewId(self.next_view), bytes.into());
-        ViewId(self.next_view)
+        Some(ViewId(self.next_view))
     }
 
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes> {

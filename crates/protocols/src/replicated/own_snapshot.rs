@@ -17,8 +17,8 @@ impl<A: Application> Replicated<A> {
 
     fn begin_snapshot(&mut self, now: Time, waiting: Vec<RequestId>, out: &mut Effects<Self>) {
         self.snapshots.applied_bytes = 0;
+        let Some(view) = self.state.open_view() else { return Self::refuse_snapshot(waiting, out) };
         self.step_raft(now, Input::Requested(raft::Command::BeginSnapshot), out);
-        let view = self.state.open_view();
         self.snapshots.own = Some(OwnSnapshot { view, bytes: 0, waiting });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
@@ -53,9 +53,11 @@ impl<A: Application> Replicated<A> {
     pub(super) fn abort_own_snapshot(&mut self, out: &mut Effects<Self>) {
         if let Some(own) = self.snapshots.own.take() {
             self.state.close_view(own.view);
-            own.waiting
-                .into_iter()
-                .for_each(|id| out.emit(Event::Answered { id, answer: Err(RequestError::Overloaded) }));
+            Self::refuse_snapshot(own.waiting, out);
         }
+    }
+
+    fn refuse_snapshot(waiting: Vec<RequestId>, out: &mut Effects<Self>) {
+        waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Err(RequestError::Overloaded) }));
     }
 }

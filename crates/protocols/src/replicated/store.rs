@@ -95,8 +95,8 @@ impl Application for KeyValue {
     }
 
     /// Copies keys only when they change, unlike `snapshot`.
-    fn open_view(&mut self) -> ViewId {
-        self.state.open_view()
+    fn open_view(&mut self) -> Option<ViewId> {
+        Some(self.state.open_view())
     }
 
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes> {

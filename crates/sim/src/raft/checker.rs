@@ -146,9 +146,10 @@ impl Checker {
         Err(format!("durability: {node} has committed {entry:?}, but only the disks of {disks:?} have it"))
     }
 
-    /// Returns all entries up to the last committed one. `committed` lacks those that a node compacted before they were compared.
-    pub(super) fn committed_log(&self) -> Vec<Entry> {
-        let last = self.committed.values().last().and_then(|(entry, _)| self.entries.get(&entry.position));
+    /// Returns the entries that any of the `nodes` has committed. `committed` lacks those that were compacted before they were compared.
+    pub(super) fn committed_log(&self, nodes: &[&Raft]) -> Vec<Entry> {
+        let commits = nodes.iter().filter_map(|raft| self.entries.get(&raft.log().position(raft.commit_index())?));
+        let last = commits.max_by_key(|(entry, _)| entry.position.index);
         let mut log: Vec<_> = std::iter::successors(last, |(_, before)| self.entries.get(before))
             .map(|(entry, _)| entry.clone())
             .collect();

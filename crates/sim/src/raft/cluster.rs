@@ -249,7 +249,7 @@ impl<L: Load> Scenario for Replicas<L> {
     /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
     fn check_end(&self, world: &World<Node<L>>) -> Result<(), String> {
         check_pairs(&world.machines().map(Replicated::raft).collect::<Vec<_>>())?;
-        self.clients.check_end(world, || self.checker.committed_log())
+        self.clients.check_end(world, || self.checker.committed_log(&nodes))
     }
 
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {

@@ -1,6 +1,6 @@
 //! Runs a user's state machine in the Raft scenario.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
 use std::ops::Range;
 use std::time::Duration;
@@ -72,6 +72,8 @@ struct Call {
     ask: Ask,
     called: Time,
     returned: Option<(Time, Value)>,
+    /// True if the node has reported that the request had no effect.
+    is_refused: bool,
 }
 
 fn json(value: &impl Serialize) -> Vec<u8> {
@@ -115,7 +117,7 @@ impl<W: Workload> Load for Users<W> {
         };
         let node = pick(world.rng(), &peers);
         if world.request(node, Command { id, ask: ask.clone(), timeout: CLIENT_TIMEOUT }) {
-            self.calls.insert(id, Call { ask, called, returned: None });
+            self.calls.insert(id, Call { ask, called, returned: None, is_refused: false });
         }
     }
 
@@ -125,8 +127,10 @@ impl<W: Workload> Load for Users<W> {
         id: RequestId,
         answer: Result<Answer, RequestError>,
     ) -> Result<(), String> {
-        if let (Some(call), Ok(answer)) = (self.calls.get_mut(&id), answer) {
-            call.returned = Some((world.now(), value_in(answer)?));
+        let Some(call) = self.calls.get_mut(&id) else { return Ok(()) };
+        match answer {
+            Ok(answer) => call.returned = Some((world.now(), value_in(answer)?)),
+            Err(error) => call.is_refused = error != RequestError::OutcomeUnknown,
         }
         Ok(())
     }
@@ -147,23 +151,34 @@ impl<W: Workload> Load for Users<W> {
                 _ => {}
             }
         }
-        let mut model = InJson::<W>::default();
+        let (log, mut model, mut applied) = (log(), InJson::<W>::default(), BTreeSet::new());
+        let call_of =
+            |entry: &Entry| if let Payload::Command(bytes) = &entry.payload { commands.get(bytes) } else { None };
+        // For each entry, the first time at which it or a later one was answered. The state before it is stale from then on.
+        let mut stale_from: Vec<_> = log.iter().map(|entry| Some(call_of(entry)?.returned.as_ref()?.0)).collect();
+        for at in (1..stale_from.len()).rev() {
+            stale_from[at - 1] = stale_from[at - 1].into_iter().chain(stale_from[at]).min();
+        }
         let state = |state: &InJson<W>| serde_json::to_value(state.machine().snapshot()).unwrap_or_default();
-        for entry in log() {
-            let index = entry.position.index;
-            if let Payload::Command(bytes) = entry.payload {
-                let call = commands.remove(&bytes);
-                if let Some(Call { called, returned, .. }) = call {
-                    // No later state can explain a query that returned before this command was called.
-                    let is_seen = |query, reply: &Value| value_in(model.query(query)).is_ok_and(|own| own == *reply);
-                    let is_too_early = |asked: Time| returned.as_ref().is_some_and(|(at, _)| *at < asked);
-                    queries.retain(|(query, asked, _, reply)| is_too_early(*asked) || !is_seen(query, reply));
-                    if let Some((.., reply)) = queries.iter().find(|(_, _, answered, _)| answered < called) {
-                        return Err(format!("a query returned {reply}, which no state at its time explains"));
-                    }
+        let unexplained = |reply| Err(format!("a query returned {reply}, which no state at its time explains"));
+        for (entry, stale_from) in log.iter().zip(stale_from) {
+            let (index, call) = (entry.position.index, call_of(entry));
+            if let Payload::Command(bytes) = &entry.payload {
+                let is_seen = |query, reply| value_in(model.query(query)).as_ref() == Ok(reply);
+                queries.retain(|(query, asked, _, reply)| {
+                    stale_from.is_some_and(|at| at < *asked) || !is_seen(query, reply)
+                });
+                // No later state can explain a query that returned before this command was called.
+                if let Some((.., reply)) =
+                    queries.iter().find(|(_, _, answered, _)| call.is_some_and(|call| *answered < call.called))
+                {
+                    return unexplained(reply);
                 }
                 let text = String::from_utf8_lossy(&bytes[3..]).trim_end().to_owned();
-                let output = model.apply(InJson::<W>::decode(bytes).map_err(|error| error.to_string())?);
+                if call.is_some_and(|call| call.is_refused || !applied.insert(bytes)) {
+                    return Err(format!("{text} was applied twice, or although it was refused"));
+                }
+                let output = model.apply(InJson::<W>::decode(bytes.clone()).map_err(|error| error.to_string())?);
                 if let Some((_, seen)) = call.and_then(|call| call.returned.as_ref())
                     && let expected = value_in(Answer::Written(output))?
                     && expected != *seen
@@ -180,12 +195,12 @@ impl<W: Workload> Load for Users<W> {
                 }
             }
         }
-        if commands.values().any(|call| call.returned.is_some()) {
+        if commands.iter().any(|(bytes, call)| call.returned.is_some() && !applied.contains(bytes)) {
             return Err("an answered command is not in the log".to_owned());
         }
-        let unexplained = queries.iter().find(|(query, .., reply)| value_in(model.query(query)).as_ref() != Ok(reply));
-        unexplained
-            .map_or(Ok(()), |(.., reply)| Err(format!("a query returned {reply}, which no state at its time explains")))
+        model.open_view().ok_or("the snapshot does not survive JSON")?;
+        let wrong = queries.iter().find(|(query, .., reply)| value_in(model.query(query)).as_ref() != Ok(reply));
+        wrong.map_or(Ok(()), |(.., reply)| unexplained(reply))
     }
 
     fn counts(&self) -> (usize, usize, usize) {

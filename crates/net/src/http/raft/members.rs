@@ -3,7 +3,7 @@
 //! | request | response |
 //! |---|---|
 //! | `GET /members?consistency=` | `{"members":[{"id","addr","voter","connected","matchIndex","netbelt","dataFormat"}]}` |
-//! | `POST /members` `{"id","addr","incarnation"?}` | 201, or 200 when there was nothing to change: `{"id","addr","voter","cluster"}` |
+//! | `POST /members` `{"id","addr","incarnation"?,"service"?}` | 201, or 200 if nothing changed: `{"id","addr","voter","cluster"}` |
 //! | `DELETE /members/ID` | `{"id","removed":true}`, or 404 |
 //! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404. This node (but no other) accepts the next data directory of ID |
 //! | `POST /leader` `{"to":ID}`, or no body | `{"leader"}`. Transfers the leadership to ID, by default to the most up-to-date follower |
@@ -79,7 +79,12 @@ async fn add_member(node: &RaftApi<impl Application>, request: Request<Incoming>
     let (head, body) = request.into_parts();
     let timeout = Parameters::parse(head.uri.query(), &["timeout"])?.timeout()?;
     let (body, _room) = node.memory.body(body).await?;
-    let Addition { id, addr, incarnation } = from_json(&body)?;
+    let Addition { id, addr, incarnation, service } = from_json(&body)?;
+    // Only a node that asks for itself sends its incarnation.
+    if incarnation.is_some() && service.as_deref() != node.info.members.service {
+        let own = node.info.members.service.unwrap_or("raft-node");
+        return Err(Refusal::new(StatusCode::CONFLICT, &format!("this is a cluster of another program, {own}")));
+    }
     let id = node_id(&id)?;
     checked_addr(&addr)?;
     require_cluster(node).await?;
@@ -214,6 +219,7 @@ struct Addition {
     id: String,
     addr: String,
     incarnation: Option<RandomId>,
+    service: Option<String>,
 }
 
 #[derive(Deserialize)]

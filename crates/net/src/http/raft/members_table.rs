@@ -28,7 +28,8 @@ pub struct Members {
     /// This node's own address, as it was last sent to a peer.
     advertised_addr: Mutex<Option<String>>,
     view: watch::Sender<View>,
-    pub(super) protocol: &'static str,
+    /// The name of a user's service, or `None` for the key-value store.
+    pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
 }
 
@@ -44,8 +45,6 @@ struct View {
 }
 
 impl Members {
-    pub(crate) const PROTOCOL_NAME: &str = "netbelt-raft";
-
     /// Creates the member table of node `id`. `given` contains the addresses that the operator specified.
     ///
     /// # Errors
@@ -63,15 +62,14 @@ impl Members {
             leaving: BTreeMap::new(),
             versions: BTreeMap::new(),
         });
-        let (protocol, keyring) = (Self::PROTOCOL_NAME, Keyring::share_installed());
-        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view, protocol, keyring };
+        let (service, keyring) = (None, Keyring::share_installed());
+        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view, service, keyring };
         members.set_configuration(configuration)?;
         Ok(members)
     }
 
-    /// Sets the name of the protocol between the nodes, and their keys.
-    pub(crate) fn speaking(self, protocol: &'static str, keyring: Option<Arc<Keyring>>) -> Self {
-        Self { protocol, keyring, ..self }
+    pub(crate) fn speaking(self, service: Option<&'static str>, keyring: Option<Arc<Keyring>>) -> Self {
+        Self { service, keyring, ..self }
     }
 
     /// Replaces the cluster configuration.

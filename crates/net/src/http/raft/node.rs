@@ -93,6 +93,10 @@ impl<A: Application> RaftApi<A> {
         }
     }
 
+    pub(crate) fn disconnect_peers(&self) {
+        self.peer_streams.1.cancel();
+    }
+
     pub(crate) async fn compact(&self) -> Result<bool, Stopped> {
         let command = |id| Command { id: RequestId(id), ask: Ask::Snapshot, timeout: REQUEST_TIMEOUT };
         self.machine.compact(command, Result::is_ok).await

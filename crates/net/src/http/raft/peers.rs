@@ -83,7 +83,7 @@ impl Admission for Members {
     }
 
     fn protocol(&self) -> PeerProtocol {
-        PeerProtocol { name: self.protocol, number: PROTOCOL }
+        PeerProtocol { name: self.service.unwrap_or("netbelt-raft"), number: PROTOCOL }
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Hello, &'static str> {

@@ -138,7 +138,10 @@ impl Joiner {
         let mut client = Client::connect_with(&self.at, self.program, members.keyring.as_deref()).await?;
         let (local, remote) = client.ends().ok_or("the connection was closed at once")?;
         let addr = place.toward(local, remote)?;
-        let body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
+        let mut body = json!({ "id": id.as_str(), "addr": addr, "incarnation": members.known_peers().incarnation() });
+        if let Some(service) = members.service {
+            body["service"] = service.into();
+        }
         // Wait slightly longer than the remote node's own timeout, so that its error response can arrive.
         let answer = client
             .ask(Method::POST, "/members", Bytes::from(body.to_string()), &[], REQUEST_TIMEOUT + JOIN_PAUSE)

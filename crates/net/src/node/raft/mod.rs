@@ -10,6 +10,7 @@ pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
 use netbelt_protocols::replicated::{Application, Event, PROTOCOL};
 pub use recovery::{LogContents, read, write_snapshot};
+use tokio_util::sync::DropGuard;
 
 use super::error::{Error, entropy};
 use super::reach::{guess_advertised_addr, warn_if_unreachable};
@@ -33,21 +34,25 @@ const RECORDS: RecordKind<Record> = RecordKind {
 pub type Notify = Arc<dyn Fn(Notice) + Send + Sync>;
 
 pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, Error> {
-    start(site, config, Members::PROTOCOL_NAME, notify, Api::of_store).map(|(node, _)| node)
+    start(site, config, None, notify, Api::of_store).map(|(node, _)| node)
 }
 
-/// Only nodes with the same `protocol` name connect to each other. `routes` adds the routes of the application.
+/// `routes` adds the routes of the application.
+///
+/// A node inside a user's program has the guard `released`, which is dropped when the directory is free. It accepts only peers of that
+/// program, and ends if its disk is full.
 pub(crate) fn start<A: Application, H: AsyncHandler>(
     site: Site,
     config: Config,
-    protocol: &'static str,
+    released: Option<DropGuard>,
     notify: Notify,
     routes: impl FnOnce(Arc<RaftApi<A>>, &Subscribers) -> H,
 ) -> Result<(Node, H), Error> {
+    let service = released.is_some().then_some(site.program);
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
     let (mut log, machine, known) = recovery::recover::<A>(&site, &config, &mut dir)?;
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
-    let (writer, disk) = start_writer(log, Some(&known), RECORDS)?;
+    let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, subscribers, halted, tasks) =
         (Links::default(), Subscribers::default(), Halted::default(), site.tasks());
     let members = Members::new(
@@ -57,7 +62,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
         Arc::new(known),
         links.clone(),
     )?;
-    let members = Arc::new(members.speaking(protocol, site.keyring.clone()));
+    let members = Arc::new(members.speaking(service, site.keyring.clone()));
     let on_event = {
         let (subscribers, notify, members) = (subscribers.clone(), Arc::clone(&notify), Arc::clone(&members));
         move |event| {
@@ -90,6 +95,11 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     let (machine, compacting) = (handle.clone(), Arc::clone(&api));
     let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
+    let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
+    tokio::spawn(async move {
+        ended.await;
+        connected.disconnect_peers();
+    });
     if let Some(at) = config.join {
         let joiner = membership::Joiner { at, dialler, program: site.program, names: site.names };
         tasks.spawn(async move { joiner.join(handle).await.inspect(|joined| notify(*joined)) });
@@ -104,10 +114,14 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
             watchers.give_up();
         }
     };
+    let failing = tasks.clone();
     let halt = move |error: &disk::Error| {
         tracing::error!("{error}. Rejecting all requests until the node has stopped"); // the other nodes continue without this node
         drop(halted.set(error.to_string()));
         subscribers.give_up();
+        if service.is_some() {
+            failing.fail(Error::Halted { reason: error.to_string() });
+        }
     };
-    Ok((Box::pin(site.launch((tasks, dir), routes.clone(), driver, on_stop, halt)), routes))
+    Ok((Box::pin(site.launch(tasks, routes.clone(), driver, on_stop, halt)), routes))
 }

@@ -46,7 +46,7 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
         recovery::recover(&site, &config, &own)?;
     let (dir, known, cluster) = (Arc::new(Mutex::new(dir)), known.map(Arc::new), Arc::new(cluster));
     let reserve = reserve(&mut log, machine.state().snapshot_bytes());
-    let (writer, disk) = start_writer(log, known.as_deref(), RECORDS)?;
+    let (writer, disk) = start_writer(log, known.as_deref(), RECORDS, Arc::clone(&dir))?;
     let (links, first, halted, tasks) = (Links::default(), first_request(), Halted::default(), site.tasks());
     let roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
     let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)));
@@ -97,7 +97,7 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
 
     let handover_timeout = DRAIN.min(*config.machine.election_timeout.end());
-    let (names, names_by_addr, held) = (site.names, BTreeMap::new(), Arc::clone(&dir));
+    let (names, names_by_addr) = (site.names, BTreeMap::new());
     let discovery =
         NameDiscovery { config, own, names, roster, handle, place, stored_names, dir, has_begun, names_by_addr };
     tasks.spawn(discovery.run(tasks.clone()));
@@ -115,5 +115,5 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
         drop(halted.set(error.to_string()));
         subscribers.give_up();
     };
-    Ok(Box::pin(site.launch((tasks, held), api, driver, on_stop, halt)))
+    Ok(Box::pin(site.launch(tasks, api, driver, on_stop, halt)))
 }

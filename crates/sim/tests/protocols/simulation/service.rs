@@ -61,8 +61,8 @@ impl<const BUG: u8> Workload for Register<BUG> {
 }
 
 #[test]
-fn correct_state_machine_passes_all_seeds() {
-    let figures = simulate::<Register<NONE>>(0..40).unwrap();
+fn every_seed_of_correct_state_machine_passes() {
+    let figures = simulate::<Register<NONE>>(0..100).unwrap();
     assert!(figures.answered > 10_000 && figures.open > 100 && figures.leaders > 100, "{figures}");
 }
 
@@ -78,4 +78,41 @@ fn faulty_state_machines_are_found() {
         let failed = result.unwrap_err();
         assert!(failed.what.contains(expected), "{failed}");
     }
+}
+
+/// Its sum soon becomes infinite, which JSON cannot hold.
+#[derive(Default)]
+struct Overflowing(f64);
+
+impl StateMachine for Overflowing {
+    type Command = ();
+    type Output = ();
+    type Query = ();
+    type Reply = ();
+    type Snapshot = f64;
+
+    fn apply(&mut self, (): ()) {
+        self.0 += f64::MAX;
+    }
+
+    fn query(&self, (): &()) {}
+
+    fn snapshot(&self) -> f64 {
+        self.0
+    }
+
+    fn restore(&mut self, sum: f64) {
+        self.0 = sum;
+    }
+}
+
+impl Workload for Overflowing {
+    fn any_command(_: u64) {}
+
+    fn any_query(_: u64) {}
+}
+
+#[test]
+fn nodes_keep_their_logs_and_recover_if_state_does_not_survive_json() {
+    assert_eq!(simulate::<Overflowing>(0..1).unwrap_err().what, "the snapshot does not survive JSON");
 }
