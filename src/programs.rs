@@ -11,23 +11,36 @@ use crate::tools;
 
 pub type Program = fn() -> ExitCode;
 
-/// The name and main function of every tool, for an executable that contains all tools.
-pub const ALL: [(&str, Program); 14] = [
-    ("belt-view", belt_view),
-    ("bully-elect", bully_elect),
-    ("dht-get", dht_get),
-    ("dht-node", dht_node),
-    ("dht-put", dht_put),
-    ("netsim", netsim),
-    ("raft-ctl", raft_ctl),
-    ("raft-node", raft_node),
-    ("replica-node", replica_node),
-    ("sync-peer", sync_peer),
-    ("tcp-echo", tcp_echo),
-    ("udp-listen", udp_listen),
-    ("udp-send", udp_send),
-    ("worker-pool", worker_pool),
-];
+/// Defines a main function for each tool, with the name of its module.
+macro_rules! programs {
+    ($($name:literal => $tool:ident::$options:ident,)*) => {
+        /// The name and main function of every tool, for an executable that contains all tools.
+        pub const ALL: [(&str, Program); 14] = [$(($name, $tool)),*];
+        $(
+            #[must_use]
+            pub fn $tool() -> ExitCode {
+                main_as_task::<tools::$tool::$options>()
+            }
+        )*
+    };
+}
+
+programs! {
+    "belt-view" => belt_view::Args,
+    "bully-elect" => bully_elect::Invocation,
+    "dht-get" => dht_get::Args,
+    "dht-node" => dht_node::Args,
+    "dht-put" => dht_put::Args,
+    "netsim" => netsim::Args,
+    "raft-ctl" => raft_ctl::Args,
+    "raft-node" => raft_node::Invocation,
+    "replica-node" => replica_node::Invocation,
+    "sync-peer" => sync_peer::Args,
+    "tcp-echo" => tcp_echo::Args,
+    "udp-listen" => udp_listen::Args,
+    "udp-send" => udp_send::Args,
+    "worker-pool" => worker_pool::Args,
+}
 
 /// Runs the tool that the program's name or else its first argument names.
 #[doc(hidden)]
@@ -49,74 +62,4 @@ pub fn netbelt() -> ExitCode {
         }
         None => main_as_task::<tools::netbelt::Invocation>(),
     }
-}
-
-#[must_use]
-pub fn belt_view() -> ExitCode {
-    main_as_task::<tools::belt_view::Args>()
-}
-
-#[must_use]
-pub fn bully_elect() -> ExitCode {
-    main_as_task::<tools::bully_elect::Invocation>()
-}
-
-#[must_use]
-pub fn dht_get() -> ExitCode {
-    main_as_task::<tools::dht_get::Args>()
-}
-
-#[must_use]
-pub fn dht_node() -> ExitCode {
-    main_as_task::<tools::dht_node::Args>()
-}
-
-#[must_use]
-pub fn dht_put() -> ExitCode {
-    main_as_task::<tools::dht_put::Args>()
-}
-
-#[must_use]
-pub fn netsim() -> ExitCode {
-    main_as_task::<tools::netsim::Args>()
-}
-
-#[must_use]
-pub fn raft_ctl() -> ExitCode {
-    main_as_task::<tools::raft_ctl::Args>()
-}
-
-#[must_use]
-pub fn raft_node() -> ExitCode {
-    main_as_task::<tools::raft_node::Invocation>()
-}
-
-#[must_use]
-pub fn replica_node() -> ExitCode {
-    main_as_task::<tools::replica_node::Invocation>()
-}
-
-#[must_use]
-pub fn sync_peer() -> ExitCode {
-    main_as_task::<tools::sync_peer::Args>()
-}
-
-#[must_use]
-pub fn tcp_echo() -> ExitCode {
-    main_as_task::<tools::tcp_echo::Args>()
-}
-
-#[must_use]
-pub fn udp_listen() -> ExitCode {
-    main_as_task::<tools::udp_listen::Args>()
-}
-
-#[must_use]
-pub fn udp_send() -> ExitCode {
-    main_as_task::<tools::udp_send::Args>()
-}
-
-#[must_use]
-pub fn worker_pool() -> ExitCode {
-    main_as_task::<tools::worker_pool::Args>()
 }

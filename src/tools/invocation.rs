@@ -37,4 +37,33 @@ macro_rules! impl_parser {
     };
 }
 
-pub(super) use impl_parser;
+/// Defines the `Invocation` of a module that has a node's `Args`, and the subcommands `Action` with the variant `Serve`.
+macro_rules! node_invocation {
+    () => {
+        #[derive(Debug)]
+        pub struct Invocation {
+            action: Action,
+            common: Common,
+        }
+
+        crate::tools::invocation::impl_parser!(Invocation);
+
+        impl Invocation {
+            fn definition() -> clap::Command {
+                Action::augment_subcommands(crate::tools::invocation::node_command::<Args>())
+            }
+
+            fn read(matches: &clap::ArgMatches) -> Result<Self, clap::Error> {
+                use clap::FromArgMatches;
+                let common = Common::from_arg_matches(matches)?;
+                let action = match matches.subcommand() {
+                    Some(_) => Action::from_arg_matches(matches)?,
+                    None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
+                };
+                Ok(Self { action, common })
+            }
+        }
+    };
+}
+
+pub(super) use {impl_parser, node_invocation};

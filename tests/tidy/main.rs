@@ -90,6 +90,13 @@ fn library(with_tests: bool) -> Vec<File> {
     CRATES.iter().flat_map(|folder| library_of(folder, with_tests)).collect()
 }
 
+/// Returns the library files as the crate `netbelt` names them. It exports two crates as modules.
+fn exported_library() -> Vec<File> {
+    let module =
+        |name: &str| load_module_tree(&root().join("crates").join(name).join("src/lib.rs"), &[name.to_owned()], true);
+    library(true).into_iter().chain(module("pool")).chain(module("sim")).collect()
+}
+
 fn is_pure(file: &File) -> bool {
     let rows =
         PURE.iter().filter(|(path, _)| file.path.starts_with(path) || file.path.with_extension("") == Path::new(path));
@@ -129,7 +136,9 @@ fn pure_modules_use_only_deterministic_apis() {
 fn only_stdio_module_accesses_standard_streams() {
     let stream = regex::Regex::new(r"(?-u)(?:(\w+)\()?\b(?:std::)?io::std(?:in|out|err)\(\)(\.\w+)?").unwrap();
     let mut wrong = Vec::new();
-    for path in CRATES.iter().flat_map(|folder| files(&root().join(folder).join("src"), "rs")) {
+    for path in
+        ["src", "crates/pool/src", "crates/sync/src/peer"].into_iter().flat_map(|dir| files(&root().join(dir), "rs"))
+    {
         let text = fs::read_to_string(&path).unwrap();
         let is_allowed = |found: &regex::Captures| {
             matches!(found.get(1).map(|call| call.as_str()), Some("Blocking" | "fstat" | "tcflush" | "with_interest"))

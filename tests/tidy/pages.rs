@@ -6,7 +6,7 @@ use std::net::Ipv6Addr;
 use std::path::{Path, PathBuf};
 
 use crate::source::{File, PathRef, Token, is_word};
-use crate::{files, library, root};
+use crate::{exported_library, files, root};
 
 /// A word in the documentation that starts with one of these folders is a path relative to the repository's root.
 const FOLDERS: &[&str] = &["benches/", "crates/", "docs/", "scripts/", "src/", "tests/"];
@@ -122,7 +122,7 @@ fn resolves(path: &[&str], library: &[File], foreign: &BTreeSet<String>) -> bool
 #[test]
 fn documentation_has_no_broken_links_or_paths() {
     let tree = tree();
-    let (library, foreign) = (library(true), external_crates());
+    let (library, foreign) = (exported_library(), external_crates());
     let mut wrong = Vec::new();
     for at in pages() {
         let page = fs::read_to_string(&at).unwrap();
@@ -163,7 +163,7 @@ fn documentation_has_no_broken_links_or_paths() {
 
 #[test]
 fn unresolvable_rust_path_is_detected() {
-    let (library, foreign) = (library(true), external_crates());
+    let (library, foreign) = (exported_library(), external_crates());
     let is_resolved = |word: &str| resolves(&path(word).unwrap(), &library, &foreign);
     let existing =
         ["net::driver", "net::disk::Log", "driver::Handle", "raft::Raft::step", "Log::append", "tokio::net::Any"];

@@ -1,20 +1,14 @@
 //! Parses the command line of `bully-elect`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
+use clap::Subcommand;
 
 use super::args::{Args, NAME};
 use super::guard::{self, GuardOptions, LaunchOptions};
 use super::{serve, status};
 use crate::command::{Common, Failure, Output, Tool};
 use crate::pool::guard::watchdog::{GUARD, LAUNCH};
-use crate::tools::invocation::{impl_parser, node_command};
+use crate::tools::invocation::node_invocation;
 use crate::tools::{keygen, status_table};
-
-#[derive(Debug)]
-pub struct Invocation {
-    action: Action,
-    common: Common,
-}
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -31,22 +25,7 @@ enum Action {
     Launch(LaunchOptions),
 }
 
-impl_parser!(Invocation);
-
-impl Invocation {
-    fn definition() -> Command {
-        Action::augment_subcommands(node_command::<Args>())
-    }
-
-    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let common = Common::from_arg_matches(matches)?;
-        let action = match matches.subcommand() {
-            Some(_) => Action::from_arg_matches(matches)?,
-            None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
-        };
-        Ok(Self { action, common })
-    }
-}
+node_invocation!();
 
 impl Tool for Invocation {
     const NAME: &'static str = NAME;

@@ -43,14 +43,15 @@ pub struct Options {
 }
 
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    signals::interruptible(dump(options.clone(), output)).await
+    signals::interruptible(dump(options, output)).await
 }
 
-async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
+async fn dump(options: &Options, output: &Output) -> Result<(), Failure> {
     // Read on another thread, so that the runtime's thread can still handle signals.
-    let read = tokio::task::spawn_blocking(move || read(&options));
+    let owned = options.clone();
+    let read = tokio::task::spawn_blocking(move || read(&owned));
     let read = read.await.unwrap_or_else(|panic| std::panic::resume_unwind(panic.into_panic()));
-    let Dump { options, id, mut state, through, committed, last } = read?;
+    let Dump { id, mut state, through, committed, last } = read?;
     let mut target = BackupTarget::open(&options.out, output)?;
     let header = Header { cluster: state.cluster(), version: state.store().version() };
     let (mut writer, begin) = Writer::begin(header);
@@ -94,7 +95,6 @@ async fn dump(options: Options, output: &Output) -> Result<(), Failure> {
 
 /// The state that was read from a data directory.
 struct Dump {
-    options: Options,
     id: String,
     state: State,
     /// Index of the last entry that was applied to `state`.
@@ -117,7 +117,7 @@ fn read(options: &Options) -> Result<Dump, Failure> {
     let last = machine.raft().log().last().index;
     let through = if options.committed_only { committed } else { last };
     let state = machine.into_state(through).or_fail(Kind::Local)?;
-    Ok(Dump { options: options.clone(), id: remains.id().to_owned(), state, through, committed, last })
+    Ok(Dump { id: remains.id().to_owned(), state, through, committed, last })
 }
 
 /// Formats the range of entries from `after` (exclusive) to `last` (inclusive).

@@ -2,7 +2,6 @@
 
 use std::collections::BTreeMap;
 use std::net::SocketAddr;
-use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,29 +24,9 @@ use crate::tools::node::{data_dir_failure, node_failure};
 /// Timeout of the status request to each of the other members.
 const STATUS_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// The node that becomes the only member of the new cluster.
-pub(super) struct Survivor {
-    pub(super) id: NodeId,
-    pub(super) dir: PathBuf,
-    /// New address of the node. `None` keeps the address from the old cluster.
-    pub(super) addr: Option<String>,
-    /// Addresses of the other members from `--peer`.
-    pub(super) peer_addrs: BTreeMap<NodeId, String>,
-}
-
-impl Survivor {
-    pub(super) fn of(args: &Args) -> Self {
-        let is_reachable =
-            |addr: &&String| addr.parse().is_ok_and(|at: SocketAddr| at.port() != 0 && !at.ip().is_unspecified());
-        let addr = args.advertise.clone().or_else(|| args.listen.as_ref().filter(is_reachable).cloned());
-        let peer_addrs = args.others().map(|peer| (peer.id, peer.addr.clone())).collect();
-        Self { id: args.id, dir: args.data_dir(), addr, peer_addrs }
-    }
-}
-
 /// Converts the data directory to that of a new single-node cluster.
-pub(super) async fn run(survivor: Survivor, keyring: Option<Arc<Keyring>>, output: &Output) -> Result<(), Failure> {
-    let Survivor { id, dir, addr, peer_addrs } = survivor;
+pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
+    let (id, dir, keyring) = (args.id, args.data_dir(), args.security.keys.keyring()?);
     let remains = Remains::take(&dir, Args::NAME, id.as_str()).map_err(data_dir_failure)?;
     let LogContents { machine, committed } = raft::read(&remains).map_err(node_failure)?;
     let raft = machine.raft();
@@ -73,12 +52,16 @@ pub(super) async fn run(survivor: Survivor, keyring: Option<Arc<Keyring>>, outpu
         .iter()
         .filter(|(name, _)| **name != id)
         .map(|(name, member)| {
-            (*name, peer_addrs.get(name).cloned().unwrap_or_else(|| MemberAddr::of(&member.addr).addr))
+            let given = args.others().find(|peer| peer.id == *name);
+            (*name, given.map_or_else(|| MemberAddr::of(&member.addr).addr, |peer| peer.addr.clone()))
         })
         .collect();
     check_other_members(id, cluster, last, &others, keyring.as_ref()).await?;
 
     let (new_cluster, incarnation) = (RandomId(entropy()?), RandomId(entropy()?));
+    let is_reachable =
+        |addr: &String| addr.parse().is_ok_and(|at: SocketAddr| at.port() != 0 && !at.ip().is_unspecified());
+    let addr = args.advertise.clone().or_else(|| args.listen.clone().filter(is_reachable));
     let addr = addr.unwrap_or_else(|| members.get(&id).map(|own| MemberAddr::of(&own.addr).addr).unwrap_or_default());
     let own = MemberAddr { addr, incarnation: Some(incarnation) };
     let (keys, version) = (state.store().len(), state.store().version());

@@ -19,7 +19,6 @@ mod invocation;
 mod peer;
 
 pub use args::Args;
-use force_new_cluster::Survivor;
 pub use invocation::Invocation;
 
 impl Tool for Args {
@@ -33,7 +32,7 @@ impl Tool for Args {
         let stop = signals::stop_token()?;
         self.check()?;
         if self.force_new_cluster {
-            return force_new_cluster::run(Survivor::of(&self), self.security.keys.keyring()?, output).await;
+            return force_new_cluster::run(&self, output).await;
         }
         let mut site = self.site(&stop).await?;
         let (id, addr) = (self.id, site.addr);

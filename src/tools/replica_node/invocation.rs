@@ -1,18 +1,12 @@
 //! Parses the command line of `replica-node`, and runs a node or a subcommand.
 
-use clap::{ArgMatches, Command, FromArgMatches, Subcommand};
+use clap::Subcommand;
 
 use super::args::{Args, NAME};
 use super::{dump, rejected, restore, serve, status};
 use crate::command::{Common, Failure, Output, Tool};
-use crate::tools::invocation::{impl_parser, node_command};
+use crate::tools::invocation::node_invocation;
 use crate::tools::{health, keygen, status_table};
-
-#[derive(Debug)]
-pub struct Invocation {
-    action: Action,
-    common: Common,
-}
 
 #[derive(Debug, Subcommand)]
 enum Action {
@@ -29,22 +23,7 @@ enum Action {
     Keygen(keygen::Options),
 }
 
-impl_parser!(Invocation);
-
-impl Invocation {
-    fn definition() -> Command {
-        Action::augment_subcommands(node_command::<Args>())
-    }
-
-    fn read(matches: &ArgMatches) -> Result<Self, clap::Error> {
-        let common = Common::from_arg_matches(matches)?;
-        let action = match matches.subcommand() {
-            Some(_) => Action::from_arg_matches(matches)?,
-            None => Action::Serve(Box::new(Args::from_arg_matches(matches)?)),
-        };
-        Ok(Self { action, common })
-    }
-}
+node_invocation!();
 
 impl Tool for Invocation {
     const NAME: &'static str = NAME;

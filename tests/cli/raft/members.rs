@@ -139,6 +139,7 @@ fn leadership_can_be_transferred_to_another_node() {
     let leader = cluster.leader();
     let (next, third) = ((leader + 1) % 3, (leader + 2) % 3);
     let (next_name, leader_name) = (Cluster::id(next), Cluster::id(leader));
+    cluster.converged();
     let result = run(ctl(cluster.addr(third), &["transfer", &next_name])).expect(0);
     assert_eq!(result.stdout, format!("{next_name} leads\n"));
     assert_eq!(cluster.leader(), next);
@@ -147,7 +148,12 @@ fn leadership_can_be_transferred_to_another_node() {
     let now = cluster.leader();
     assert_ne!(now, next);
     assert_eq!(response["leader"], Cluster::id(now).as_str());
-    send_json(cluster.addr(third), "POST", "/leader", &json!({ "to": leader_name })).expect(200);
+    eventually("the new leader to reach the old one", || {
+        match send_json(cluster.addr(third), "POST", "/leader", &json!({ "to": leader_name })) {
+            response if response.status == 409 => Err(response.text()),
+            response => Ok(response.expect(200)),
+        }
+    });
     assert_eq!(cluster.leader(), leader);
 
     // A leader transfers the leadership before it shuts down.

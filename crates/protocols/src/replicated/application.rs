@@ -21,9 +21,6 @@ pub trait Application:
     /// Returns the command that assigns the cluster id, unless there is one.
     fn init_command(cluster: u64) -> EncodedRequest;
 
-    /// Returns false if `request` cannot have this outcome, which only a faulty leader reports.
-    fn can_have(request: &EncodedRequest, outcome: &Outcome) -> bool;
-
     fn cluster(&self) -> Option<u64>;
 
     /// Returns a number that grows with each change.

@@ -81,7 +81,7 @@ impl<A: Application> Replicated<A> {
         // Only a faulty leader sends a result of the wrong type. Ignore such a result, so that the request stays pending.
         let fits_request = match (&request.work, &result) {
             (_, Forwarding::NotLeader | Forwarding::Overloaded | Forwarding::Refused(_)) => true,
-            (Work::Write(write), Forwarding::Applied(outcome)) => A::can_have(write, outcome),
+            (Work::Write(write), Forwarding::Applied(outcome)) => write.can_have(outcome),
             (Work::Administer(_), Forwarding::Done) => true,
             (_, Forwarding::Applied(_) | Forwarding::Done) => false,
         };

@@ -135,10 +135,6 @@ impl<S: JsonMachine> Application for InJson<S> {
         entry(INIT, cluster.to_string().as_bytes())
     }
 
-    fn can_have(_: &EncodedRequest, outcome: &Outcome) -> bool {
-        matches!(outcome, Outcome::ConditionFailed { .. })
-    }
-
     fn cluster(&self) -> Option<u64> {
         self.cluster
     }

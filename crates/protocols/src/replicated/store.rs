@@ -18,16 +18,10 @@ pub type RaftKv = Replicated<KeyValue>;
 pub type Recovery = Replay<KeyValue>;
 
 /// The store, and its latest changes for watchers.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub struct KeyValue {
     state: State,
     changes: Changes,
-}
-
-impl Default for KeyValue {
-    fn default() -> Self {
-        Self { state: State::default(), changes: Changes::starting_after(0) }
-    }
 }
 
 impl StateMachine for KeyValue {
@@ -72,10 +66,6 @@ impl Application for KeyValue {
 
     fn init_command(cluster: u64) -> EncodedRequest {
         SessionRequest::once(Operation::InitCluster { cluster, keep_forgotten: true }).encode()
-    }
-
-    fn can_have(request: &EncodedRequest, outcome: &Outcome) -> bool {
-        request.can_have(outcome)
     }
 
     fn cluster(&self) -> Option<u64> {

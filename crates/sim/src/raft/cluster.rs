@@ -248,7 +248,8 @@ impl<L: Load> Scenario for Replicas<L> {
 
     /// Runs the expensive checks, which compare the complete logs and stores and check the client history.
     fn check_end(&self, world: &World<Node<L>>) -> Result<(), String> {
-        check_pairs(&world.machines().map(Replicated::raft).collect::<Vec<_>>())?;
+        let nodes: Vec<_> = world.machines().map(Replicated::raft).collect();
+        check_pairs(&nodes)?;
         self.clients.check_end(world, || self.checker.committed_log(&nodes))
     }
 

@@ -160,11 +160,11 @@ impl<W: Workload> Load for Users<W> {
             stale_from[at - 1] = stale_from[at - 1].into_iter().chain(stale_from[at]).min();
         }
         let state = |state: &InJson<W>| serde_json::to_value(state.machine().snapshot()).unwrap_or_default();
-        let unexplained = |reply| Err(format!("a query returned {reply}, which no state at its time explains"));
+        let unexplained = |reply: &Value| Err(format!("a query returned {reply}, which no state at its time explains"));
         for (entry, stale_from) in log.iter().zip(stale_from) {
             let (index, call) = (entry.position.index, call_of(entry));
             if let Payload::Command(bytes) = &entry.payload {
-                let is_seen = |query, reply| value_in(model.query(query)).as_ref() == Ok(reply);
+                let is_seen = |query, reply: &Value| value_in(model.query(query)).as_ref() == Ok(reply);
                 queries.retain(|(query, asked, _, reply)| {
                     stale_from.is_some_and(|at| at < *asked) || !is_seen(query, reply)
                 });

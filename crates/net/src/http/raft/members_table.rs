@@ -68,10 +68,6 @@ impl Members {
         Ok(members)
     }
 
-    pub(crate) fn speaking(self, service: Option<&'static str>, keyring: Option<Arc<Keyring>>) -> Self {
-        Self { service, keyring, ..self }
-    }
-
     /// Replaces the cluster configuration.
     ///
     /// # Errors

@@ -29,11 +29,11 @@ use crate::net::identity::known_peers::KnownPeers;
 use crate::net::identity::random_id::RandomId;
 use crate::net::link::{self, Outbox};
 use crate::net::links::Links;
-use crate::net::writer::{DiskMetrics, RecordKind, Writer};
+use crate::net::writer::{DiskMetrics, Writer};
 use netbelt_protocols::defaults::MAX_REQUESTS;
 use netbelt_protocols::kv::changes::Change;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::raft::{Config, Configuration, Record};
+use netbelt_protocols::raft::{Config, Configuration};
 use netbelt_protocols::replicated::RaftKv;
 use netbelt_protocols::replicated::{self, Ask, Event, Query, RequestId};
 
@@ -62,12 +62,7 @@ impl TestNode {
         let initial: Configuration = config.initial.clone();
         let (log, _) = Log::open(&dir.path().join("log"), Options::new(number)).unwrap().finish().unwrap();
         let machine = RaftKv::recover(config, u64::MAX, []).unwrap();
-        let kind = RecordKind {
-            entries: Record::entries,
-            begins: |record| matches!(record, Record::SnapshotBegin(_)),
-            completes: |record| matches!(record, Record::SnapshotEnd),
-        };
-        let writer = Writer::start(log, DiskMetrics::default(), kind).unwrap();
+        let writer = Writer::start(log, DiskMetrics::default(), crate::node::raft::RECORDS).unwrap();
         let starts = BootHistory::begin(dir.path(), RandomId(number)).unwrap();
         let known = Arc::new(KnownPeers::open(dir.path(), id.as_str(), RandomId(number), starts).unwrap());
         let (links, subscribers, halted) = (Links::default(), Subscribers::default(), Halted::default());

@@ -25,7 +25,7 @@ use crate::net::writer::RecordKind;
 use crate::net::{disk, full_disk};
 
 /// Lets the disk writer recognise the start and the end of a snapshot. A complete snapshot makes all earlier log records obsolete.
-const RECORDS: RecordKind<Record> = RecordKind {
+pub(crate) const RECORDS: RecordKind<Record> = RecordKind {
     entries: Record::entries,
     begins: |record| matches!(record, Record::SnapshotBegin(_)),
     completes: |record| matches!(record, Record::SnapshotEnd),
@@ -55,14 +55,15 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, subscribers, halted, tasks) =
         (Links::default(), Subscribers::default(), Halted::default(), site.tasks());
-    let members = Members::new(
+    let mut members = Members::new(
         site.id,
         machine.raft().configuration().clone(),
         config.peers.clone(),
         Arc::new(known),
         links.clone(),
     )?;
-    let members = Arc::new(members.speaking(service, site.keyring.clone()));
+    (members.service, members.keyring) = (service, site.keyring.clone());
+    let members = Arc::new(members);
     let on_event = {
         let (subscribers, notify, members) = (subscribers.clone(), Arc::clone(&notify), Arc::clone(&members));
         move |event| {

@@ -505,7 +505,7 @@ fn unsafe_or_invalid_config_is_rejected() {
     assert_eq!(error_for(|c| c.heartbeat = Duration::ZERO), ConfigError::NoHeartbeat);
     assert_eq!(error_for(|c| c.peers = [Id(1)].into()), ConfigError::OwnPeer(Id(1)));
     let message = error_for(|c| c.grace = Duration::from_secs(1)).to_string();
-    assert!(message.contains("--timeout") && message.contains("1.5s"), "{message}");
+    assert!(message.contains("shorter than the timeout") && message.contains("1.5s"), "{message}");
 }
 
 #[test]

@@ -8,7 +8,7 @@ fn error_for_invalid_settings_suggests_a_fix() {
     let good = Config::new(n(1), 0, [n(1), n(2)]);
     assert!(good.validate().is_ok());
     let slow = Config { heartbeat: ms(100), ..good.clone() };
-    assert!(slow.validate().unwrap_err().to_string().contains("lower --heartbeat"));
+    assert!(slow.validate().unwrap_err().to_string().contains("at most half of the shortest election timeout"));
     let fixed = Config { election_timeout: ms(150)..=ms(150), ..good.clone() };
     assert!(fixed.validate().unwrap_err().to_string().contains("range"));
     assert!(matches!(Config { id: n(9), ..good }.validate(), Err(ConfigError::NotAMember(_))));
