@@ -37,7 +37,7 @@ prints 'knows 42' "$EXAMPLES/gossip"
 step dht_put_get
 prints 'is hello' "$EXAMPLES/dht_put_get"
 step kv_client
-up
+up 3
 # shellcheck disable=SC2046 # one word for each node
 prints 'watch: demo/colour = Some("blue")' "$EXAMPLES/kv_client" $(echo "$nodes" | tr , ' ')
 cluster down
