@@ -85,15 +85,16 @@ async fn serve(id: NodeId, nodes: &[String]) -> Result<()> {
     config.peers = peers;
     let service = Service::<Counters>::start(config).await?;
 
-    let start = Change { name: "starts".to_owned(), add: 1 };
-    let starts = loop {
-        match service.apply(&start).await {
-            Err(CallError::NotDone { reason }) => eprintln!("{id} tries again: {reason}"),
-            result => break result?.context("too many starts")?,
-        }
+    // A query has no effect, so it is safe to repeat.
+    while let Err(error) = service.query(&"starts".to_owned()).await {
+        eprintln!("{id} waits: {error}");
         tokio::time::sleep(std::time::Duration::from_secs(1)).await;
-    };
-    println!("{id} ready on {}, start number {starts}", service.addr());
+    }
+    match service.apply(&Change { name: "starts".to_owned(), add: 1 }).await {
+        Ok(starts) => println!("{id} ready on {}, start number {}", service.addr(), starts.context("too many starts")?),
+        Err(CallError::OutcomeUnknown { .. }) => println!("{id} ready on {}, perhaps not counted", service.addr()),
+        Err(error) => println!("{id} ready on {}, not counted: {error}", service.addr()),
+    }
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         () = service.failed() => {}

@@ -49,20 +49,19 @@ start() {
     echo $! >"$dir/n$1.pid"
 }
 crash() { kill -9 "$(cat "$dir/n$1.pid")" && { wait "$(cat "$dir/n$1.pid")" 2>/dev/null || true; }; }
-# ask_counter NODE PATH BODY TEXT
-ask_counter() {
-    within 300 curl -sf -d '"visits"' "$(counter "$1")/query" || fail "n$1 does not answer"
-    prints "$4" curl -sf -d "$3" "$(counter "$1")/$2"
-}
+# add NODE AMOUNT: prints the new value. During an election, a failed attempt can count too.
+add() { within 300 curl -sf -o "$dir/value" -d "{\"name\":\"visits\",\"add\":$2}" "$(counter "$1")/command" && cat "$dir/value"; }
 for node in 1 2 3; do start $node; done
-ask_counter 1 command '{"name":"visits","add":500}' 500
+first=$(add 1 500) || fail "n1 accepts no command"
 crash 1
-ask_counter 2 command '{"name":"visits","add":2}' 502
+second=$(add 2 2) || fail "n2 accepts no command"
+check "without n1, the counter goes from $first to $second" test "$second" -gt "$first" -a "$first" -ge 500
 cat "$dir"/*.out
 crash 2
 crash 3
 start 1
 start 3
-ask_counter 1 query '"visits"' 502
+within 300 curl -sf -o "$dir/value" -d '"visits"' "$(counter 1)/query" || fail "n1 does not answer"
+check "after kill -9 of all, n1 has $second" test "$(cat "$dir/value")" = "$second"
 prints 'no fault' "$EXAMPLES/replicated_counter" simulate
 verdict

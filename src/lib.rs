@@ -12,14 +12,6 @@
 //! Run an example with `cargo run --example NAME`; the top of its file in `examples/` has the arguments. The library needs Linux and a
 //! tokio runtime, and logs through `tracing`.
 //!
-//! ```no_run
-//! # async fn example() -> anyhow::Result<()> {
-//! let client = netbelt::client::Client::new(["127.0.0.1:7001", "127.0.0.1:7002"]);
-//! let item = client.put("colour", "green").await?;
-//! println!("{} has version {}", item.key, item.version);
-//! # Ok(()) }
-//! ```
-//!
 //! The other modules are the tools' plumbing. They are hidden here, and their released items keep compiling.
 
 #![warn(missing_docs)]

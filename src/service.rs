@@ -42,9 +42,9 @@
 //! |---|---|
 //! | found a cluster | give all nodes the same [`Config::peers`]. At its first start, each node waits for all others. |
 //! | add a node | set [`Config::join`], with an empty data directory |
-//! | remove a node | [`Service::remove_member`], or `raft-ctl members remove` |
-//! | use curl | `POST /command` and `POST /query`, with the JSON as the body. 504 means [`CallError::OutcomeUnknown`]. |
-//! | monitor | `/status`, `/health`, `/metrics`, `/members` and `/events` as on `raft-node`; `raft-ctl status`; `belt-view` |
+//! | remove a node | [`Service::remove_member`], or `raft-ctl members remove`. Then stop it: its requests fail, but it keeps running. |
+//! | use curl | `POST /command` and `POST /query`, with the JSON as the body. 400 and 503 had no effect; 504 may have had one. |
+//! | monitor | `GET` of `/status`, `/health`, `/metrics`, `/members` or `/events`; `raft-ctl status`; `belt-view` |
 //! | see the log | install a subscriber of `tracing` |
 //! | test under faults | implement [`Workload`], and call [`simulate`] |
 //!
@@ -54,6 +54,7 @@
 //! - A command, an output and a reply have at most 1 MiB of JSON.
 //! - JSON has no NaN or infinity, and no maps whose keys are tuples or structs. While the state has one, nodes log an error and take no
 //!   snapshot, so the log grows, and a node that needs a snapshot stays behind.
+//! - There is no backup, and a copied data directory is refused. To move a node, add a new one and remove the old one.
 //! - A node panics at a command that it cannot read. Upgrade all nodes before you send a new kind of command.
 
 pub use netbelt_net::service::*;

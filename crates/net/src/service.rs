@@ -1,6 +1,6 @@
 //! A user's state machine as a replicated service. The crate `netbelt` has the guide.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::net::SocketAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -10,10 +10,11 @@ use std::time::Duration;
 use hyper::StatusCode;
 use netbelt_protocols::defaults::{DRAIN, MIN_SNAPSHOT_EVERY, REQUEST_TIMEOUT, SNAPSHOT_EVERY};
 pub use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replicated::Ask;
 use netbelt_protocols::replicated::json::{InJson, JsonError};
+use netbelt_protocols::replicated::{Ask, Query};
 pub use netbelt_protocols::state_machine::{JsonMachine, StateMachine};
 use serde::de::DeserializeOwned;
+use tokio::sync::OnceCell;
 use tokio::task::JoinHandle;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -56,7 +57,7 @@ pub struct Config {
     pub key_file: Option<PathBuf>,
     /// Allows a `listen` address other than loopback without a `key_file`.
     pub insecure: bool,
-    /// The interval between two heartbeats of the leader; 50 ms by default.
+    /// The interval between two heartbeats of the leader; 50 ms by default, and at most half of the shortest election timeout.
     pub heartbeat: Duration,
     /// The time without a leader after which a node starts an election; 150 to 300 ms by default.
     pub election_timeout: RangeInclusive<Duration>,
@@ -96,6 +97,8 @@ impl Config {
             self.peers.values().chain(&self.join).chain(&self.advertise).find(|addr| !is_addr(addr))
         {
             format!("{addr:?} is not of the form HOST:PORT")
+        } else if self.peers.values().collect::<BTreeSet<_>>().len() < self.peers.len() {
+            "two peers have the same address".to_owned()
         } else if is_exposed {
             format!("other machines can reach {}, and neither key_file nor insecure is set", self.listen)
         } else if self.snapshot_every < MIN_SNAPSHOT_EVERY {
@@ -147,11 +150,13 @@ pub struct Service<S: JsonMachine> {
     timeout: Duration,
     stop: DropGuard,
     released: CancellationToken,
+    /// Set once the leader has answered this node.
+    is_connected: OnceCell<()>,
     node: JoinHandle<Result<(), Error>>,
 }
 
 impl<S: JsonMachine> Service<S> {
-    /// Recovers the state from the data directory, and starts the node as a task of the current tokio runtime. Does not wait for a leader.
+    /// Recovers the state from the data directory, and starts the node as a task of the current tokio runtime. A query shows when it is ready.
     pub async fn start(mut config: Config) -> Result<Self, Error> {
         let addrs = address::resolve(&config.listen).await.map_err(BindError::Resolve)?;
         config.check(&addrs)?;
@@ -197,6 +202,7 @@ impl<S: JsonMachine> Service<S> {
             timeout: config.request_timeout,
             stop: stop.drop_guard(),
             released,
+            is_connected: OnceCell::new(),
             node: tokio::spawn(node),
         })
     }
@@ -208,7 +214,12 @@ impl<S: JsonMachine> Service<S> {
 
     /// Replicates a command, and returns its output.
     pub async fn apply(&self, command: &S::Command) -> Result<S::Output, CallError> {
-        self.call(InJson::<S>::write(&serde_json::to_vec(command).map_err(JsonError::Json)?)?).await
+        let ask = InJson::<S>::write(&serde_json::to_vec(command).map_err(JsonError::Json)?)?;
+        // A new node knows the leader before its own link is up. It would lose a forwarded command, but it repeats a read.
+        self.is_connected
+            .get_or_try_init(async || self.api.call(Ask::Read(Query::Version), self.timeout).await.map(drop))
+            .await?;
+        self.call(ask).await
     }
 
     /// Reads this node's state as soon as it has every command that returned before this call.

@@ -1,7 +1,7 @@
 //! Parses the `--peer` option.
 
-use crate::command::args;
 use crate::node_id::{InvalidNodeId, NodeId};
+use crate::tools::replica_node::peer;
 
 /// A member from the `--peer` option.
 #[derive(Clone, Debug)]
@@ -14,18 +14,14 @@ pub(super) struct Peer {
 
 /// Parses `ID=HOST:PORT`, or `HOST:PORT` with the host as the ID. Returns `None` for an empty item of the comma-separated list.
 pub(super) fn parse(text: &str) -> Result<Option<Peer>, String> {
-    let text = text.trim();
-    if text.is_empty() {
-        return Ok(None);
-    }
-    let (id, addr) = match text.split_once('=') {
-        Some((id, addr)) => (Some(id.trim()), args::node_address(addr)?),
-        None => (None, args::node_address(text)?),
+    let Some(peer::Peer { id, addr }) = peer::parse(text)? else { return Ok(None) };
+    let host = || {
+        addr.rsplit_once(':')
+            .map_or(&addr[..], |(host, _)| host)
+            .parse()
+            .map_err(|error: InvalidNodeId| error.to_string())
     };
-    let name = id.unwrap_or_else(|| addr.rsplit_once(':').map_or(&addr[..], |(host, _)| host));
-    let is_bare = id.is_none();
-    let id = name.parse().map_err(|error: InvalidNodeId| error.to_string())?;
-    Ok(Some(Peer { id, addr, is_bare }))
+    Ok(Some(Peer { id: id.map_or_else(host, Ok)?, is_bare: id.is_none(), addr }))
 }
 
 #[cfg(test)]

@@ -3,7 +3,7 @@
 mod args;
 mod dump;
 mod invocation;
-mod peer;
+pub(super) mod peer;
 mod rejected;
 mod report;
 mod restore;

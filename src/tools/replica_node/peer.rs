@@ -5,14 +5,14 @@ use crate::node_id::{InvalidNodeId, NodeId};
 
 /// A node from the `--peer` option.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(super) struct Peer {
+pub(crate) struct Peer {
     /// `None` if the ID must be requested from the peer.
-    pub(super) id: Option<NodeId>,
-    pub(super) addr: String,
+    pub(crate) id: Option<NodeId>,
+    pub(crate) addr: String,
 }
 
 /// Parses `ID=HOST:PORT`, `HOST:PORT` or `http://HOST:PORT`. Returns `None` for an empty item of the comma-separated list.
-pub(super) fn parse(text: &str) -> Result<Option<Peer>, String> {
+pub(crate) fn parse(text: &str) -> Result<Option<Peer>, String> {
     let text = text.trim();
     if text.is_empty() {
         return Ok(None);

@@ -155,6 +155,10 @@ async fn unsafe_or_foreign_start_is_rejected() {
     assert!(error(|config| config.listen = "0.0.0.0:0".to_owned()).await.to_string().contains("key_file"));
     assert!(matches!(error(|config| config.name = "a list").await, Error::Config(_)));
     assert!(matches!(error(|config| config.join = Some("n2".to_owned())).await, Error::Config(_)));
+    assert!(matches!(
+        error(|config| config.peers = [2, 3].map(|n| (id(n), "a:1".to_owned())).into()).await,
+        Error::Config(_)
+    ));
     start(&config).await.stop().await.unwrap();
     assert!(error(|config| config.name = "other").await.to_string().ends_with("belongs to list n1, not to other n1"));
 }
@@ -170,8 +174,8 @@ async fn nodes_of_one_process_use_their_own_keys() {
     (one.key_file, two.key_file, two.join) =
         (Some(key.clone().into()), Some(key.clone().into()), Some(one.listen.clone()));
     let (one, two, plain) = (start(&one).await, start(&two).await, start(&plain).await);
-    assert_eq!(one.apply(&"a".to_owned()).await.unwrap(), 1);
-    assert_eq!(first(&two, 1).await, "a");
+    assert_eq!(two.apply(&"a".to_owned()).await.unwrap(), 1, "the first request of a node that has just joined");
+    assert_eq!(first(&one, 1).await, "a");
     ctl(two.addr(), &["members", "--key-file", &key]).await.expect(0);
     ctl(two.addr(), &["members"]).await.expect(5);
     ctl(plain.addr(), &["members"]).await.expect(0);
