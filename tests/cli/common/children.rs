@@ -64,13 +64,15 @@ fn handle_ignored_signals() {
     let ignored = status.lines().find_map(|line| u64::from_str_radix(line.strip_prefix("SigIgn:")?.trim(), 16).ok());
     let ignored = ignored.unwrap_or_default();
     let runtime = tokio::runtime::Builder::new_current_thread().enable_io().build().expect("a runtime");
-    let _context = runtime.enter();
+    let context = runtime.enter();
     for number in (1..32).filter(|number| ignored & (1 << (number - 1)) != 0) {
         // Skip SIGPIPE: Rust's runtime ignores it, but restores the default action in child processes.
         if number != Signal::PIPE.as_raw() {
             let _ = signal(SignalKind::from_raw(number)); // the handler stays installed after the stream is dropped
         }
     }
+    drop(context);
+    runtime.shutdown_background(); // the caller can be an asynchronous test, which must not block
 }
 
 /// Returns the value of `NETBELT_TEST` for the current test's processes. The value contains the thread name, which is the test's name.

@@ -4,16 +4,19 @@ use netbelt::client::Client;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::TcpListener;
 
-/// Starts a node that answers one request with `status`, and returns its address.
+/// Starts a node that answers each request with `status`, and returns its address.
 async fn node(status: u16) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
-        let (mut stream, _) = listener.accept().await.unwrap();
-        assert!(stream.read(&mut [0; 4096]).await.unwrap() > 0);
-        let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 14\r\n\r\n{{\"error\":\"no\"}}");
-        stream.write_all(response.as_bytes()).await.unwrap();
-        stream.read_to_end(&mut Vec::new()).await
+        while let Ok((mut stream, _)) = listener.accept().await {
+            let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 14\r\n\r\n{{\"error\":\"no\"}}");
+            tokio::spawn(async move {
+                stream.read_u8().await?;
+                stream.write_all(response.as_bytes()).await?;
+                stream.read_to_end(&mut Vec::new()).await
+            });
+        }
     });
     addr
 }
