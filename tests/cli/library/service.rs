@@ -5,6 +5,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
+use netbelt::net::identity::data_dir::DataDirError;
 use netbelt::service::{CallError, Config, Error, NodeId, Service, StateMachine};
 use serde_json::json;
 use tokio::task::spawn_blocking;
@@ -56,8 +57,22 @@ fn config(dir: &Path, number: usize) -> Config {
     config
 }
 
+/// Retries briefly if the port or the directory is in use. Other tests fork, and until `exec` a child shares all files of this process.
+async fn try_start(config: Config) -> Result<Service<List>, Error> {
+    for _ in 0..50 {
+        match Service::start(config.clone()).await {
+            Err(error @ (Error::Bind(_) | Error::DataDir(DataDirError::InUse(_)))) => {
+                eprintln!("trying again: {error}")
+            }
+            result => return result,
+        }
+        tokio::time::sleep(Duration::from_millis(100)).await;
+    }
+    Service::start(config).await
+}
+
 async fn start(config: &Config) -> Service<List> {
-    Service::start(config.clone()).await.unwrap()
+    try_start(config.clone()).await.unwrap()
 }
 
 /// Retries a query, because it has no effect.
@@ -150,7 +165,7 @@ async fn unsafe_or_foreign_start_is_rejected() {
     let error = async |change: fn(&mut Config)| {
         let mut config = config.clone();
         change(&mut config);
-        Service::<List>::start(config).await.err().expect("the start fails")
+        try_start(config).await.err().expect("the start fails")
     };
     assert!(error(|config| config.listen = "0.0.0.0:0".to_owned()).await.to_string().contains("key_file"));
     assert!(matches!(error(|config| config.name = "a list").await, Error::Config(_)));
@@ -160,7 +175,8 @@ async fn unsafe_or_foreign_start_is_rejected() {
         Error::Config(_)
     ));
     start(&config).await.stop().await.unwrap();
-    assert!(error(|config| config.name = "other").await.to_string().ends_with("belongs to list n1, not to other n1"));
+    let foreign = error(|config| config.name = "other").await.to_string();
+    assert!(foreign.ends_with("belongs to list n1, not to other n1"), "{foreign}");
 }
 
 #[tokio::test]
