@@ -48,6 +48,7 @@ addr() { echo "127.0.0.1:$((port + 3 * build + $1))"; }
 is_keyed() { [ "$load" = raft ] && [ "$build" = "${KEYED:-}" ]; }
 # start_cluster TOOL NODES
 start_cluster() {
+    mkdir -p "$dir/data/$build"
     for node in $(seq "$2"); do
         peers=$(for other in $(seq "$2"); do [ "$other" = "$node" ] || echo "--peer n$other=$(addr "$other")"; done)
         # shellcheck disable=SC2086  # several options
