@@ -47,6 +47,7 @@ fn rare_combinations_with_rules_and_open_files_hold() {
         (173, "a version that is deleted while it is ignored loses a conflict"),
         (214, "the last ignored file leaves a deleted directory"),
         (217, "a disk alters a name in a paused directory"),
+        (265, "a user saves a file just before the engine replaces it"),
         (721, "events arrive while installs are delayed"),
         (935, "a power failure reverts the index to the loser of a conflict"),
         (1911, "an ignored directory replaces a file that a power failure has lost"),
