@@ -62,7 +62,7 @@ async fn try_start(config: Config) -> Result<Service<List>, Error> {
     for _ in 0..50 {
         match Service::start(config.clone()).await {
             Err(error @ (Error::Bind(_) | Error::DataDir(DataDirError::InUse(_)))) => {
-                eprintln!("trying again: {error}")
+                eprintln!("trying again: {error}");
             }
             result => return result,
         }
