@@ -113,7 +113,9 @@ async fn cluster_forwards_compacts_grows_shrinks_and_restarts() {
     let status = ctl(joined.addr(), &["status", "--json"]).await.expect(0).stdout;
     assert!(status.contains("\"version\":12") && !status.contains("\"snapshotIndex\":0"), "{status}");
 
+    let deadline = tokio::time::Instant::now() + Duration::from_secs(60);
     while let Err(error) = joined.remove_member(id(3)).await {
+        assert!(tokio::time::Instant::now() < deadline, "n3 is still a member: {error}");
         assert!(matches!(error, CallError::NotDone { .. }), "{error}"); // the promotion of n4 is pending
         tokio::time::sleep(Duration::from_millis(100)).await;
     }
