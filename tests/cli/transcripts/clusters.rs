@@ -40,27 +40,14 @@ fn bully_elect_manual_matches_real_output() {
         ),
         ("kill -9 $!", "wait $! 2>/dev/null"),
     ];
-    // Election terms vary, because a busy machine causes extra elections. Either node 1 or node 2 may be the first to reject node 3.
-    let varies = &[
-        "(?:follower|leader) ([0-9]+) [0-9] ",
-        r#"(?:"leaderId":2|"role":"leader"),"term":([0-9]+)"#,
-        r"^bully-elect: ([12]) at 127\.0\.0\.1:710([12]) refuses",
-        "the settings of 3 are not those of ([12]):",
-    ];
+    // Election terms vary, because a busy machine causes extra elections.
+    let varies = &["(?:follower|leader) ([0-9]+) [0-9] ", r#""leaderId":2,"term":([0-9]+)"#];
     runs_as_written(&Page { path: "docs/bully-elect.md", varies, after, ..Page::default() });
 }
 
 #[test]
 fn replica_node_manual_matches_real_output() {
     let after = &[
-        ("leader=$!", "is_ready"),
-        (
-            "NODE_ID=node-3 PORT=4003 replica-node --quiet &",
-            "until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done
-            until says '\"alive\":true.*\"alive\":true' curl 127.0.0.1:4001/status; do sleep .1; done",
-        ),
-        ("kill -9 $leader", "until quietly curl -f 127.0.0.1:4002/leader; do sleep .1; done"),
-        ("-X DELETE 127.0.0.1:4002/key/user", "{ kill -9 $(jobs -p) && wait; rm -rf node-?.replica; } 2>/dev/null"),
         (
             "--cut --quiet & done",
             "until says '\"alive\":true.*\"alive\":true' curl 127.0.0.1:4001/status; do sleep .1; done
