@@ -47,11 +47,12 @@ fn bully_elect_manual_matches_real_output() {
 
 #[test]
 fn replica_node_manual_matches_real_output() {
+    // The cut waits until all nodes have the leader's first entry. Otherwise the second leader would use the same term and offsets.
     let after = &[
         (
             "--cut --quiet & done",
             "until says '\"alive\":true.*\"alive\":true' curl 127.0.0.1:4001/status; do sleep .1; done
-            until quietly curl -f 127.0.0.1:4001/leader; do sleep .1; done",
+            for n in 1 2 3; do until says '\"offset\":[1-9]' curl 127.0.0.1:400$n/status; do sleep .1; done; done",
         ),
         ("127.0.0.1:4001/key/colour", "until quietly curl -f 127.0.0.1:4002/leader; do sleep .1; done"),
         (
