@@ -1,6 +1,7 @@
 //! Starts all nodes. After a failure, stops the nodes that it started, and deletes what it created for a new cluster.
 
 use std::fs::{self, File};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 
 use rustix::process::Signal;
@@ -20,7 +21,8 @@ pub(crate) async fn run<E: From<Error>>(
     let is_new = |dir: &&Path| !dir.as_os_str().is_empty() && !dir.exists();
     let new_dirs: Vec<_> = dir.ancestors().take_while(is_new).collect();
     let start = async {
-        let lock = fs::create_dir_all(dir).and_then(|()| File::open(dir)).map_err(cannot("create", dir))?;
+        let created = fs::DirBuilder::new().recursive(true).mode(0o700).create(dir);
+        let lock = created.and_then(|()| File::open(dir)).map_err(cannot("create", dir))?;
         if matches!(lock.try_lock(), Err(fs::TryLockError::WouldBlock)) {
             return Err(Error::Locked(dir.to_owned()).into());
         }

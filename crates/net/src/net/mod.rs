@@ -15,7 +15,7 @@
 //! - [`node`]: orderly shutdown of a node;
 //! - [`address`], [`bind`], [`tcp`], [`unix`]: name resolution, ports and connections for all tools; [`tcp_info`]: TCP statistics;
 //! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
-//! - [`identity`]: the owner of a data directory, detection of copies, and the known peers.
+//! - [`identity`]: the owner of a data directory, detection of copies, and the known peers; `private`: the modes of its files.
 
 pub mod address;
 pub mod advertise;
@@ -33,6 +33,7 @@ pub mod node;
 pub mod noise;
 pub mod pairing;
 pub mod peer_addrs;
+pub(crate) mod private;
 pub mod receiver;
 pub mod session;
 pub mod tcp;

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::fs::{self, File, OpenOptions};
 use std::io::{self, Write};
-use std::os::unix::fs::MetadataExt;
+use std::os::unix::fs::{DirBuilderExt, MetadataExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
@@ -106,7 +106,7 @@ impl Home {
             (None, true) => read_folder(root)?.folder,
             (None, false) => name().unwrap_or_else(|| "folder".to_owned()),
         };
-        fs::create_dir_all(&own).map_err(cannot("create", &own))?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&own).map_err(cannot("create", &own))?;
         let mut secret = [0; 32];
         getrandom::fill(&mut secret).map_err(no_randomness)?;
         write(&own.join("key"), format!("{}\n", hex::of(&secret)).as_bytes())?;
@@ -267,7 +267,7 @@ impl DirLock {
 /// Locks the directory against other processes until the returned file is closed.
 fn lock(root: &Path) -> Result<File, Error> {
     let path = root.join(".sync/lock");
-    let lock = OpenOptions::new().create(true).truncate(false).write(true).open(&path);
+    let lock = OpenOptions::new().create(true).truncate(false).write(true).mode(0o600).open(&path);
     let lock = lock.map_err(cannot("open", &path))?;
     let mut retries = 0..LOCK_RETRIES;
     while flock(&lock, FlockOperation::NonBlockingLockExclusive).is_err() {

@@ -16,6 +16,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, BufRead, BufReader, BufWriter, ErrorKind, Seek, SeekFrom, Write};
+use std::os::unix::fs::DirBuilderExt;
 use std::path::{Path, PathBuf};
 use std::str::FromStr;
 
@@ -24,6 +25,7 @@ use serde_json::value::RawValue;
 
 use super::event_json;
 use super::values::{json_of, text};
+use crate::net::private;
 use netbelt_protocols::kv::command::Operation;
 use netbelt_protocols::replica::{Epoch, Offset, Position, Rejected, RejectedWrite, Term};
 
@@ -122,7 +124,7 @@ impl RejectedFiles {
     /// Saves `rejected` durably in a temporary file. If these writes were saved before, the lines of the earlier file are merged in.
     pub fn save(&self, rejected: &Rejected) -> io::Result<Saved> {
         let made = !self.dir.try_exists()?;
-        fs::create_dir_all(&self.dir)?;
+        fs::DirBuilder::new().recursive(true).mode(0o700).create(&self.dir)?;
         if made && let Some(above) = self.dir.parent() {
             File::open(above)?.sync_all()?;
         }
@@ -134,7 +136,7 @@ impl RejectedFiles {
             Err(error) => return Err(error),
         };
         let part = self.dir.join(format!("{name}{PART}"));
-        let mut out = BufWriter::new(File::create(&part)?);
+        let mut out = BufWriter::new(private::file().truncate(true).open(&part)?);
         write_all(&mut out, rejected, &earlier)?;
         out.flush()?;
         out.get_ref().sync_all()?;

@@ -5,12 +5,13 @@
 //! may then be removed in any order or reappear after a crash: they are never read, and the next start removes them. Without a marker the
 //! log must start with segment 1, so that a lost first segment is detected.
 
-use std::fs::{self, File};
+use std::fs;
 use std::path::{Path, PathBuf};
 
 use super::error::Error;
 use super::frame::LogOffset;
 use super::segment::{HEADER_BYTES, has_extension, remove, sync_dir};
+use crate::net::private;
 
 const EXTENSION: &str = "first";
 
@@ -22,7 +23,7 @@ pub(super) fn find(dir: &Path) -> Result<Option<LogOffset>, Error> {
 /// Durably records that the log in `dir` starts at `at`.
 pub(super) fn set(dir: &Path, at: LogOffset) -> Result<(), Error> {
     let path = path(dir, at);
-    File::create(&path).map_err(Error::io("create", &path))?;
+    private::file().truncate(true).open(&path).map_err(Error::io("create", &path))?;
     sync_dir(dir)?;
     for (_, older) in list(dir)?.into_iter().filter(|(other, _)| *other < at) {
         let _ = remove(&older); // a leftover older marker is harmless

@@ -5,7 +5,7 @@
 //! write a snapshot immediately. After the snapshot, the log removes its old segments and creates the reserve file again. If there is too
 //! little space for that file, the log cannot recover when the disk next fills up.
 
-use std::fs::{self, OpenOptions};
+use std::fs;
 use std::io;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,6 +17,7 @@ use tokio::sync::Notify;
 
 use super::background::{Background, Throttle};
 use super::segment::{HEADER_BYTES, LOG_FILL_PAUSE, write_zeros};
+use crate::net::private;
 
 /// Name of the file that reserves disk space. Older netbelt versions ignore this file, because it is not named like a segment.
 const FILE: &str = "reserve";
@@ -133,7 +134,7 @@ impl ReserveFile {
 
 /// Resizes the file and allocates its disk blocks. On failure, restores the previous size.
 fn resize(path: &Path, size: u64, pause: impl FnMut()) -> io::Result<()> {
-    let file = OpenOptions::new().write(true).create(true).truncate(false).open(path)?;
+    let file = private::file().open(path)?;
     let before = file.metadata()?.len();
     if size <= before {
         return file.set_len(size);

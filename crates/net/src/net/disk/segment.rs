@@ -18,6 +18,7 @@ use super::error::Error;
 use super::frame::{Seal, ZEROS};
 use super::options::Options;
 use crate::atomic_file::dir_of;
+use crate::net::private;
 
 /// Delay after each 256 KiB of zeros while a segment is preallocated. The delay keeps client writes from waiting long for the disk.
 /// Preallocation then takes 150 ms per segment, which is still much faster than a snapshot can fill a segment.
@@ -203,7 +204,7 @@ fn shrink(path: &Path, throttle: &Throttle) -> Result<(), Error> {
 /// possible, because the zeros need not be cached.
 pub(super) fn fill(dir: &Path, size: u64, mut pause: impl FnMut()) -> Result<File, Error> {
     let path = dir.join(NEXT);
-    let filled = OpenOptions::new().read(true).write(true).create(true).truncate(true).open(&path).and_then(|file| {
+    let filled = private::file().read(true).truncate(true).open(&path).and_then(|file| {
         let written = open_direct(&path, size)?.map(|direct| write_zeros(&direct, 0, size, &mut pause));
         match written {
             // Some file systems accept `O_DIRECT` on open but reject the write.
@@ -235,7 +236,7 @@ pub(super) fn open_direct(path: &Path, size: u64) -> io::Result<Option<File>> {
 
 /// Creates `dir` if it is missing, and removes any half-created segment (`next.tmp`).
 pub(super) fn prepare_dir(dir: &Path) -> Result<(), Error> {
-    match fs::create_dir(dir) {
+    match private::create_dir(dir) {
         Ok(()) => sync_dir(dir_of(dir))?,
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
         Err(error) => return Err(Error::io("create", dir)(error)),

@@ -9,6 +9,7 @@ use serde::de::DeserializeOwned;
 use thiserror::Error;
 
 use crate::atomic_file::AtomicFile;
+use crate::net::private;
 
 pub const VERSION: &str = env!("CARGO_PKG_VERSION");
 
@@ -107,18 +108,22 @@ pub(super) fn read_json<T: DeserializeOwned>(file: &Path, known: u32) -> Result<
     serde_json::from_str(&text).map(Some).map_err(damaged)
 }
 
-/// Creates a directory and its missing parents, and makes the new entries durable.
+/// Creates a private directory and its missing parents, and makes the new entries durable.
 pub(super) fn create_durably(path: &Path) -> Result<(), DataDirError> {
+    create_with(path, private::create_dir)
+}
+
+fn create_with(path: &Path, create: fn(&Path) -> io::Result<()>) -> Result<(), DataDirError> {
     let above = path.parent().map(|above| if above.as_os_str().is_empty() { Path::new(".") } else { above });
-    match (fs::create_dir(path), above) {
+    match (create(path), above) {
         (Ok(()), Some(above)) => sync(above),
         (Err(error), _) if error.kind() == ErrorKind::AlreadyExists && path.is_dir() => Ok(()),
         (Err(error), Some(above)) if error.kind() == ErrorKind::NotFound => {
             if above.is_dir() {
                 return Err(io_error("create", path)(error)); // the parent exists, so a retry would fail too
             }
-            create_durably(above)?;
-            create_durably(path)
+            create_with(above, |above| fs::create_dir(above))?;
+            create_with(path, create)
         }
         (Err(error), _) => Err(io_error("create", path)(error)),
         (Ok(()), None) => Ok(()),
@@ -137,7 +142,7 @@ pub(super) fn write_durably(
 ) -> Result<(), DataDirError> {
     let file = dir.join(name);
     let write = || {
-        let mut out = AtomicFile::in_own_directory(&file, 0o666)?;
+        let mut out = AtomicFile::in_own_directory(&file, private::FILE_MODE)?;
         out.write_all(&content(&out.file().metadata()?))?;
         out.write_all(b"\n")?;
         out.commit().map(drop)

@@ -1,7 +1,7 @@
 //! The identity file `netbelt.json`, which names the owner of a data directory, and the directory's lock.
 
 use std::collections::BTreeMap;
-use std::fs::{File, Metadata, OpenOptions, TryLockError};
+use std::fs::{File, Metadata, TryLockError};
 use std::os::unix::fs::MetadataExt;
 use std::path::Path;
 use std::time::UNIX_EPOCH;
@@ -10,6 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::net::identity::files::{DataDirError, IDENTITY, VERSION, io_error, read_json, write_durably};
 use crate::net::identity::random_id::RandomId;
+use crate::net::private;
 
 /// The newest format of a data directory that this netbelt knows.
 pub const FORMAT: u32 = 2;
@@ -98,9 +99,7 @@ impl Identity {
 /// Locks the directory. Readers take a `shared` lock, and writers take an exclusive lock.
 pub(super) fn lock(path: &Path, shared: bool) -> Result<File, DataDirError> {
     let lock_file = path.join(LOCK);
-    let mut options = OpenOptions::new();
-    let lock =
-        if shared { options.read(true) } else { options.create(true).truncate(false).write(true) }.open(&lock_file);
+    let lock = if shared { File::open(&lock_file) } else { private::file().open(&lock_file) };
     let lock = lock.map_err(io_error("open", &lock_file))?;
     match if shared { lock.try_lock_shared() } else { lock.try_lock() } {
         Ok(()) => Ok(lock),

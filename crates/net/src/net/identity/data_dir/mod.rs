@@ -27,6 +27,7 @@ use std::path::{Path, PathBuf};
 
 use super::files::{self, IDENTITY, create_durably, io_error};
 use super::random_id::RandomId;
+use crate::net::private;
 
 mod identity;
 mod remains;
@@ -86,6 +87,9 @@ impl DataDir {
         let found = Identity::read(path)?;
         if let Some(found) = &found {
             found.check(path, claim.tool, claim.id)?;
+        }
+        if let Err(error) = private::close_dir(path) {
+            tracing::info!("other users can list {}, because its mode cannot be set to 700: {error}", path.display());
         }
         let is_new = found.is_none();
         let mut identity = found.unwrap_or_else(|| Identity {

@@ -9,6 +9,7 @@ use super::identity::{Identity, lock};
 use super::replacement::{BEFORE, LOG, STAGING, finish_or_discard, is_interrupted, move_into};
 use crate::net::identity::files::{DataDirError, IDENTITY, io_error, sync, write_durably};
 use crate::net::identity::random_id::RandomId;
+use crate::net::private;
 
 /// The data directory of a stopped node. No node can open the directory while this value exists.
 #[derive(Debug)]
@@ -70,7 +71,7 @@ impl Remains {
     /// Returns the path at which to write a replacement log, and creates its parent. [`Remains::replace`] later installs this log.
     pub fn new_log(&self) -> Result<PathBuf, DataDirError> {
         let ready = self.path.join(STAGING);
-        fs::create_dir(&ready).map_err(io_error("create", &ready))?;
+        private::create_dir(&ready).map_err(io_error("create", &ready))?;
         Ok(ready.join(LOG))
     }
 
@@ -94,7 +95,7 @@ impl Remains {
         identity.write(&ready)?;
         sync(&self.path)?;
         let _ = fs::remove_dir(&old); // an interrupted attempt may have left an empty directory
-        fs::create_dir(&old).map_err(io_error("create", &old))?;
+        private::create_dir(&old).map_err(io_error("create", &old))?;
         move_into(&old, &self.path, IDENTITY)?;
         finish_or_discard(&self.path, &lock)?;
         Ok(old)
