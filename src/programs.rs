@@ -6,7 +6,7 @@
 use std::path::Path;
 use std::process::ExitCode;
 
-use crate::command::{self, main_as_task};
+use crate::command::{self, Common, main_as_task};
 use crate::tools;
 
 pub type Program = fn() -> ExitCode;
@@ -42,12 +42,12 @@ programs! {
     "worker-pool" => worker_pool::Args,
 }
 
-/// Runs the tool that the program's name or else its first argument names.
+/// Runs the tool that the program's name or else its first argument after the common options names.
 #[doc(hidden)]
 #[must_use]
 pub fn netbelt() -> ExitCode {
     let mut words = command::arguments();
-    let (called, first) = (words.next().unwrap_or_default(), words.next().unwrap_or_default());
+    let called = words.next().unwrap_or_default();
     let called = Path::new(&called).file_name().unwrap_or_default().to_string_lossy();
     // Compare only the prefix, because `worker-pool --bring` appends a version to the name.
     if let Some((_, run)) = ALL.iter().find(|(name, _)| called.starts_with(name)) {
@@ -55,9 +55,11 @@ pub fn netbelt() -> ExitCode {
     }
     // `netbelt node` is the default command of the container image. Only replica-node reads `PEERS`.
     let node = if std::env::var_os("PEERS").is_some() { "replica-node" } else { "raft-node" };
+    let skipped = Common::count_in(words.as_slice());
+    let first = words.nth(skipped).unwrap_or_default();
     match ALL.iter().find(|(name, _)| first == *name || (first == "node" && node == *name)) {
         Some((name, run)) => {
-            command::shift_arguments(name);
+            command::shift_arguments(name, 1 + skipped);
             run()
         }
         None => main_as_task::<tools::netbelt::Invocation>(),

@@ -38,6 +38,7 @@ pub mod origin;
 pub(crate) mod output;
 pub(crate) mod ready;
 pub(crate) mod signals;
+mod subcommand;
 
 pub(crate) use command_line::{arguments, shift_arguments};
 pub(crate) use failure::{Failure, Kind, OrFail};
@@ -76,6 +77,12 @@ fn reject_combined_generate(_: &str) -> Result<String, String> {
 }
 
 impl Common {
+    /// Returns the number of leading `words` that are common options or their values.
+    pub(crate) fn count_in(words: &[OsString]) -> usize {
+        let command = <Self as clap::Args>::augment_args(clap::Command::new(""));
+        subcommand::leading_options(&command.get_arguments().collect::<Vec<_>>(), words).0
+    }
+
     /// Returns true if output to `stream` should be coloured.
     pub fn colours(&self, stream: &impl IsTerminal) -> bool {
         match self.color {
@@ -180,7 +187,8 @@ fn parse<T: Parser>(complete: fn(Vec<OsString>) -> Vec<OsString>) -> Result<T, c
     let is_empty =
         |argument: &clap::Arg| argument.get_env().and_then(std::env::var_os).is_some_and(|set| set.is_empty());
     let mut command = T::command().mut_args(|argument| if is_empty(&argument) { argument.env(None) } else { argument });
-    let mut matches = command.try_get_matches_from_mut(complete(arguments().collect()))?;
+    let words = subcommand::move_to_front(&command, complete(arguments().collect()));
+    let mut matches = command.try_get_matches_from_mut(words)?;
     T::from_arg_matches_mut(&mut matches).map_err(|error| error.format(&mut command))
 }
 

@@ -36,7 +36,34 @@ fn each_tool_is_listed_and_runs_by_argument_and_by_link() {
     call(&[]).expect(2).expect_stderr(&["Commands:"]);
     call(&["--id", "n1"]).expect(2).expect_stderr(&["netbelt raft-node --id n1"]);
     call(&["raft-nod"]).expect(2).expect_stderr(&["'raft-node'"]);
-    call(&["--json", "raft-ctl", "leader"]).expect(2).expect_stderr(&["options must follow the name 'raft-ctl'"]);
+}
+
+#[test]
+fn common_options_work_before_every_subcommand() {
+    let absent = format!("127.0.0.1:{}", crate::common::cluster::reserve_port());
+    let dir = tempfile::tempdir().unwrap();
+    let commands = [
+        ("raft-node health ADDR", 3),
+        ("raft-node --key-file missing health ADDR", 6),
+        ("replica-node dump ADDR", 3),
+        ("bully-elect --key-file=missing status ADDR", 6),
+        ("raft-ctl --nodes ADDR members remove n1", 3),
+        ("tcp-echo send ADDR hello", 3),
+        ("sync-peer id missing", 6),
+        ("netsim draw missing", 2),
+        ("cluster status", 1),
+        ("raft-node --id n1 health ADDR", 2),
+    ];
+    for (line, code) in commands {
+        let line = line.replace("ADDR", &absent);
+        let words: Vec<_> = line.split(' ').collect();
+        let is_value = |at: usize| at > 0 && words[at - 1].starts_with("--") && !words[at - 1].contains('=');
+        for at in (0..words.len()).filter(|at| !is_value(*at)) {
+            let mut command = netbelt();
+            command.args(&words[..at]).args(["--json", "-vv", "--color", "never"]).args(&words[at..]).current_dir(&dir);
+            assert_eq!(run(command).expect(code).json()["event"], "error", "{line}, position {at}");
+        }
+    }
 }
 
 #[test]
