@@ -1,22 +1,28 @@
 //! Reports that a server is ready: prints the `ready on` line in a single write, writes the `--ready-file`, and notifies systemd.
 
 use std::cell::Cell;
+use std::collections::BTreeMap;
 use std::fmt::Display;
-use std::fs;
-use std::io::Write;
+use std::fs::{self, File, TryLockError};
+use std::io::{self, Write};
 use std::os::linux::net::SocketAddrExt;
 use std::os::unix::ffi::OsStrExt;
+use std::os::unix::fs::OpenOptionsExt;
 use std::os::unix::net::{self, UnixDatagram};
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use netbelt_net::atomic_file::AtomicFile;
+use rustix::fs::OFlags;
 use serde::Serialize;
 
 use super::{Failure, OrFail, Output};
 
 /// Start-up progress of the server threads: the number that are still starting, and true once at least one is ready.
 static PARTS: Mutex<(usize, bool)> = Mutex::new((1, false));
+
+/// The ready files of this process. Their locks show that it still runs; a process id could belong to a later process.
+static LOCKED_FILES: Mutex<BTreeMap<PathBuf, File>> = Mutex::new(BTreeMap::new());
 
 thread_local! {
     static IS_COUNTED: Cell<bool> = const { Cell::new(false) };
@@ -32,9 +38,29 @@ struct Ready<'a, I, A> {
     pid: u32,
 }
 
-/// Removes the `--ready-file` of an earlier process. Errors are ignored here, because they recur when the new file is written.
+/// Removes the `--ready-file`, unless the process that wrote it is another one and still runs. Errors are ignored here, because they recur
+/// when the new file is written.
 pub fn forget(ready_file: Option<&Path>) {
-    let _ = ready_file.map(fs::remove_file);
+    let Some(path) = ready_file else { return };
+    locked_files().remove(path);
+    let file = File::options().read(true).custom_flags(OFlags::NONBLOCK.bits().cast_signed()).open(path);
+    if !file.is_ok_and(|file| matches!(file.try_lock_shared(), Err(TryLockError::WouldBlock))) {
+        let _ = fs::remove_file(path);
+    }
+}
+
+fn write_locked(path: &Path, json: &str) -> io::Result<()> {
+    let mut new = AtomicFile::create(path, 0o666)?;
+    writeln!(new, "{json}")?;
+    let file = new.file().try_clone()?;
+    let _ = file.try_lock(); // on a file system without locks, the file always counts as stale
+    new.commit_unsynced()?;
+    locked_files().insert(path.to_owned(), file);
+    Ok(())
+}
+
+fn locked_files() -> MutexGuard<'static, BTreeMap<PathBuf, File>> {
+    LOCKED_FILES.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Reports that `tool` listens on `addr`. The report goes to stdout, `ready_file` and systemd. `id` is the node's name, if it has one.
@@ -48,9 +74,7 @@ pub(crate) fn announce(
     let ready = Ready { event: "ready", tool, id, addr, pid: std::process::id() };
     if let Some(file) = ready_file {
         let json = serde_json::to_string(&ready).expect("a ready line is JSON");
-        let written = AtomicFile::create(file, 0o666)
-            .and_then(|mut new| writeln!(new, "{json}").and_then(|()| new.commit_unsynced()));
-        written.or_local(|| format!("cannot write --ready-file {}", file.display()))?;
+        write_locked(file, &json).or_local(|| format!("cannot write --ready-file {}", file.display()))?;
     }
     output.result(&ready, || match &ready.id {
         Some(id) => format!("{tool} {id} ready on {}", ready.addr),
