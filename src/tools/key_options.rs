@@ -1,19 +1,20 @@
-//! The options `--key-file` and `--insecure`, which the cluster tools and their clients share.
+//! The options `--key-file`, `--insecure` and `--server-name`, which the cluster tools and their clients share.
 
 use std::ffi::{OsStr, OsString};
 use std::os::unix::ffi::OsStrExt;
-use std::path::Path;
+use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use netbelt_net::node::Site;
+use tokio::signal::unix::{Signal, SignalKind, signal};
 
 use crate::command::{Failure, Kind, OrFail, args, origin};
-use crate::net::tls::{Key, KeyFileError, Keyring};
+use crate::net::tls::{Key, KeyFileError, Keyring, server_addr};
 
 #[derive(Clone, Debug, clap::Args)]
 #[command(about = None, long_about = None)]
 pub(super) struct KeyFiles {
-    /// Key of the cluster, from keygen; repeat the option while a key is being replaced
+    /// Key of the cluster, from keygen; repeat the option while a key is being replaced. A node reloads it at SIGHUP
     #[arg(long, env = "NETBELT_KEY_FILE", value_name = "FILE", hide_env_values = true)]
     key_file: Vec<OsString>,
 }
@@ -26,6 +27,13 @@ pub(super) struct Security {
     /// Accept connections from other machines that are neither encrypted nor authenticated, even with --key-file
     #[arg(long, env = "INSECURE", action = clap::ArgAction::SetTrue, value_parser = insecure)]
     insecure: Insecure,
+    /// A further name of this node for its certificate and the header Host, such as that of a load balancer; can be repeated
+    #[arg(long, env = "SERVER_NAMES", value_name = "HOST", value_delimiter = ',', value_parser = server_name)]
+    server_name: Vec<String>,
+}
+
+pub(super) fn server_name(text: &str) -> Result<String, String> {
+    server_addr(text, 0).map(|_| text.trim_end_matches('.').to_owned())
 }
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -79,20 +87,40 @@ impl Security {
         self.insecure != Insecure::No || self.keys.paths().next().is_some()
     }
 
-    /// Gives the node its keys, if there are any.
+    /// Gives the node its names and its keys, and reloads the keys at each SIGHUP.
     pub(super) fn apply(&self, site: &mut Site) -> Result<(), Failure> {
+        let hangups = signal(SignalKind::hangup()).or_local(|| "cannot handle signals")?;
+        site.given_addrs.extend(self.server_name.iter().flat_map(|name| server_addr(name, site.addr.port())));
+        site.keyring = self.keyring(site)?;
+        tokio::spawn(reload_at(hangups, site.keyring.clone(), self.keys.paths().map(Path::to_owned).collect()));
+        Ok(())
+    }
+
+    fn keyring(&self, site: &Site) -> Result<Option<Arc<Keyring>>, Failure> {
         let (keys, allows_plain) = (self.keys.read()?, self.insecure == Insecure::Yes);
         if keys.is_empty() {
-            return Ok(());
+            return Ok(None);
         }
         let keyring = Keyring::for_node(keys, site.id, site.addr, &site.given_addrs, allows_plain);
-        site.keyring = Some(Arc::new(keyring.map_err(key_failure)?));
+        let keyring = keyring.map_err(key_failure)?;
         if allows_plain {
             tracing::warn!(
                 "this node also serves peers and clients without a key. Remove --insecure (INSECURE=1) when all of them have the key"
             );
         }
-        Ok(())
+        Ok(Some(Arc::new(keyring)))
+    }
+}
+
+async fn reload_at(mut hangups: Signal, keyring: Option<Arc<Keyring>>, paths: Vec<PathBuf>) {
+    while hangups.recv().await.is_some() {
+        let Some(keyring) = &keyring else {
+            tracing::info!("SIGHUP has no effect, because this node has no key file to reload");
+            continue;
+        };
+        if let Err(error) = keyring.reload(&paths).await {
+            tracing::error!("keeps the old keys ({}): {}", keyring.names().join(", "), key_failure(error));
+        }
     }
 }
 
@@ -104,7 +132,7 @@ fn key_failure(error: KeyFileError) -> Failure {
     let remedy = match error {
         KeyFileError::Invalid { .. } => ". Copy the key of the cluster again, or for a new cluster run keygen",
         KeyFileError::Exposed { .. } => ". Run chmod 600 on it",
-        KeyFileError::ForClients { .. } => ". Use the file from which keygen --client created it",
+        KeyFileError::ForClients { .. } => ". Use the file from which keygen created it",
         _ => return Failure::of(Kind::Local, error),
     };
     Failure::of(Kind::Usage, error).remedy(remedy)

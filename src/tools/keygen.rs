@@ -16,10 +16,16 @@ use crate::net::tls::Key;
 #[derive(Clone, Debug, clap::Args)]
 pub struct Options {
     /// Print a key file for clients, derived from KEY_FILE; a node cannot join with it
-    #[arg(long, value_name = "KEY_FILE", conflicts_with = "curl")]
+    #[arg(long, value_name = "KEY_FILE", group = "derived")]
     client: Option<PathBuf>,
+    /// Print a key file for clients that can read everything and change nothing, derived from KEY_FILE
+    #[arg(long, value_name = "KEY_FILE", group = "derived")]
+    read_only: Option<PathBuf>,
+    /// Print only the token of the first key in KEY_FILE
+    #[arg(long, value_name = "KEY_FILE", group = "derived")]
+    token: Option<PathBuf>,
     /// Print settings for curl -K, which refer to KEY_FILE
-    #[arg(long, value_name = "KEY_FILE")]
+    #[arg(long, value_name = "KEY_FILE", group = "derived")]
     curl: Option<PathBuf>,
     /// Write to this file instead of stdout; an existing file is never overwritten
     #[arg(long, value_name = "FILE")]
@@ -29,18 +35,21 @@ pub struct Options {
 pub(super) fn examples(tool: &str) -> String {
     format!(
         "Examples:\n  {tool} keygen > belt.key\n  {tool} keygen --client belt.key > client.key\n  \
+         {tool} keygen --read-only belt.key > monitor.key\n  {tool} keygen --token monitor.key > monitor.token\n  \
          {tool} keygen --curl belt.key > belt.curl\n\nAll cluster tools accept the same file with --key-file. See docs/keys.md."
     )
 }
 
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    let text = match (&options.client, &options.curl) {
-        (Some(path), _) => read_keys(path)?.iter().map(Key::client_file).collect(),
-        (None, Some(path)) => curl_settings(path)?,
-        (None, None) => Key::generate().or_fail(Kind::Local)?.node_file(),
+    let (text, is_new_key) = match options {
+        Options { client: Some(path), .. } => (read_keys(path)?.iter().map(Key::client_file).collect(), false),
+        Options { read_only: Some(path), .. } => (read_keys(path)?.iter().map(Key::read_only_file).collect(), false),
+        Options { token: Some(path), .. } => (format!("{}\n", read_keys(path)?[0].token()), false),
+        Options { curl: Some(path), .. } => (curl_settings(path)?, false),
+        Options { .. } => (Key::generate().or_fail(Kind::Local)?.node_file(), true),
     };
     if let Some(path) = options.out.as_deref().filter(|path| *path != "-") {
-        return create(path, &text, options.client.is_none() && options.curl.is_none());
+        return create(path, &text, is_new_key);
     }
     // The shell has created the file with the default mode, with which other users can usually read it.
     let is_file = fstat(io::stdout()).is_ok_and(|stat| FileType::from_raw_mode(stat.st_mode).is_file());

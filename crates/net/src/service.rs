@@ -22,7 +22,7 @@ use crate::http::raft::ServiceApi;
 use crate::http::reply::Refusal;
 use crate::net::advertise::ServerAddress;
 use crate::net::peer_addrs::is_addr;
-use crate::net::tls::{Key, Keyring};
+use crate::net::tls::{Key, Keyring, server_addr};
 use crate::net::{address, bind::BindError, tcp};
 pub use crate::node::Error;
 use crate::node::{SettingNames, Site, raft};
@@ -53,6 +53,8 @@ pub struct Config {
     pub join: Option<String>,
     /// The address of this node for its peers, if it differs from `listen`.
     pub advertise: Option<String>,
+    /// Further host names and IP addresses under which clients reach this node, such as those of a load balancer.
+    pub server_names: Vec<String>,
     /// A file from `netbelt keygen`, which encrypts all connections and admits only holders of the key.
     pub key_file: Option<PathBuf>,
     /// Allows a `listen` address other than loopback without a `key_file`.
@@ -78,6 +80,7 @@ impl Config {
             peers: BTreeMap::new(),
             join: None,
             advertise: None,
+            server_names: Vec::new(),
             key_file: None,
             insecure: false,
             heartbeat: Duration::from_millis(50),
@@ -147,6 +150,7 @@ impl From<Refusal> for CallError {
 pub struct Service<S: JsonMachine> {
     api: ServiceApi<S>,
     addr: SocketAddr,
+    keys: Option<(Arc<Keyring>, PathBuf)>,
     timeout: Duration,
     stop: DropGuard,
     released: CancellationToken,
@@ -167,9 +171,14 @@ impl<S: JsonMachine> Service<S> {
         let addr = listener
             .local_addr()
             .map_err(|source| Error::Io { doing: "read the address of the socket".to_owned(), source })?;
-        let given_addrs: Vec<_> = config.advertise.iter().cloned().chain([config.listen]).collect();
-        let keyring =
-            config.key_file.map(|path| Keyring::for_node(Key::read_file(&path)?, id, addr, &given_addrs, false));
+        let named = config.server_names.iter().map(|name| server_addr(name, addr.port()));
+        let mut given_addrs = named.collect::<Result<Vec<_>, _>>().map_err(Error::config)?;
+        given_addrs.extend(config.advertise.iter().cloned().chain([config.listen]));
+        let keyring = config
+            .key_file
+            .as_ref()
+            .map(|path| Keyring::for_node(Key::read_file(path)?, id, addr, &given_addrs, false));
+        let keyring = keyring.transpose()?.map(Arc::new);
         let site = Site {
             program: config.name,
             id,
@@ -181,7 +190,7 @@ impl<S: JsonMachine> Service<S> {
             peers_have_no_data: false,
             may_cut: false,
             busy_poll: Duration::ZERO,
-            keyring: keyring.transpose()?.map(Arc::new),
+            keyring: keyring.clone(),
             names: NAMES,
             stop: stop.clone(),
         };
@@ -199,6 +208,7 @@ impl<S: JsonMachine> Service<S> {
         Ok(Self {
             api,
             addr,
+            keys: keyring.zip(config.key_file),
             timeout: config.request_timeout,
             stop: stop.drop_guard(),
             released,
@@ -235,6 +245,12 @@ impl<S: JsonMachine> Service<S> {
     /// Removes a node from the cluster for good, unless the other connected nodes would be no majority.
     pub async fn remove_member(&self, id: NodeId) -> Result<(), CallError> {
         Ok(self.api.remove_member(id, self.timeout).await?)
+    }
+
+    /// Reads [`Config::key_file`] again, and closes the connections of the keys that it lacks. After an error, the old keys stay valid.
+    pub async fn reload_keys(&self) -> Result<(), Error> {
+        let Some((keyring, path)) = &self.keys else { return Ok(()) };
+        Ok(keyring.reload(std::slice::from_ref(path)).await?)
     }
 
     /// Waits until the node has failed, for example because its disk is full. [`stop`](Self::stop) returns the reason.

@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Parser;
 
 use crate::command::{Common, args};
-use crate::tools::key_options::KeyFiles;
+use crate::tools::key_options::{KeyFiles, server_name};
 
 /// Show a running cluster of raft-node, replica-node or bully-elect, in the terminal or in a browser
 ///
@@ -37,6 +37,9 @@ pub struct Args {
     /// Serve the page to other machines, without encryption and without a password
     #[arg(long, requires = "web")]
     pub(super) insecure: bool,
+    /// A further name of the page for the header Host, such as that of a proxy; can be repeated
+    #[arg(long, value_name = "HOST", requires = "web", value_delimiter = ',', value_parser = server_name)]
+    pub(super) server_name: Vec<String>,
     /// Write the ready line to this file as JSON when the page is served
     #[arg(long, value_name = "FILE", requires = "web")]
     pub(super) ready_file: Option<PathBuf>,

@@ -49,11 +49,12 @@ pub(super) async fn serve(args: &Args, mut watcher: Watcher, output: &Output) ->
     history.push(&first);
 
     let latest = history.latest.subscribe();
+    let host = listen.and_then(|listen| listen.rsplit_once(':')).map(|(host, _)| host.to_owned());
     let page = Page {
         html: Box::new(move || html(&latest.borrow())),
         content_security_policy: content_security_policy(),
         feed: history.feed.clone(),
-        names: listen.and_then(|listen| listen.rsplit_once(':')).map(|(host, _)| host.to_owned()).into_iter().collect(),
+        names: host.into_iter().chain(args.server_name.clone()).collect(),
     };
     page.serve(listener, stop.clone());
     ready::announce(output, NAME, None::<&str>, addr, ready_file)?;

@@ -34,7 +34,7 @@ pub(crate) use skip::skip;
 pub(crate) const WAIT_TIMEOUT: Duration = Duration::from_secs(180);
 
 /// Environment variables that netbelt reads. Child processes must not inherit them from the user who runs the tests.
-const VARIABLES: [&str; 15] = [
+const VARIABLES: [&str; 16] = [
     "NODE_ID",
     "PEERS",
     "PORT",
@@ -44,6 +44,7 @@ const VARIABLES: [&str; 15] = [
     "ADVERTISE",
     "DATA_DIR",
     "INSECURE",
+    "SERVER_NAMES",
     "NETBELT_KEY_FILE",
     "RAFT_NODES",
     "DHT_BOOTSTRAP",

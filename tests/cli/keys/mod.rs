@@ -2,6 +2,7 @@
 
 use std::fs::{self, File};
 use std::net::SocketAddr;
+use std::os::unix::fs::PermissionsExt;
 use std::path::PathBuf;
 use std::process::Command;
 
@@ -12,18 +13,21 @@ use crate::common::{ProcessResult, TestNode, eventually, node_in, raft_ctl, raft
 mod clients;
 mod clusters;
 mod files;
+mod read_only;
 mod refusals;
+mod reload;
 
 /// A directory with key files.
 struct Keys(TempDir);
 
 impl Keys {
-    /// Creates the key files `a` and `b`, and the file for clients `client`, which is derived from `a`.
+    /// Creates the key files `a` and `b`, and derives from `a` the file for clients `client` and the read-only file `monitor`.
     fn new() -> Self {
         let keys = Self(tempfile::tempdir().unwrap());
         keys.keygen(&[], "a");
         keys.keygen(&[], "b");
         keys.keygen(&["--client", "a"], "client");
+        keys.keygen(&["--read-only", "a"], "monitor");
         keys
     }
 
@@ -32,6 +36,11 @@ impl Keys {
         let mut command = raft_node();
         command.arg("keygen").args(flags).current_dir(&self.0).stdout(File::create(self.path(name)).unwrap());
         assert!(command.status().unwrap().success());
+    }
+
+    fn write(&self, name: &str, text: &str) {
+        fs::write(self.path(name), text).unwrap();
+        fs::set_permissions(self.path(name), fs::Permissions::from_mode(0o600)).unwrap();
     }
 
     fn path(&self, name: &str) -> PathBuf {

@@ -1,4 +1,4 @@
-//! Tests that each refusal is explained on both sides. docs/keys.md quotes these sentences.
+//! Tests that each refusal is explained on both sides.
 
 use std::process::Command;
 

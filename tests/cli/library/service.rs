@@ -191,12 +191,36 @@ async fn nodes_of_one_process_use_their_own_keys() {
     let [mut one, mut two, plain] = [1, 2, 3].map(|number| config(dir.path(), number));
     (one.key_file, two.key_file, two.join) =
         (Some(key.clone().into()), Some(key.clone().into()), Some(one.listen.clone()));
+    one.server_names = vec!["list.example".to_owned()];
     let (one, two, plain) = (start(&one).await, start(&two).await, start(&plain).await);
     assert_eq!(two.apply(&"a".to_owned()).await.unwrap(), 1, "the first request of a node that has just joined");
     assert_eq!(first(&one, 1).await, "a");
     ctl(two.addr(), &["members", "--key-file", &key]).await.expect(0);
     ctl(two.addr(), &["members"]).await.expect(5);
     ctl(plain.addr(), &["members"]).await.expect(0);
+
+    let mut keygen = raft_node();
+    keygen.args(["keygen", "--read-only", &key, "--out", "monitor"]).current_dir(&dir);
+    run(keygen).expect(0);
+    let monitor = std::fs::read_to_string(dir.path().join("monitor")).unwrap();
+    for (path, body, status) in [("query", "1", "200"), ("command", "\"b\"", "403")] {
+        let mut curl = std::process::Command::new("curl");
+        curl.args(["-q", "-s", "--noproxy", "*", "-w", "%{http_code}", "--cacert", &key, "-d", body]);
+        curl.args([
+            "--oauth2-bearer",
+            monitor.lines().nth_back(1).unwrap(),
+            "--connect-to",
+            &format!("::{}", one.addr()),
+        ]);
+        curl.arg(format!("https://list.example/{path}"));
+        let answer = spawn_blocking(|| run(curl)).await.unwrap();
+        assert!(answer.stdout.ends_with(status), "{answer:?}");
+    }
+
+    std::fs::write(&key, netbelt::net::tls::Key::generate().unwrap().node_file()).unwrap();
+    one.reload_keys().await.unwrap();
+    ctl(one.addr(), &["members", "--stale", "--key-file", &key]).await.expect(0);
+    ctl(two.addr(), &["members", "--stale", "--key-file", &key]).await.expect(5);
 }
 
 #[tokio::test]

@@ -117,7 +117,10 @@ fn node_on_loopback_rejects_unknown_host_header() {
         for (method, path) in [("GET", "/kv/secret"), ("DELETE", "/kv/secret"), ("GET", "/status"), ("POST", "/leader")]
         {
             let response = send(node.addr, method, path, &[&header], "").expect(421);
-            assert!(response.error().contains("--advertise") && response.error().contains("localhost"), "{response:?}");
+            assert!(
+                response.error().contains("--server-name") && response.error().contains("localhost"),
+                "{response:?}"
+            );
         }
         // DNS rebinding: a page loaded from this host name sends same-origin requests, which must be rejected too.
         let same = [header.as_str(), &format!("origin: http://{host}"), "sec-fetch-site: same-origin"];

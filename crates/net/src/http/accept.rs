@@ -26,12 +26,13 @@ pub(super) async fn accept(
     keys: Option<&Keyring>,
 ) -> Option<(ServerStream, Caller)> {
     if stream.first_byte().await.ok()? != Some(TLS_HANDSHAKE) {
-        return Some((Either::Left(stream), Caller { ip, is_encrypted: false, node: None }));
+        return Some((Either::Left(stream), Caller { ip, is_encrypted: false, certificate: None }));
     }
     stream.set_encrypted();
     let stream = Box::pin(handshake(stream, ip, keys)).await?;
-    let node = stream.get_ref().1.peer_certificates().and_then(<[_]>::first).and_then(tls::node_name);
-    Some((Either::Right(Box::new(stream)), Caller { ip, is_encrypted: true, node }))
+    let leaf = stream.get_ref().1.peer_certificates().and_then(<[_]>::first);
+    let certificate = leaf.and_then(|leaf| tls::node_name(leaf).zip(keys?.signer_of(leaf)));
+    Some((Either::Right(Box::new(stream)), Caller { ip, is_encrypted: true, certificate }))
 }
 
 async fn handshake(stream: HangupAware, ip: IpAddr, keys: Option<&Keyring>) -> Option<TlsStream<HangupAware>> {

@@ -50,6 +50,8 @@ pub(super) fn reply(events: mpsc::Receiver<Result<Bytes, BrokenOff>>, slot: Stre
     let mut reply = of_type("text/event-stream", Body::Events(events));
     reply.headers_mut().insert(CACHE_CONTROL, HeaderValue::from_static("no-store"));
     reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
+    // Without this header, nginx holds the events back until its buffer is full.
+    reply.headers_mut().insert("x-accel-buffering", HeaderValue::from_static("no"));
     reply.extensions_mut().insert(Arc::new(slot));
     reply
 }

@@ -1,47 +1,61 @@
 //! Decides which requests a node with a key serves. Peers prove their name with a certificate, and clients present a token.
 
 use std::net::IpAddr;
+use std::sync::Arc;
 
 use base64::Engine;
 use base64::engine::general_purpose::STANDARD;
-use hyper::header::{ACCESS_CONTROL_REQUEST_METHOD, AUTHORIZATION, CONNECTION, HOST, HeaderValue, WWW_AUTHENTICATE};
+use hyper::header::{AUTHORIZATION, CONNECTION, HOST, HeaderValue, WWW_AUTHENTICATE};
 use hyper::http::uri::Authority;
 use hyper::{Method, Request, StatusCode};
 
 use super::reply::{NEEDS_KEY, Reply, error};
-use super::{refusal_log, upgrade};
-use crate::net::tls::{Keyring, key_list};
+use super::{probe, refusal_log, upgrade};
+use crate::net::tls::{Access, Keyring, TrustedKey, key_list};
 use netbelt_protocols::node_id::NodeId;
 
 /// Paths that need no token, because orchestrators and load balancers request them.
 const OPEN_PATHS: [&str; 3] = ["/health", "/livez", "/readyz"];
 
 /// The other side of a connection.
-#[derive(Clone, Copy, Debug)]
+#[derive(Clone, Debug)]
 pub(super) struct Caller {
     pub(super) ip: IpAddr,
     pub(super) is_encrypted: bool,
-    /// The id in the caller's verified certificate.
-    pub(super) node: Option<NodeId>,
+    /// The id in the caller's verified certificate, and the key that has signed it.
+    pub(super) certificate: Option<(NodeId, Arc<TrustedKey>)>,
 }
 
-/// Returns the error response if a node with a key must not serve the request.
-pub(super) fn refusal<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Option<Reply> {
+impl Caller {
+    fn node(&self) -> Option<NodeId> {
+        self.certificate.as_ref().map(|(node, _)| *node)
+    }
+}
+
+/// The key that admits a request, if the request needs one. The error is the response.
+type Admitted = Result<Option<Arc<TrustedKey>>, Box<Reply>>;
+
+/// Decides whether a node with a key serves the request.
+pub(super) fn admit<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Admitted {
     let path = request.uri().path();
-    let is_preflight =
-        || request.method() == Method::OPTIONS && request.headers().contains_key(ACCESS_CONTROL_REQUEST_METHOD);
     if !caller.is_encrypted {
-        (!keyring.allows_plain).then(|| refuse_plain(request, caller, keyring))
+        if keyring.allows_plain { Ok(None) } else { Err(refuse_plain(request, caller, keyring)) }
     } else if path == upgrade::PATH {
         check_peer(request, caller, keyring)
-    } else if OPEN_PATHS.contains(&path) || is_preflight() {
-        None // a browser sends no token with a preflight request
+    } else if OPEN_PATHS.contains(&path) || probe::is_preflight(request) {
+        Ok(None) // a browser sends no token with a preflight request
     } else {
         check_token(request, caller, keyring)
     }
 }
 
-fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Reply {
+/// Returns true if the request changes nothing. `POST /query` reads the state machine of a service.
+fn is_read<B>(request: &Request<B>) -> bool {
+    matches!(*request.method(), Method::GET | Method::HEAD | Method::OPTIONS)
+        || request.method() == Method::POST && request.uri().path() == "/query"
+}
+
+fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Box<Reply> {
     let own = key_list(&keyring.names());
     let why = format!("it has no key, but this node has {own}. Use the same key file on both sides");
     refusal_log::log(upgrade::dialler(request), caller.ip, &why);
@@ -51,16 +65,16 @@ fn refuse_plain<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> 
     reply
 }
 
-fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Option<Reply> {
+fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Admitted {
     let dialler = upgrade::dialler(request);
-    let why = match (caller.node, dialler) {
-        (Some(proved), Some(dialler)) if proved != dialler => {
+    let why = match (caller.certificate.as_ref().filter(|(_, key)| !key.removed.is_cancelled()), dialler) {
+        (Some((proved, _)), Some(dialler)) if *proved != dialler => {
             format!("the certificate of {proved} cannot act as {dialler}. Start each node with its own --id")
         }
-        (Some(_), _) => {
+        (Some((_, key)), _) => {
             let host = request.headers().get(HOST).and_then(|host| Authority::try_from(host.as_bytes()).ok());
             host.inspect(|host| keyring.add_host(host.host().trim_matches(['[', ']'])));
-            return None;
+            return Ok(Some(Arc::clone(key)));
         }
         (None, _) => {
             format!(
@@ -69,42 +83,44 @@ fn check_peer<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Op
             )
         }
     };
-    refusal_log::log(caller.node.or(dialler), caller.ip, &why);
-    Some(closing_error(StatusCode::FORBIDDEN, &why))
+    refusal_log::log(caller.node().or(dialler), caller.ip, &why);
+    Err(closing_error(StatusCode::FORBIDDEN, &why))
 }
 
-fn check_token<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Option<Reply> {
-    let problem = match request.headers().get(AUTHORIZATION) {
-        Some(header) if is_authorized(header, keyring) => return None,
-        Some(_) => "the token is wrong",
+fn check_token<B>(request: &Request<B>, caller: &Caller, keyring: &Keyring) -> Admitted {
+    let problem = match request.headers().get(AUTHORIZATION).map(|header| access(header, keyring)) {
+        Some(Some((_, Access::ReadOnly))) if !is_read(request) => {
+            let why = "the token is read-only, so nothing was changed. Use the key file of the nodes, or one from keygen --client";
+            refusal_log::log(caller.node(), caller.ip, why);
+            return Err(closing_error(StatusCode::FORBIDDEN, why));
+        }
+        Some(Some((key, _))) => return Ok(Some(key)),
+        Some(None) => "the token is wrong",
         None => "the request has no token",
     };
     let own = key_list(&keyring.names());
     let why = format!("{problem}. Send the token of {own} as a Bearer token or as the password: see keygen --curl");
-    refusal_log::log(caller.node, caller.ip, &why);
+    refusal_log::log(caller.node(), caller.ip, &why);
     let mut reply = closing_error(StatusCode::UNAUTHORIZED, &why);
     for challenge in ["Basic realm=\"netbelt\"", "Bearer realm=\"netbelt\""] {
         reply.headers_mut().append(WWW_AUTHENTICATE, HeaderValue::from_static(challenge));
     }
-    Some(reply)
+    Err(reply)
 }
 
 /// Returns an error response that ends the connection, so that a refused caller does not keep a connection slot.
-fn closing_error(status: StatusCode, why: &str) -> Reply {
-    let mut reply = error(status, why);
+fn closing_error(status: StatusCode, why: &str) -> Box<Reply> {
+    let mut reply = Box::new(error(status, why));
     reply.headers_mut().insert(CONNECTION, HeaderValue::from_static("close"));
     reply
 }
 
 /// Accepts `Bearer TOKEN` (RFC 6750), and `Basic` with any user name and the token as the password (RFC 7617).
-fn is_authorized(header: &HeaderValue, keyring: &Keyring) -> bool {
-    let Some((scheme, credentials)) = header.to_str().ok().and_then(|header| header.split_once(' ')) else {
-        return false;
-    };
+fn access(header: &HeaderValue, keyring: &Keyring) -> Option<(Arc<TrustedKey>, Access)> {
+    let (scheme, credentials) = header.to_str().ok()?.split_once(' ')?;
     if scheme.eq_ignore_ascii_case("bearer") {
-        return keyring.accepts_token(credentials.trim().as_bytes());
+        return keyring.access(credentials.trim().as_bytes());
     }
-    let decoded = STANDARD.decode(credentials.trim()).unwrap_or_default();
-    let password = decoded.splitn(2, |byte| *byte == b':').nth(1);
-    scheme.eq_ignore_ascii_case("basic") && password.is_some_and(|password| keyring.accepts_token(password))
+    let decoded = STANDARD.decode(credentials.trim()).ok().filter(|_| scheme.eq_ignore_ascii_case("basic"))?;
+    keyring.access(decoded.splitn(2, |byte| *byte == b':').nth(1)?)
 }

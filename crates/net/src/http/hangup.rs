@@ -5,7 +5,7 @@
 
 use std::io::{self, ErrorKind, IoSlice};
 use std::pin::Pin;
-use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::{Arc, OnceLock};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
@@ -16,6 +16,8 @@ use tokio::net::TcpStream;
 use tokio::sync::OwnedSemaphorePermit;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
+
+use super::tether::Tether;
 
 /// Size of the kernel's send buffer for each event stream. It is enough for 0.5 MB/s at a round-trip time of 100 ms. The kernel doubles
 /// this value, so 1,000 streams use 128 MiB.
@@ -98,11 +100,25 @@ pub(super) struct HangupAware {
     is_buffer_limited: bool,
     /// True if the connection carries TLS. The client then sends a closing message before the end of the stream.
     is_encrypted: bool,
+    pub(super) tether: Tether,
+    /// Set for a streamed body in HTTP/1.0, which nginx uses by default. Only a reset shows that such a body is incomplete.
+    pub(super) resets_unless_complete: Arc<AtomicBool>,
+    /// True if closing the socket resets the connection, even if the process is killed.
+    is_reset_armed: bool,
 }
 
 impl HangupAware {
-    pub(super) const fn new(stream: TcpStream, events: EventStream) -> Self {
-        Self { stream, events, is_buffer_limited: false, is_encrypted: false }
+    pub(super) fn new(stream: TcpStream, events: EventStream) -> Self {
+        let (tether, resets_unless_complete) = Default::default();
+        Self {
+            stream,
+            events,
+            is_buffer_limited: false,
+            is_encrypted: false,
+            tether,
+            resets_unless_complete,
+            is_reset_armed: false,
+        }
     }
 
     /// Waits for the first byte without consuming it. Returns `None` if the client has closed the connection.
@@ -113,6 +129,19 @@ impl HangupAware {
 
     pub(super) const fn set_encrypted(&mut self) {
         self.is_encrypted = true;
+    }
+
+    fn check_key(&self, context: &mut Context<'_>) -> io::Result<()> {
+        if self.is_encrypted { self.tether.check(context) } else { Ok(()) }
+    }
+
+    fn prepare_write(&mut self, context: &mut Context<'_>) -> io::Result<()> {
+        self.limit_send_buffer();
+        if !self.is_reset_armed && self.resets_unless_complete.load(Ordering::Relaxed) {
+            self.is_reset_armed = true;
+            SockRef::from(&self.stream).set_linger(Some(Duration::ZERO))?;
+        }
+        self.check_key(context)
     }
 
     /// Shrinks the kernel's send buffer if the connection carries an event stream. This limits the memory per client.
@@ -137,13 +166,14 @@ impl Drop for HangupAware {
 
 impl AsyncRead for HangupAware {
     fn poll_read(mut self: Pin<&mut Self>, context: &mut Context<'_>, into: &mut ReadBuf<'_>) -> Poll<io::Result<()>> {
+        self.check_key(context)?;
         Pin::new(&mut self.stream).poll_read(context, into)
     }
 }
 
 impl AsyncWrite for HangupAware {
     fn poll_write(mut self: Pin<&mut Self>, context: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
-        self.limit_send_buffer();
+        self.prepare_write(context)?;
         Pin::new(&mut self.stream).poll_write(context, bytes)
     }
 
@@ -152,7 +182,7 @@ impl AsyncWrite for HangupAware {
         context: &mut Context<'_>,
         slices: &[IoSlice<'_>],
     ) -> Poll<io::Result<usize>> {
-        self.limit_send_buffer();
+        self.prepare_write(context)?;
         if let [head, body] = slices
             && let Some(joined) = [0; SMALL_RESPONSE].get_mut(..head.len() + body.len())
         {
@@ -168,6 +198,7 @@ impl AsyncWrite for HangupAware {
     }
 
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        self.check_key(context)?;
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
         if self.events.slot().is_some()
             && let Poll::Ready(length) = self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]))?
@@ -179,6 +210,9 @@ impl AsyncWrite for HangupAware {
     }
 
     fn poll_shutdown(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        if self.is_reset_armed {
+            SockRef::from(&self.stream).set_linger(None)?; // the body is complete
+        }
         Pin::new(&mut self.stream).poll_shutdown(context)
     }
 }

@@ -8,10 +8,11 @@
 //! - [`page`]: serves one HTML page with a feed.
 //! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
-//! - `monitor`: the routes for monitoring.
+//! - `monitor`, `probe`: the routes for monitoring, and the checks of load balancers.
 //! - `partition`: simulates a network partition.
 //! - `accept`, `dial`: start TLS on incoming and outgoing connections.
 //! - `gate`, `refusal_log`: check the certificate of a peer and the token of a client, and log refusals.
+//! - `tether`: ends the connections of a removed key.
 //! - `origin`: rejects cross-origin browser requests.
 //! - `peers`, [`upgrade`]: dial and accept peers by upgrading an HTTP connection to a peer link.
 //! - `hello`, `handshake`: exchange and verify the identities of nodes that have data directories.
@@ -44,6 +45,7 @@ pub mod page;
 mod partition;
 mod peers;
 mod pending;
+mod probe;
 pub mod raft;
 mod refusal_log;
 mod replace;
@@ -53,4 +55,5 @@ mod request;
 pub mod roster;
 pub mod server;
 mod socket;
+mod tether;
 pub mod upgrade;

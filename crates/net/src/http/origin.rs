@@ -69,7 +69,7 @@ fn check_host_name(host: Option<Authority<'_>>, on_loopback: bool, names: &[Stri
         let names: String = names.iter().filter(|name| *name != "localhost").map(|name| format!(", {name}")).collect();
         let message = format!(
             "{} is not a name of this node, which answers to its IP address, localhost{names}. Use one of these, or start the \
-             node with that name in --listen or --advertise",
+             node with that name in --server-name",
             excerpt(host.as_bytes())
         );
         return Err(Refusal::new(StatusCode::MISDIRECTED_REQUEST, &message));

@@ -11,7 +11,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::feed::Feed;
 use super::origin;
-use super::reply::{Refusal, Reply, of_type};
+use super::reply::{Refusal, Reply, no_content, of_type};
 use super::server::{self, AsyncHandler};
 
 pub struct Page {
@@ -32,6 +32,9 @@ impl Page {
 
     fn route(&self, request: &Request<Incoming>, on_loopback: bool) -> Result<Reply, Refusal> {
         origin::check_client(request, on_loopback, &self.names)?;
+        if request.method() == Method::OPTIONS && request.uri().path() == "/" {
+            return Ok(no_content()); // HAProxy's default check
+        }
         if !matches!(*request.method(), Method::GET | Method::HEAD) {
             return Err(Refusal::method("GET, HEAD", "this page is read-only"));
         }

@@ -7,12 +7,13 @@
 use std::collections::VecDeque;
 use std::convert::Infallible;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use hyper::Request;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
+use hyper::{Request, Version};
 use hyper_util::rt::{TokioIo, TokioTimer};
 use tokio::io::AsyncWriteExt;
 use tokio::net::{TcpListener, TcpStream};
@@ -21,11 +22,13 @@ use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
 use super::accept::{TLS_HANDSHAKE, accept};
+use super::gate::{self, Caller};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
-use super::reply::{Refusal, Reply};
+use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
-use super::{gate, upgrade};
+use super::tether::Tether;
+use super::{probe, upgrade};
 use crate::net::tcp::{Acceptor, most_connections};
 use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
@@ -46,13 +49,42 @@ pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
 {
-    serve_with(listener, handle, Keyring::share_installed(), stop).await;
+    run(listener, handle, Policy::new(Keyring::share_installed(), false), stop).await;
 }
 
-type Keys = Option<Arc<Keyring>>;
+/// Like [`serve`], for the routes of a cluster node.
+pub(crate) async fn serve_with(
+    listener: TcpListener,
+    handle: impl AsyncHandler,
+    keys: Option<Arc<Keyring>>,
+    stop: CancellationToken,
+) {
+    run(listener, handle, Policy::new(keys, true), stop).await;
+}
 
-pub(crate) async fn serve_with(listener: TcpListener, handle: impl AsyncHandler, keys: Keys, stop: CancellationToken) {
-    let keys = keys.filter(|keys| keys.is_node());
+/// How the server treats a request before the handler gets it.
+#[derive(Clone)]
+struct Policy {
+    keys: Option<Arc<Keyring>>,
+    /// Whether the handler has the routes of [`probe`].
+    has_probes: bool,
+}
+
+impl Policy {
+    fn new(keys: Option<Arc<Keyring>>, has_probes: bool) -> Self {
+        Self { keys: keys.filter(|keys| keys.is_node()), has_probes }
+    }
+
+    /// Returns the error response if the handler must not get the request.
+    fn apply(&self, request: &mut Request<Incoming>, caller: &Caller, tether: &Tether) -> Option<Box<Reply>> {
+        if self.has_probes {
+            probe::options_to_get(request);
+        }
+        gate::admit(request, caller, self.keys.as_ref()?).map(|key| key.map(|key| tether.tie_to(key))).err()
+    }
+}
+
+async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, stop: CancellationToken) {
     // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
     let most = most_connections(MAX_CONNECTIONS + OVERFLOW_SLOTS);
@@ -64,16 +96,16 @@ pub(crate) async fn serve_with(listener: TcpListener, handle: impl AsyncHandler,
             () = stop.cancelled() => break,
             accepted = acceptor.next() => accepted,
         };
-        let (handle, keys, stop, connection) = (handle.clone(), keys.clone(), stop.clone(), connection.clone());
+        let (handle, policy, stop, connection) = (handle.clone(), policy.clone(), stop.clone(), connection.clone());
         if let Ok(slot) = slots.clone().try_acquire_owned() {
             tokio::spawn(async move {
-                serve_connection(stream, handle, keys, ConnectionLimits::REGULAR, stop).await;
+                serve_connection(stream, handle, policy, ConnectionLimits::REGULAR, stop).await;
                 drop((slot, connection));
             });
         } else {
             doorstep.evict_if_full().await;
             doorstep.latest.push_back(tokio::spawn(async move {
-                serve_overflow(stream, handle, keys, stop).await;
+                serve_overflow(stream, handle, policy, stop).await;
                 drop(connection);
             }));
         }
@@ -101,11 +133,13 @@ impl Overflow {
     }
 }
 
-/// Paths that are served even when the limit on client connections is reached.
-const PRIORITY_PATHS: [&str; 5] = [upgrade::PATH, "/health", "/livez", "/readyz", "/metrics"];
+/// Returns true if the path is served even when the limit on client connections is reached.
+fn is_priority_path(path: &str) -> bool {
+    matches!(path, upgrade::PATH | "/metrics") || probe::PATHS.contains(&path)
+}
 
-/// Handles a connection that exceeds the client limit. Serves a request for one of `PRIORITY_PATHS`, and rejects any other request.
-async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, keys: Keys, stop: CancellationToken) {
+/// Handles a connection that exceeds the client limit. Serves a request for a priority path, and rejects any other request.
+async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, policy: Policy, stop: CancellationToken) {
     let mut head = [0; 32];
     let peeked = tokio::select! {
         () = stop.cancelled() => return,
@@ -113,17 +147,20 @@ async fn serve_overflow<H: AsyncHandler>(stream: TcpStream, handle: H, keys: Key
     };
     let len = peeked.ok().and_then(Result::ok).unwrap_or_default();
     if is_priority_request(&head[..len]) || head[0] == TLS_HANDSHAKE {
-        serve_connection(stream, handle, keys, ConnectionLimits::OVERFLOW, stop).await;
+        serve_connection(stream, handle, policy, ConnectionLimits::OVERFLOW, stop).await;
     } else {
         reject(stream).await;
     }
 }
 
-/// Returns true if `head` starts a GET or HEAD request for one of `PRIORITY_PATHS`. Assumes that the request line arrived in one piece.
+/// Returns true if `head` starts a request that reads a priority path. Assumes that the request line arrived in one piece.
 fn is_priority_request(head: &[u8]) -> bool {
-    let target = head.strip_prefix(b"GET ").or_else(|| head.strip_prefix(b"HEAD "));
-    let end = target.and_then(|target| target.iter().position(|byte| matches!(byte, b' ' | b'?')));
-    target.zip(end).is_some_and(|(target, end)| PRIORITY_PATHS.iter().any(|path| path.as_bytes() == &target[..end]))
+    let head = String::from_utf8_lossy(head);
+    match head.split([' ', '?']).take(3).collect::<Vec<_>>()[..] {
+        ["OPTIONS", "/", _] => true,
+        ["GET" | "HEAD" | "OPTIONS", path, _] => is_priority_path(path),
+        _ => false,
+    }
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -132,7 +169,7 @@ struct ConnectionLimits {
     header_timeout: Duration,
     /// Whether the connection may send more than one request.
     keep_alive: bool,
-    /// Whether only `PRIORITY_PATHS` are served. With TLS, the path is known only after the handshake.
+    /// Whether only priority paths are served. With TLS, the path is known only after the handshake.
     is_priority_only: bool,
 }
 
@@ -142,7 +179,7 @@ impl ConnectionLimits {
 
     fn refusal(self, path: &str) -> Option<Reply> {
         let refuse = || Refusal::unavailable("too many connections").retry_after(1).into_reply();
-        (self.is_priority_only && !PRIORITY_PATHS.contains(&path)).then(refuse)
+        (self.is_priority_only && !is_priority_path(path)).then(refuse)
     }
 }
 
@@ -155,7 +192,7 @@ pub trait AsyncHandler: Clone + Send + 'static {
 async fn serve_connection<H: AsyncHandler>(
     stream: TcpStream,
     handle: H,
-    keys: Keys,
+    policy: Policy,
     limits: ConnectionLimits,
     stop: CancellationToken,
 ) {
@@ -163,15 +200,18 @@ async fn serve_connection<H: AsyncHandler>(
     let on_loopback = stream.local_addr().is_ok_and(|addr| addr.ip().to_canonical().is_loopback());
     let events = EventStream::default();
     let Ok(remote) = stream.peer_addr() else { return };
-    let accepted = accept(HangupAware::new(stream, events.clone()), remote.ip().to_canonical(), keys.as_deref());
+    let stream = HangupAware::new(stream, events.clone());
+    let (tether, reset) = (stream.tether.clone(), Arc::clone(&stream.resets_unless_complete));
+    let accepted = accept(stream, remote.ip().to_canonical(), policy.keys.as_deref());
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
     let Some(Ok(Some((stream, caller)))) = accepted else { return };
     let service_events = events.clone();
-    let service = service_fn(move |request: Request<Incoming>| {
+    let service = service_fn(move |mut request: Request<Incoming>| {
         let (handle, events) = (handle.clone(), service_events.clone());
         // Check before the future is created, and box the refusal, because hyper copies the future for each request.
-        let refusal = keys.as_ref().and_then(|keys| gate::refusal(&request, &caller, keys));
-        let refusal = refusal.or_else(|| limits.refusal(request.uri().path())).map(Box::new);
+        let refusal = policy.apply(&mut request, &caller, &tether);
+        let refusal = refusal.or_else(|| limits.refusal(request.uri().path()).map(Box::new));
+        let reset = (request.version() == Version::HTTP_10).then(|| Arc::clone(&reset));
         async move {
             if let Some(refusal) = refusal {
                 return Ok(*refusal);
@@ -179,6 +219,9 @@ async fn serve_connection<H: AsyncHandler>(
             let mut reply = handle.answer(request, on_loopback).await;
             if let Some(slot) = reply.extensions_mut().remove::<Arc<StreamSlot>>() {
                 events.begin(slot);
+            }
+            if let (Some(reset), Body::Stream(_)) = (reset, reply.body()) {
+                reset.store(true, Ordering::Relaxed);
             }
             Ok::<_, Infallible>(reply)
         }

@@ -46,7 +46,7 @@ pub struct Site {
     pub id: NodeId,
     pub listener: TcpListener,
     pub addr: SocketAddr,
-    /// The addresses of this node as the user wrote them.
+    /// The addresses of this node as the user wrote them, and those of its load balancers.
     pub given_addrs: Vec<String>,
     pub data_dir: PathBuf,
     /// Accept a data directory that was moved.

@@ -92,9 +92,11 @@ fn invalid_membership_request_is_rejected() {
     }
     assert!(node.request("POST", "/leader", r#"{"to":7}"#).expect(400).error().contains("bad JSON"));
     node.request("DELETE", "/members/%ff", "").expect(400);
-    for (method, path, allowed) in
-        [("PUT", "/members", "GET, HEAD, POST"), ("GET", "/leader", "POST"), ("GET", "/members/n1", "DELETE")]
-    {
+    for (method, path, allowed) in [
+        ("PUT", "/members", "GET, HEAD, POST"),
+        ("PUT", "/leader", "GET, HEAD, POST"),
+        ("GET", "/members/n1", "DELETE"),
+    ] {
         assert_eq!(node.request(method, path, "").expect(405).header("allow"), Some(allowed), "{method} {path}");
     }
     assert_eq!(node.get("/members").json()["members"].as_array().map(Vec::len), Some(1));

@@ -6,6 +6,7 @@
 //! | `POST /members` `{"id","addr","incarnation"?,"service"?}` | 201, or 200 if nothing changed: `{"id","addr","voter","cluster"}` |
 //! | `DELETE /members/ID` | `{"id","removed":true}`, or 404 |
 //! | `POST /members/ID/vouch` | `{"id","vouched":true,"node"}`, or 404. This node (but no other) accepts the next data directory of ID |
+//! | `GET /leader` | `{"leaderId","term"}`, with 200 on the leader and 503 on other nodes |
 //! | `POST /leader` `{"to":ID}`, or no body | `{"leader"}`. Transfers the leadership to ID, by default to the most up-to-date follower |
 //!
 //! Every member accepts these requests. A node that is not in a cluster responds with 503 immediately. The member list is linearizable
@@ -23,6 +24,7 @@ use serde::{Deserialize, Serialize};
 
 use super::member_rows::{Member, rows};
 use super::node::{RaftApi, is_stale};
+use crate::http::monitor::health_status;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::{Parameters, from_json, node_id, percent_decode};
 use crate::net::identity::random_id::{MemberAddr, RandomId};
@@ -44,6 +46,7 @@ pub(super) async fn route(
     match (method, path.as_str(), path.strip_prefix("/members/")) {
         (&Method::GET, "/members", _) => list(node, &request).await,
         (&Method::POST, "/members", _) => add_member(node, request).await,
+        (&Method::GET, "/leader", _) => leader(node).await,
         (&Method::POST, "/leader", _) => change_leader(node, request).await,
         (_, _, Some(id)) if id.ends_with("/vouch") => match *method {
             Method::POST => vouch(node, id.trim_end_matches("/vouch")),
@@ -55,11 +58,19 @@ pub(super) async fn route(
             Err(Refusal::method("GET, HEAD, POST", usage))
         }
         (_, "/leader", _) => {
-            let usage = "POST /leader {\"to\":\"ID\"} transfers the leadership; GET /status shows the leader";
-            Err(Refusal::method("POST", usage))
+            let usage = "POST /leader {\"to\":\"ID\"} transfers the leadership; GET /leader shows the leader";
+            Err(Refusal::method("GET, HEAD, POST", usage))
         }
         (_, _, _) => Err(Refusal::method("DELETE", "DELETE /members/ID removes a member, GET /members lists them")),
     }
+}
+
+async fn leader(node: &RaftApi<impl Application>) -> Result<Reply, Refusal> {
+    let (leader, term) =
+        node.machine.inspect(|machine| (machine.raft().leader(), machine.raft().hard_state().current_term)).await?;
+    let leader = leader.filter(|_| node.machine.halted.get().is_none());
+    let body = serde_json::json!({ "leaderId": leader.as_ref().map(NodeId::as_str), "term": term.0 });
+    Ok(json(health_status(leader == Some(node.info.id)), &body))
 }
 
 async fn list(node: &RaftApi<impl Application>, request: &Request<Incoming>) -> Result<Reply, Refusal> {

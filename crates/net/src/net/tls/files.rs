@@ -6,15 +6,20 @@ use std::io::{self, Read};
 use std::net::SocketAddr;
 use std::os::unix::fs::PermissionsExt;
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
 use netbelt_protocols::node_id::NodeId;
 
 use super::key::{Key, KeyError};
 use super::keyring::{Keyring, Node};
+use super::leaves::alternative_name;
 use crate::datagram::socket::own_addresses;
+use crate::threads;
 
 /// Maximum size of a key file. One key has about 1 KiB.
 const MAX_FILE_BYTES: u64 = 64 << 10;
+/// Time limit for reading a key file in a reload. A named pipe or a network disk can block.
+const READ_TIMEOUT: Duration = Duration::from_secs(10);
 /// Directories in which Docker, Kubernetes and systemd provide secrets. They control the access themselves, and set their own file modes.
 const SECRET_DIRS: [&str; 3] = ["/run/secrets", "/var/run/secrets", "/run/credentials"];
 
@@ -59,13 +64,44 @@ impl Keyring {
         addrs: &[String],
         allows_plain: bool,
     ) -> Result<Self, KeyFileError> {
-        if let Some(key) = keys.iter().find(|key| !key.can_sign()) {
-            return Err(KeyFileError::ForClients { name: key.name().to_owned() });
-        }
+        check_for_node(&keys)?;
         let keyring = Self::new(keys, Some(Node { id, hosts: hosts(id, addr, addrs), allows_plain }))?;
         tracing::info!("this node serves https, and trusts these keys: {}", keyring.names().join(", "));
         Ok(keyring)
     }
+
+    /// Replaces the keys of a node with those of the files at `paths`. Keeps all old keys if a file is unusable.
+    #[doc(hidden)]
+    pub async fn reload(&self, paths: &[PathBuf]) -> Result<(), KeyFileError> {
+        let mut keys = Vec::new();
+        for path in paths {
+            let own = path.clone();
+            let read =
+                tokio::time::timeout(READ_TIMEOUT, threads::blocking("keys", move || Ok(Key::read_file(&own)))).await;
+            let read = read.unwrap_or_else(|_| Err(io::ErrorKind::TimedOut.into()));
+            keys.extend(read.map_err(|source| KeyFileError::Io { path: path.clone(), source })??);
+        }
+        check_for_node(&keys)?;
+        self.set_keys(keys)?;
+        tracing::info!("reloaded the key files, and trusts these keys: {}", self.names().join(", "));
+        Ok(())
+    }
+}
+
+fn check_for_node(keys: &[Key]) -> Result<(), KeyFileError> {
+    let for_clients = keys.iter().find(|key| !key.can_sign());
+    for_clients.map_or(Ok(()), |key| Err(KeyFileError::ForClients { name: key.name().to_owned() }))
+}
+
+/// Returns `HOST:PORT` for a further name of a server. Fails unless `name` is a host name or an IP address.
+pub fn server_addr(name: &str, port: u16) -> Result<String, String> {
+    if let Ok(ip) = name.trim_matches(['[', ']']).parse() {
+        return Ok(SocketAddr::new(ip, port).to_string());
+    }
+    let addr = alternative_name(name).map(|_| format!("{}:{port}", name.trim_end_matches('.')));
+    addr.ok_or_else(|| {
+        format!("{name:?} is neither a host name nor an IP address. Write it without a port or a wildcard")
+    })
 }
 
 /// Returns the names and addresses for the node's certificate. The loopback names also serve tunnels and published ports of containers.

@@ -1,5 +1,5 @@
 //! The key file. Each key consists of PEM sections: the certificate of a CA, its private key, and a token for clients. A file for clients
-//! has no private key. A file may contain several keys, one after the other.
+//! has no private key, and a read-only file also has another token. A file may contain several keys, one after the other.
 
 use std::fmt;
 
@@ -22,6 +22,8 @@ const TOKEN: &str = "NETBELT TOKEN";
 /// Random bytes in a new token. A token is written as 48 hexadecimal digits. These digits are valid base64, so the PEM section shows the
 /// token itself.
 const TOKEN_BYTES: usize = 24;
+/// The start of a read-only token. It is valid base64 too.
+const READ_ONLY: &str = "readonly";
 
 pub struct Key {
     name: String,
@@ -80,12 +82,35 @@ impl Key {
 
     /// Returns the text of a key file for nodes.
     pub fn node_file(&self) -> String {
-        self.file("for nodes and clients", self.private_key.as_ref())
+        self.file("for nodes and clients", self.private_key.as_ref(), &self.token)
     }
 
     /// Returns the text of a key file for clients.
     pub fn client_file(&self) -> String {
-        self.file("for clients only", None)
+        if self.token.starts_with(READ_ONLY) {
+            self.read_only_file()
+        } else {
+            self.file("for clients only", None, &self.token)
+        }
+    }
+
+    /// Returns the text of a key file for clients that can only read.
+    #[doc(hidden)]
+    pub fn read_only_file(&self) -> String {
+        self.file("for clients that only read", None, &self.read_only_token())
+    }
+
+    /// Returns a hash of the token, so the file of a node need not contain it, and its holder cannot compute the token.
+    pub(super) fn read_only_token(&self) -> String {
+        if self.token.starts_with(READ_ONLY) {
+            return self.token.clone();
+        }
+        let hash = blake3::Hash::from(blake3::derive_key("netbelt read-only token 1", self.token.as_bytes()));
+        format!("{READ_ONLY}{}", &hash.to_hex()[..2 * TOKEN_BYTES])
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (&self.certificate, &self.token, self.can_sign()) == (&other.certificate, &other.token, other.can_sign())
     }
 
     pub(super) fn issuer(&self) -> Option<Issuer<'static, &KeyPair>> {
@@ -113,8 +138,8 @@ impl Key {
         Self::new(certificate, private_key, STANDARD.encode(find(TOKEN).unwrap_or_default()))
     }
 
-    fn file(&self, purpose: &str, private_key: Option<&KeyPair>) -> String {
-        let token = STANDARD.decode(&self.token).expect("a token is base64");
+    fn file(&self, purpose: &str, private_key: Option<&KeyPair>, token: &str) -> String {
+        let token = STANDARD.decode(token).expect("a token is base64");
         let mut sections = vec![Pem::new(CERTIFICATE, self.certificate.to_vec())];
         sections.extend(private_key.map(|key| Pem::new(PRIVATE_KEY, key.serialize_der())));
         sections.push(Pem::new(TOKEN, token));
@@ -161,6 +186,15 @@ mod tests {
     }
 
     #[test]
+    fn read_only_file_stays_read_only_and_hides_the_token() {
+        let key = Key::generate().unwrap();
+        let text = key.read_only_file();
+        let read = Key::parse_all(text.as_bytes()).unwrap().remove(0);
+        assert!(!text.contains(key.token()) && text.contains(read.token()) && !read.can_sign());
+        assert_eq!([read.read_only_file(), read.client_file()], [text.clone(), text]);
+    }
+
+    #[test]
     fn truncated_file_is_rejected() {
         let text = Key::generate().unwrap().node_file();
         for length in 0..text.trim_end().len() {
@@ -171,7 +205,7 @@ mod tests {
     #[test]
     fn private_key_of_another_certificate_is_rejected() {
         let (first, second) = (Key::generate().unwrap(), Key::generate().unwrap());
-        let mixed = first.file("", second.private_key.as_ref());
+        let mixed = first.file("", second.private_key.as_ref(), first.token());
         assert!(matches!(Key::parse_all(mixed.as_bytes()), Err(KeyError::Damaged)));
     }
 }

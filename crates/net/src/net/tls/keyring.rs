@@ -12,6 +12,7 @@ use super::ciphers::provider;
 use super::key::{Key, KeyError};
 use super::leaves::Leaves;
 use super::names::{NODE_PREFIX, issuer_name};
+use super::trusted::{Access, Trusted, TrustedKey};
 use super::verify::Verifier;
 use netbelt_protocols::node_id::NodeId;
 
@@ -19,8 +20,8 @@ static INSTALLED: OnceLock<Arc<Keyring>> = OnceLock::new();
 
 #[derive(Debug)]
 pub struct Keyring {
-    keys: Arc<[Key]>,
-    token_hashes: Vec<blake3::Hash>,
+    trusted: Arc<Trusted>,
+    verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
     server: Option<(Arc<ServerConfig>, Arc<Leaves>)>,
     /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
@@ -41,9 +42,9 @@ impl Keyring {
     /// Creates the keyring of a node, or of a client if `node` is `None`. All `keys` are trusted. A node presents a certificate from the
     /// first key that the other side trusts.
     pub fn new(keys: Vec<Key>, node: Option<Node>) -> Result<Self, KeyError> {
-        let keys: Arc<[Key]> = keys.into();
+        let trusted = Arc::new(Trusted::new(keys));
         let provider = Arc::new(provider());
-        let verifier = Arc::new(Verifier::new(&keys, provider.signature_verification_algorithms));
+        let verifier = Arc::new(Verifier::new(Arc::clone(&trusted), provider.signature_verification_algorithms));
         let client = ClientConfig::builder_with_provider(Arc::clone(&provider)).with_safe_default_protocol_versions();
         let client =
             client.expect("ring supports TLS 1.3").dangerous().with_custom_certificate_verifier(verifier.clone());
@@ -51,15 +52,25 @@ impl Keyring {
         let (mut client, server) = match node {
             None => (client.with_no_client_auth(), None),
             Some(Node { id, hosts, .. }) => {
-                let leaves = Arc::new(Leaves::new(id, Arc::clone(&keys), hosts)?);
+                let leaves = Arc::new(Leaves::new(id, trusted.keys(), hosts)?);
                 let mut client = client.with_client_cert_resolver(leaves.clone());
                 client.alpn_protocols = vec![b"http/1.1".to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
-                (client, Some((Arc::new(server_config(provider, verifier, Arc::clone(&leaves))), leaves)))
+                (client, Some((Arc::new(server_config(provider, Arc::clone(&verifier), Arc::clone(&leaves))), leaves)))
             }
         };
         client.resumption = Resumption::disabled();
-        let token_hashes = keys.iter().map(|key| blake3::hash(key.token().as_bytes())).collect();
-        Ok(Self { keys, token_hashes, client: Arc::new(client), server, allows_plain })
+        Ok(Self { trusted, verifier, client: Arc::new(client), server, allows_plain })
+    }
+
+    /// Trusts only `keys` from here on, and ends the connections of the other keys. Changes nothing if it fails.
+    pub(super) fn set_keys(&self, keys: Vec<Key>) -> Result<(), KeyError> {
+        let keys = self.trusted.list_of(keys);
+        if let Some((_, leaves)) = &self.server {
+            leaves.set_keys(&keys)?;
+        }
+        self.trusted.replace(&keys);
+        self.verifier.update_subjects();
+        Ok(())
     }
 
     /// Makes these the keys of all released functions that take no keyring. Only the first call has an effect.
@@ -84,18 +95,24 @@ impl Keyring {
     }
 
     pub fn names(&self) -> Vec<String> {
-        self.keys.iter().map(|key| key.name().to_owned()).collect()
+        self.trusted.keys().iter().map(|trusted| trusted.key.name().to_owned()).collect()
     }
 
-    /// Returns true if `token` belongs to one of the keys. Hashes are compared, so the duration reveals nothing about a token.
-    pub(crate) fn accepts_token(&self, token: &[u8]) -> bool {
-        self.token_hashes.contains(&blake3::hash(token))
+    /// Returns the key to which `token` belongs, and the requests that the token allows.
+    pub(crate) fn access(&self, token: &[u8]) -> Option<(Arc<TrustedKey>, Access)> {
+        let hash = blake3::hash(token);
+        self.trusted.keys().iter().find_map(|key| key.access(hash).map(|access| (Arc::clone(key), access)))
+    }
+
+    /// Returns the key that has signed a verified certificate.
+    pub(crate) fn signer_of(&self, leaf: &CertificateDer<'_>) -> Option<Arc<TrustedKey>> {
+        let issuer = issuer_name(leaf)?;
+        self.trusted.keys().iter().find(|trusted| trusted.key.name() == issuer).cloned()
     }
 
     /// Returns the token of the key that has signed a server's verified certificate. The server must not learn the other tokens.
-    pub(crate) fn token_for(&self, leaf: &CertificateDer<'_>) -> Option<&str> {
-        let issuer = issuer_name(leaf)?;
-        self.keys.iter().find(|key| key.name() == issuer).map(Key::token)
+    pub(crate) fn token_for(&self, leaf: &CertificateDer<'_>) -> Option<String> {
+        self.signer_of(leaf).map(|trusted| trusted.key.token().to_owned())
     }
 
     /// Makes the node's certificates valid for `host`, under which an authenticated peer has dialled this node.

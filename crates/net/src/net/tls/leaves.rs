@@ -12,8 +12,9 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
 use super::ciphers::new_key_pair;
-use super::key::{Key, KeyError, lasting_certificate};
+use super::key::{KeyError, lasting_certificate};
 use super::names::key_name;
+use super::trusted::KeyList;
 use netbelt_protocols::node_id::NodeId;
 
 /// Maximum number of host names and addresses in a leaf.
@@ -22,12 +23,12 @@ const MAX_HOSTS: usize = 256;
 #[derive(Debug)]
 pub(super) struct Leaves {
     id: NodeId,
-    keys: Arc<[Key]>,
     current: Mutex<Current>,
 }
 
 #[derive(Debug)]
 struct Current {
+    keys: KeyList,
     hosts: BTreeSet<String>,
     /// The name of each key that can sign, with its leaf.
     leaves: Vec<(String, Arc<CertifiedKey>)>,
@@ -35,16 +36,24 @@ struct Current {
 
 impl Leaves {
     /// Creates the leaves of node `id`. `hosts` are the names and IP addresses that curl and browsers will accept for the node.
-    pub(super) fn new(id: NodeId, keys: Arc<[Key]>, hosts: BTreeSet<String>) -> Result<Self, KeyError> {
+    pub(super) fn new(id: NodeId, keys: KeyList, hosts: BTreeSet<String>) -> Result<Self, KeyError> {
         let leaves = sign_all(id, &keys, &hosts)?;
-        Ok(Self { id, keys, current: Mutex::new(Current { hosts, leaves }) })
+        Ok(Self { id, current: Mutex::new(Current { keys, hosts, leaves }) })
+    }
+
+    /// Creates new leaves from `keys`. Changes nothing if that fails.
+    pub(super) fn set_keys(&self, keys: &KeyList) -> Result<(), KeyError> {
+        let mut current = self.current();
+        current.leaves = sign_all(self.id, keys, &current.hosts)?;
+        current.keys = Arc::clone(keys);
+        Ok(())
     }
 
     /// Creates new leaves that are also valid for `host`.
     pub(super) fn add_host(&self, host: &str) -> Result<(), KeyError> {
         let mut current = self.current();
         if current.hosts.len() < MAX_HOSTS && current.hosts.insert(host.to_owned()) {
-            current.leaves = sign_all(self.id, &self.keys, &current.hosts)?;
+            current.leaves = sign_all(self.id, &current.keys, &current.hosts)?;
         }
         Ok(())
     }
@@ -77,7 +86,11 @@ impl ResolvesClientCert for Leaves {
     }
 }
 
-fn sign_all(id: NodeId, keys: &[Key], hosts: &BTreeSet<String>) -> Result<Vec<(String, Arc<CertifiedKey>)>, KeyError> {
+fn sign_all(
+    id: NodeId,
+    keys: &KeyList,
+    hosts: &BTreeSet<String>,
+) -> Result<Vec<(String, Arc<CertifiedKey>)>, KeyError> {
     let mut params = lasting_certificate(id.as_str());
     params.subject_alt_names = hosts.iter().filter_map(|host| alternative_name(host)).collect();
     params.is_ca = IsCa::ExplicitNoCa;
@@ -85,7 +98,7 @@ fn sign_all(id: NodeId, keys: &[Key], hosts: &BTreeSet<String>) -> Result<Vec<(S
     params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ServerAuth, ExtendedKeyUsagePurpose::ClientAuth];
     params.use_authority_key_identifier_extension = true;
     let mut leaves = Vec::new();
-    for (key, issuer) in keys.iter().filter_map(|key| Some((key, key.issuer()?))) {
+    for (key, issuer) in keys.iter().filter_map(|trusted| Some((&trusted.key, trusted.key.issuer()?))) {
         let private_key = new_key_pair()?;
         let leaf = params.signed_by(&private_key, &issuer)?;
         let signer = any_ecdsa_type(&PrivateKeyDer::Pkcs8(private_key.serialize_der().into()));
@@ -96,7 +109,7 @@ fn sign_all(id: NodeId, keys: &[Key], hosts: &BTreeSet<String>) -> Result<Vec<(S
 }
 
 /// Returns `None` if `host` is neither an IP address nor a valid host name.
-fn alternative_name(host: &str) -> Option<SanType> {
+pub(super) fn alternative_name(host: &str) -> Option<SanType> {
     match ServerName::try_from(host).ok()? {
         ServerName::IpAddress(ip) => Some(SanType::IpAddress(ip.into())),
         _ => host.trim_end_matches('.').try_into().ok().map(SanType::DnsName),

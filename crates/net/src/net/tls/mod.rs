@@ -3,6 +3,7 @@
 //! - [`key`]: the file, with a certificate authority (CA) and a token. `files` reads it.
 //! - `leaves`: the certificates that a node creates in memory at each start.
 //! - `verify`: the check of the other side's certificate. `names` reads the names in a certificate.
+//! - `trusted`: the current keys and their tokens.
 //! - `ciphers`: the algorithms.
 //! - [`keyring`]: the keys of a process, and the TLS settings that result from them.
 
@@ -12,11 +13,13 @@ pub mod key;
 pub mod keyring;
 mod leaves;
 mod names;
+mod trusted;
 mod verify;
 
 #[doc(hidden)]
-pub use files::KeyFileError;
+pub use files::{KeyFileError, server_addr};
 pub use key::{Key, KeyError};
 pub use keyring::{Keyring, Node};
 pub(crate) use names::{Greeting, key_list, node_name};
+pub(crate) use trusted::{Access, TrustedKey};
 pub(crate) use verify::ForeignCertificate;

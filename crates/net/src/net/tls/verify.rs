@@ -1,17 +1,17 @@
 //! Checks that one of the trusted keys has signed the certificate of the other side. Dates and host names are not checked.
 
-use std::sync::Arc;
+use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
 use rustls::crypto::{WebPkiSupportedAlgorithms, verify_tls13_signature};
-use rustls::pki_types::{CertificateDer, ServerName, TrustAnchor, UnixTime};
+use rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use rustls::{CertificateError, DigitallySignedStruct, DistinguishedName, Error, OtherError, SignatureScheme};
 use webpki::{EndEntityCert, KeyUsage};
 
-use super::key::Key;
 use super::names::{issuer_name, node_name};
+use super::trusted::Trusted;
 use netbelt_protocols::node_id::NodeId;
 
 /// A certificate that none of the trusted keys has signed. Its names are not authenticated.
@@ -35,22 +35,39 @@ impl ForeignCertificate {
 
 #[derive(Debug)]
 pub(super) struct Verifier {
-    anchors: Vec<TrustAnchor<'static>>,
-    subjects: Vec<DistinguishedName>,
+    trusted: Arc<Trusted>,
+    first_subjects: Vec<DistinguishedName>,
+    /// The subjects since the latest change of the keys. rustls borrows them without a lock, so each list of about 100 bytes is leaked.
+    later_subjects: Mutex<Option<&'static [DistinguishedName]>>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
+fn subjects_of(trusted: &Trusted) -> Vec<DistinguishedName> {
+    trusted.keys().iter().map(|trusted| DistinguishedName::in_sequence(&trusted.key.anchor.subject)).collect()
+}
+
 impl Verifier {
-    pub(super) fn new(keys: &[Key], algorithms: WebPkiSupportedAlgorithms) -> Self {
-        let anchors: Vec<_> = keys.iter().map(|key| key.anchor.clone()).collect();
-        let subjects = anchors.iter().map(|anchor| DistinguishedName::in_sequence(&anchor.subject)).collect();
-        Self { anchors, subjects, algorithms }
+    pub(super) fn new(trusted: Arc<Trusted>, algorithms: WebPkiSupportedAlgorithms) -> Self {
+        Self { first_subjects: subjects_of(&trusted), later_subjects: Mutex::default(), trusted, algorithms }
+    }
+
+    /// Names the current keys in further handshakes.
+    pub(super) fn update_subjects(&self) {
+        let subjects = subjects_of(&self.trusted);
+        if !subjects.iter().map(AsRef::as_ref).eq(self.subjects().iter().map(AsRef::<[u8]>::as_ref)) {
+            *self.later_subjects.lock().unwrap_or_else(PoisonError::into_inner) = Some(subjects.leak());
+        }
+    }
+
+    fn subjects(&self) -> &[DistinguishedName] {
+        self.later_subjects.lock().unwrap_or_else(PoisonError::into_inner).unwrap_or(&self.first_subjects)
     }
 
     fn verify(&self, leaf: &CertificateDer<'_>, usage: KeyUsage) -> Result<(), Error> {
+        let anchors: Vec<_> = self.trusted.keys().iter().map(|trusted| trusted.key.anchor.clone()).collect();
         let verify_at = |time| {
             let leaf = EndEntityCert::try_from(leaf)?;
-            leaf.verify_for_usage(self.algorithms.all, &self.anchors, &[], time, usage, None, None).map(drop)
+            leaf.verify_for_usage(self.algorithms.all, &anchors, &[], time, usage, None, None).map(drop)
         };
         // webpki always checks the dates, so pass the start of the certificate's validity instead of the current time.
         let verified = match verify_at(UnixTime::since_unix_epoch(Duration::ZERO)) {
@@ -104,7 +121,7 @@ impl ServerCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> Option<&[DistinguishedName]> {
-        Some(&self.subjects)
+        Some(self.subjects())
     }
 
     signature_methods!();
@@ -126,7 +143,7 @@ impl ClientCertVerifier for Verifier {
     }
 
     fn root_hint_subjects(&self) -> &[DistinguishedName] {
-        &self.subjects
+        self.subjects()
     }
 
     signature_methods!();
