@@ -13,6 +13,7 @@ use crate::common::{ProcessResult, TestNode, eventually, node_in, raft_ctl, raft
 mod clients;
 mod clusters;
 mod files;
+mod proxies;
 mod read_only;
 mod refusals;
 mod reload;
