@@ -90,10 +90,14 @@ pub(super) async fn members(mut client: Client, options: Options, output: &Outpu
             output.result(&client.remove_member(id.as_str()).await.map_err(of_members)?, || format!("removed {id}"))?;
         }
         Some(Change::Vouch { id }) => {
+            let mut failed = Ok(());
             for node in client.nodes() {
-                let vouched = client.vouch(node, id.as_str()).await.map_err(of_members)?;
-                output.result(&vouched, || format!("{node} accepts the next start of {id}"))?;
+                match client.vouch(node, id.as_str()).await.map_err(of_members) {
+                    Ok(vouched) => output.result(&vouched, || format!("{node} accepts the next start of {id}"))?,
+                    Err(failure) => failed = failed.and(Err(failure)),
+                }
             }
+            failed?;
             tracing::warn!(
                 "votes and writes that are missing in the directory of {id} are lost: never start another copy of it"
             );

@@ -135,6 +135,10 @@ enum Command {
     Snapshot(backup::Options),
     /// Write a backup into an empty cluster, or with --force into any
     Restore(restore::Options),
+    /// Skip all versions that may have been issued before; for a cluster that was started from old copies of its directories
+    ///
+    /// restore and raft-node --force-new-cluster do this themselves. All watches end with a gap.
+    SkipVersions,
     /// Print the state of all nodes; exit 3 if none answers
     Status(status::Options),
     /// Print the name of the leader; exit 3 if there is none
@@ -201,6 +205,7 @@ impl Tool for Args {
                 interruptible(keys::list(&client, &prefix, limit, keys, output)).await
             }
             Command::Keygen(_) => unreachable!("keygen needs no client"),
+            Command::SkipVersions => interruptible(restore::skip_versions(&client, output)).await,
             Command::Leader => interruptible(status::print_leader(&client, output)).await,
             Command::Members(options) => interruptible(members::members(client, options, output)).await,
             Command::Transfer { id } => interruptible(members::transfer(&client, id, output)).await,

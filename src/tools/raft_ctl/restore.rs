@@ -1,4 +1,4 @@
-//! `raft-ctl restore`: writes the keys of a backup into a cluster.
+//! `raft-ctl restore`, which writes the keys of a backup into a cluster, and `raft-ctl skip-versions`.
 
 use std::fs::File;
 use std::io::{self, IsTerminal, Read};
@@ -59,6 +59,12 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     }
     let remedy = format!(". {keys} of {total} keys have been restored; run the command again with --force");
     result.map_err(|failure| if keys == 0 { failure } else { failure.remedy(remedy) })
+}
+
+pub(super) async fn skip_versions(client: &Client, output: &Output) -> Result<(), Failure> {
+    let known = client.statuses().await.into_values().filter_map(|status| status.ok()?.version).max();
+    let version = client.skip_versions(known.unwrap_or_default()).await?;
+    output.result(&json!({ "version": version }), || format!("ok, new writes get versions above {version}"))
 }
 
 fn progress_bar(total: u64, output: &Output) -> ProgressBar {

@@ -5,7 +5,9 @@ use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use netbelt_net::helpers::unix_time;
 use netbelt_net::node::raft::{self, LogContents};
+use netbelt_protocols::kv::versions::skip_target;
 use serde_json::json;
 
 use super::args::Args;
@@ -68,7 +70,8 @@ pub(super) async fn run(args: &Args, output: &Output) -> Result<(), Failure> {
     let log = remains.new_log().map_err(data_dir_failure)?;
     let configuration = [(id, Member { voter: true, addr: own.to_string() })].into_iter().collect();
     let checkpoint = Checkpoint { hard_state: HardState { voted_for: None, ..hard_state }, last, configuration };
-    if let Err(error) = raft::write_snapshot(&log, state.moved_to(new_cluster.0), checkpoint) {
+    let state = state.moved_and_skipped_to(new_cluster.0, skip_target(version, unix_time()));
+    if let Err(error) = raft::write_snapshot(&log, state, checkpoint) {
         remains.give_up();
         return Err(node_failure(error));
     }

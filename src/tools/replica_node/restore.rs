@@ -77,16 +77,17 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             read(BufReader::new(File::open(file).or_local(|| unreadable(file))?), file, &mut writes)?;
         }
     }
-    let total = writes.len();
+    let (total, is_dump) = (writes.len(), writes.values().any(|(position, _)| *position == (0, 0)));
     let writes = writes.into_iter().map(|(key, (_, value))| (key, value.map(|value| value.get().to_owned())));
     let counts = Arc::new([0, 0, 0].map(AtomicU64::new));
     let counters = Arc::clone(&counts);
     let on_done: OnDone = Arc::new(move |done| _ = counters[done as usize].fetch_add(1, Ordering::Relaxed));
-    let work = async { restore::replica(&client, writes, options.force, &on_done).await.map_err(failure) };
+    let work = async { restore::replica(&client, writes, options.force, is_dump, &on_done).await.map_err(failure) };
     let result = interruptible(work).await;
     let [written, deleted, kept] = counts.each_ref().map(|count| count.load(Ordering::Relaxed));
     let done = written + deleted + kept;
-    result.map_err(|failure| failure.remedy(format!(". {done} of {total} keys are done; run the command again")))?;
+    let remedy = format!(". {done} of {total} keys are done; run the command again");
+    result.map_err(|failure| if done == 0 { failure } else { failure.remedy(remedy) })?;
     let summary = json!({ "event": "summary", "written": written, "deleted": deleted, "kept": kept });
     output.result(&summary, || {
         let deleted = if deleted == 0 { String::new() } else { format!(", {deleted} deleted") };
@@ -106,6 +107,7 @@ fn read(lines: impl BufRead, file: &Path, writes: &mut Writes) -> Result<(), Fai
             serde_json::from_str(&line).or_fail(Kind::No).map_err(bad)?;
         let position = (term.unwrap_or(0), offset.unwrap_or(0));
         match key {
+            Some(key) if key.is_empty() && deleted => {} // a skip of versions that was rolled back
             // Keep each key's newest write, by term and offset. The files may be out of order: a shell sorts 10-5.jsonl before 9-3.jsonl.
             Some(key) if value.is_some() != deleted => {
                 if writes.get(&key).is_none_or(|(known, _)| *known <= position) {

@@ -2,6 +2,8 @@
 
 use std::collections::BTreeMap;
 use std::fs;
+use std::io::{Read, Write};
+use std::net::{TcpListener, TcpStream};
 use std::path::Path;
 use std::process::Command;
 
@@ -120,7 +122,7 @@ fn backup_prints_json_summary_even_if_interrupted() {
             "through": summary["through"], "last": summary["last"], "stale": false, "interrupted": false
         })
     );
-    let silent = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let silent = TcpListener::bind("127.0.0.1:0").unwrap();
     let at = silent.local_addr().unwrap().to_string();
     let mut process = Process::start(command(&node, &["--nodes", &at, "snapshot", "--json", "--out", &file]));
     let _connection = silent.accept().unwrap();
@@ -278,6 +280,49 @@ fn interrupted_restore_can_be_rerun() {
     }
     ctl(&other, &["restore", &file, "--force", "--timeout", "20s"]).expect(0);
     assert_eq!(values(&other), values(&node));
+}
+
+/// Starts a fake node that lists no keys, and gives `status` to every other request. With `None`, it never responds.
+fn start_faulty_node(status: Option<&'static str>) -> String {
+    let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+    let addr = listener.local_addr().unwrap().to_string();
+    let serve = move |mut stream: TcpStream| {
+        let mut request = [0; 4096];
+        let _ = stream.read(&mut request);
+        if let Some(status) = status {
+            let (status, body) = match &request[..] {
+                text if text.starts_with(b"GET /kv?") => ("200 OK", r#"{"items":[]}"#),
+                _ => (status, r#"{"error":"the reason"}"#),
+            };
+            let length = body.len();
+            let _ = write!(stream, "HTTP/1.1 {status}\r\nconnection: close\r\ncontent-length: {length}\r\n\r\n{body}");
+        }
+        let _ = std::io::copy(&mut stream, &mut std::io::sink());
+    };
+    std::thread::spawn(move || {
+        listener.incoming().map_while(Result::ok).for_each(|stream| drop(std::thread::spawn(move || serve(stream))));
+    });
+    addr
+}
+
+#[test]
+fn restore_succeeds_although_one_node_fails() {
+    let (node, _dir, file) = backed_up(100);
+    for (status, is_first) in [(Some("503 No"), true), (Some("504 No"), false), (None, true)] {
+        let (other, _other_dir) = alone();
+        let (bad, good) = (start_faulty_node(status), other.addr.to_string());
+        let nodes = if is_first { [bad, good] } else { [good, bad] }.join(",");
+        let timeout = if status.is_some() { "10s" } else { "2s" };
+        ctl(&other, &["--nodes", &nodes, "--timeout", timeout, "restore", &file]).expect(0);
+        assert_eq!(values(&other), values(&node), "{status:?}");
+    }
+}
+
+#[test]
+fn restore_stops_at_first_507() {
+    let (node, _dir, file) = backed_up(300);
+    let nodes = format!("{},{}", node.addr, start_faulty_node(Some("507 Insufficient Storage")));
+    ctl(&node, &["--nodes", &nodes, "restore", "--force", &file]).expect(5).expect_stderr(&["507", "the reason"]);
 }
 
 #[test]

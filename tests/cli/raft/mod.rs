@@ -18,4 +18,5 @@ mod members;
 mod origin;
 mod partition;
 mod upgrades;
+mod versions;
 mod watch;

@@ -10,6 +10,7 @@ use netbelt::defaults::CLIENT_STALL;
 use rustix::event::{PollFd, PollFlags, Timespec, poll};
 use serde_json::{Value, json};
 
+use crate::common::cluster::Cluster;
 use crate::common::http::{self, Http};
 use crate::common::{Process, ReadMode, TestNode, raft_ctl, raise_priority, run};
 
@@ -375,4 +376,66 @@ fn node_closes_watch_streams_at_shutdown() {
     assert_eq!(node.stop().code(), Some(0));
     assert!(!node.process.err.text().contains("not finished"), "{}", node.process.err.text());
     assert_eq!(stream.0.until_closed().unwrap(), b"");
+}
+
+#[test]
+fn leader_without_majority_ends_watches_until_it_has_one() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    let mut stream = Stream::open(cluster.node(leader), "/watch", "");
+    assert_eq!(stream.next(), ["id: 0"]);
+    [1, 2].into_iter().for_each(|other| cluster.kill((leader + other) % 3));
+    assert_eq!(stream.next()[..2], ["id: 0", "event: unavailable"]);
+    assert_eq!(stream.0.until_closed().unwrap(), b"");
+    assert!(cluster.node(leader).get("/watch?after=0").expect(503).error().contains("no leader"));
+    cluster.restart((leader + 1) % 3);
+    cluster.leader();
+    assert_eq!(Stream::open(cluster.node(leader), "/watch?after=0", "").next(), ["id: 0"]);
+}
+
+#[test]
+fn election_does_not_end_watches() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    let follower = (leader + 1) % 3;
+    let mut stream = Stream::open(cluster.node(follower), "/watch", "");
+    stream.next();
+    cluster.kill(leader);
+    cluster.node(cluster.leader()).set("k", "v");
+    assert_eq!(stream.next()[..2], ["id: 1", "event: set"]);
+}
+
+#[test]
+fn raft_ctl_watch_leaves_removed_node_without_gap() {
+    let cluster = Cluster::of_three();
+    let number = cluster.leader();
+    let (leader, removed) = (cluster.node(number), cluster.node((number + 1) % 3));
+    let nodes = format!("{},{}", removed.addr, leader.addr);
+    let mut watch = Process::start(ctl(leader, &["--nodes", &nodes, "watch", "--after", "0", "-n", "3"]));
+    leader.set("a", "1");
+    watch.out.line_with("set\ta");
+    run(ctl(leader, &["members", "remove", &removed.id])).expect(0);
+    leader.set("b", "2");
+    leader.set("c", "3");
+    assert_eq!(watch.wait_for_exit().code(), Some(0));
+    assert_eq!(watch.out.text(), "1\tset\ta\t1\n2\tset\tb\t2\n3\tset\tc\t3\n");
+}
+
+#[test]
+fn raft_ctl_watch_tries_other_nodes_before_it_reports_gap() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    let restarted = (leader + 1) % 3;
+    cluster.node(leader).set("a", "1");
+    cluster.converged();
+    cluster.node(restarted).request("POST", "/snapshot", "").expect(200);
+    cluster.stop(restarted);
+    cluster.restart(restarted);
+    cluster.node(restarted).wait_healthy();
+    let watch = |nodes: &str| run(ctl(cluster.node(leader), &["--nodes", nodes, "watch", "--after", "0", "-n", "1"]));
+    watch(&cluster.addr(restarted).to_string()).expect(1);
+    assert_eq!(
+        watch(&format!("{},{}", cluster.addr(restarted), cluster.addr(leader))).expect(0).stdout,
+        "1\tset\ta\t1\n"
+    );
 }

@@ -6,7 +6,9 @@ use serde_json::{Value, json};
 use super::request::{Request, encoded};
 use super::{Client, Error, Member, store};
 use crate::escape::escaped;
+use crate::helpers::unix_time;
 use crate::http::client::Stream;
+use netbelt_protocols::kv::versions::skip_target;
 
 #[doc(hidden)]
 impl Client {
@@ -39,6 +41,17 @@ impl Client {
         Ok(self.change(&Request::post("/leader", &json!({ "to": to }))).await?.0)
     }
 
+    /// Skips all versions that a cluster can have issued so far, and returns the target. `known` is the highest one that is known.
+    pub async fn skip_versions(&self, known: u64) -> Result<u64, Error> {
+        let min = skip_target(known, unix_time());
+        match self.change(&Request::post("/version", &json!({ "min": min }))).await {
+            Err(Error::Rejected(404, _)) => {
+                Err(Error::Rejected(404, "a node is too old to skip versions. Upgrade all nodes first".to_owned()))
+            }
+            result => result.map(|_| min),
+        }
+    }
+
     pub async fn change(&self, request: &Request) -> Result<(Value, bool), Error> {
         let response = self.send(request).await?;
         match response.status {
@@ -62,7 +75,11 @@ impl Client {
 
     /// Returns the address of the leader that the first replica-node reports.
     pub async fn replica_leader(&self) -> Result<String, Error> {
-        let status = self.status(&self.nodes[0]).await?;
+        self.leader_known_to(&self.nodes[0]).await
+    }
+
+    pub(super) async fn leader_known_to(&self, node: &str) -> Result<String, Error> {
+        let status = self.status(node).await?;
         let why = || format!("{} has no leader: {}", escaped(&status.id), escaped(&status.health));
         status.leader_addr.clone().ok_or_else(|| Error::Unavailable(why()))
     }

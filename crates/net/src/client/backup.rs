@@ -46,7 +46,7 @@ impl Download {
     /// Starts the download from the first node that provides one. For stale reads, tries the most up-to-date node first.
     pub async fn start(client: &Client) -> Result<Self, Error> {
         let consistency = if client.stale { "&consistency=stale" } else { "" };
-        let path = format!("/snapshot?{}{consistency}", timeout_parameter(client.timeout));
+        let path = format!("/snapshot?{}{consistency}", timeout_parameter(client.timeout_share()));
         let (mut nodes, mut last): (Vec<_>, _) = (client.nodes.iter().map(|node| (None, node)).collect(), None);
         for (newest, node) in nodes.iter_mut().filter(|_| client.stale) {
             let status = client.any_status(node, STATUS_TIMEOUT, &mut None).await;
@@ -54,13 +54,17 @@ impl Download {
         }
         nodes.sort_by_key(|(newest, _)| std::cmp::Reverse(*newest));
         for (_, node) in nodes {
-            match async { client.connect(node).await?.open(&path, &[], client.timeout * 2).await }.await {
+            let wait = client.timeout + client.timeout_share();
+            match async { client.connect(node).await?.open(&path, &[], wait).await }.await {
                 Ok(stream) if stream.status.is_success() => {
                     let index = |name| stream.headers.get(name)?.to_str().ok()?.parse().ok();
                     let [through, last] = [THROUGH, LAST].map(|name| index(name).unwrap_or_default());
                     return Ok(Self { through, last, stream, checker: Checker::default() });
                 }
-                Ok(stream) => last = Some(Error::of_store(&stream.whole(client.timeout).await?, "the backup")),
+                Ok(stream) => {
+                    let answer = stream.whole(client.timeout).await;
+                    last = Some(answer.map_or_else(Error::from, |answer| Error::of_store(&answer, "the backup")));
+                }
                 Err(error @ ClientError::Protocol { .. }) => return Err(error.into()),
                 Err(error) => last = last.or(Some(error.into())),
             }
@@ -129,6 +133,13 @@ impl Backup {
     pub fn verify(&mut self) -> Result<u64, BackupError> {
         self.rewind()?;
         std::iter::from_fn(|| self.next_item().transpose()).try_fold(0, |count, item| item.map(|_| count + 1))
+    }
+
+    /// Returns the cluster id and the version of the backup.
+    pub(super) fn header(&mut self) -> Result<Header, BackupError> {
+        self.rewind()?;
+        self.next_item()?;
+        Ok(self.checker.header.expect("the header precedes the keys"))
     }
 
     pub(super) fn rewind(&mut self) -> Result<(), BackupError> {

@@ -125,14 +125,14 @@ struct BenchClient {
 }
 
 impl BenchClient {
-    /// Sends requests until cancelled. After a connection error, connects to the next node.
+    /// Sends requests until cancelled. After a connection error, a 503 or a 504, connects to the next node.
     async fn run(mut self, client: Client, mut nodes: Vec<String>, first: usize) {
         for next in first.. {
             let failure = match open(&client, &nodes[next % nodes.len()]).await {
                 Ok(mut connection) => self.send_requests(&mut connection).await,
-                Err(error) => error,
+                Err(error) => error.to_string(),
             };
-            self.tally.borrow_mut().error(failure.to_string());
+            self.tally.borrow_mut().error(failure);
             tokio::time::sleep(ERROR_DELAY).await;
             if self.load.leader.is_some()
                 && let Some(Status { leader_addr: Some(addr), .. }) =
@@ -143,8 +143,9 @@ impl BenchClient {
         }
     }
 
-    /// Sends requests until the connection fails. The end time of a request is the start time of the next, which saves a clock read.
-    async fn send_requests(&mut self, connection: &mut Connection) -> ClientError {
+    /// Sends requests until the node fails, and returns the reason. The end time of a request is the start time of the next, which saves a
+    /// clock read.
+    async fn send_requests(&mut self, connection: &mut Connection) -> String {
         let (mut path, mut body) = (String::new(), String::new());
         let mut started = Instant::now();
         loop {
@@ -161,13 +162,16 @@ impl BenchClient {
             };
             let answer = match result {
                 Ok(answer) => answer,
-                Err(error) => return error,
+                Err(error) => return error.to_string(),
             };
             let finished = Instant::now();
             let good = answer.status == StatusCode::OK || (is_read && answer.status == StatusCode::NOT_FOUND);
             if !good {
-                let body = String::from_utf8_lossy(answer.body).trim_end().to_owned();
-                self.tally.borrow_mut().error(format!("{}: {body}", answer.status));
+                let error = format!("{}: {}", answer.status, String::from_utf8_lossy(answer.body).trim_end());
+                if matches!(answer.status, 503 | 504) {
+                    return error;
+                }
+                self.tally.borrow_mut().error(error);
                 tokio::time::sleep(ERROR_DELAY).await;
                 started = Instant::now();
                 continue;

@@ -22,6 +22,7 @@ pub mod view;
 mod watch;
 
 use std::path::PathBuf;
+use std::sync::atomic::AtomicUsize;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -34,7 +35,8 @@ pub use status::{Member, Status, Statuses};
 pub use store::{Condition, Item, Page};
 pub use watch::{Change, Watch};
 
-/// A client of a cluster. It sends each request on a new connection, and tries the nodes in turn until one gives a definite response.
+/// A client of a cluster. It sends each request on a new connection, and tries the nodes in turn until one gives a definite response. The
+/// next request starts with that node.
 ///
 /// Each write has an `Idempotency-Key`, so the cluster applies it at most once, however many nodes receive it. Keep or clone one client,
 /// because the cluster remembers a limited number of them.
@@ -54,6 +56,8 @@ pub struct Client {
     #[doc(hidden)]
     pub server: &'static str,
     nodes: Vec<String>,
+    /// Index of the node that gave the last definite response.
+    preferred: Arc<AtomicUsize>,
     idle_names: Arc<Mutex<Vec<name::ClientName>>>,
 }
 
@@ -73,6 +77,7 @@ impl Client {
             state_dir: None,
             server: status::RAFT,
             nodes,
+            preferred: Arc::default(),
             idle_names: Arc::default(),
         }
     }

@@ -1,5 +1,6 @@
 //! Sends a request to one node, or to the nodes of a cluster in turn.
 
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use hyper::body::Bytes;
@@ -11,6 +12,9 @@ use tokio::time::Instant;
 use super::{Client, Error};
 use crate::http::client::{Client as Connection, ClientError, Response};
 use crate::http::kv::IDEMPOTENCY_KEY;
+
+/// A client waits this much longer than the timeout that it gives a node, so that the node can report why it timed out.
+pub(super) const ANSWER_MARGIN: Duration = Duration::from_millis(500);
 
 #[doc(hidden)]
 #[derive(Clone, Debug, Default)]
@@ -85,6 +89,11 @@ impl Client {
         }
     }
 
+    /// Returns the part of the timeout for one node, so that a partitioned node cannot use all of it.
+    pub(super) fn timeout_share(&self) -> Duration {
+        self.timeout / self.nodes.len() as u32
+    }
+
     pub(super) async fn read(&self, request: Request) -> Result<Response, Error> {
         self.send(&if self.stale { request.with_parameter("consistency=stale") } else { request }).await
     }
@@ -94,7 +103,8 @@ impl Client {
     pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
         let (mut last, mut unknown) = (None, None);
         let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET);
-        for (place, node) in self.nodes.iter().enumerate() {
+        let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
+        for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
             let left = end.saturating_duration_since(Instant::now());
             if left.is_zero() && place > 0 {
                 break;
@@ -110,7 +120,10 @@ impl Client {
                 {
                     break;
                 }
-                Ok(answer) => return Ok(answer),
+                Ok(answer) => {
+                    self.preferred.store(index, Ordering::Relaxed);
+                    return Ok(answer);
+                }
                 Err(error) if error.is_key_mismatch() && !matches!(last, Some(Ok(_))) => last = Some(Err(error.into())),
                 Err(error @ ClientError::Connect { .. }) => {
                     tracing::debug!("{error}");
@@ -125,11 +138,10 @@ impl Client {
     }
 
     async fn attempt(&self, node: &str, mut request: Request, timeout: Duration) -> Result<Response, ClientError> {
-        // Give the node a slightly shorter timeout than this client uses, so that the node has time to report why it timed out.
-        if ["/kv", "/members", "/leader"].iter().any(|path| request.path.starts_with(path)) {
+        if ["/kv", "/members", "/leader", "/version"].iter().any(|path| request.path.starts_with(path)) {
             request = request.with_parameter(&timeout_parameter(timeout));
         }
-        request.send(&mut self.connect(node).await?, timeout + Duration::from_millis(500)).await
+        request.send(&mut self.connect(node).await?, timeout + ANSWER_MARGIN).await
     }
 }
 

@@ -2,6 +2,8 @@
 //!
 //! The keys are sent as ordinary concurrent writes, so the cluster keeps serving clients and assigns new versions. Each write is safe to
 //! retry after a lost connection or a leader change. A whole restore is also safe to repeat.
+//!
+//! Before the first key is written, the cluster [skips](netbelt_protocols::kv::versions) the versions that earlier clusters can have issued.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -14,13 +16,16 @@ use tokio::time::Instant;
 
 use super::backup::{Backup, BackupError};
 use super::name::ClientName;
-use super::request::{Request, encoded, is_idempotency_key_rejected};
+use super::request::{ANSWER_MARGIN, Request, encoded, is_idempotency_key_rejected, timeout_parameter};
 use super::status::RAFT;
-use super::{Client, Error};
+use super::{Client, Error, Status};
 use crate::backoff::Backoff;
 use crate::escape::escaped;
+use crate::helpers::unix_time;
 use crate::http::client::{Client as Connection, Response};
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
+use netbelt_protocols::kv::backup::Header;
+use netbelt_protocols::kv::versions::skip_target;
 
 /// How long a write to a replica-node is retried. This is longer than a failover, which takes about one election timeout.
 const REPLICA_TIMEOUT: Duration = Duration::from_secs(30);
@@ -40,6 +45,10 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     if !force && let Some(item) = client.page("", None, 1).await?.items.pop() {
         return Err(BackupError::NotEmpty(item.key));
     }
+    let header = backup.header()?;
+    if !is_own_backup(client, header).await {
+        client.skip_versions(header.version).await?;
+    }
     backup.rewind()?;
     let mut writers = Writers::start(client, on_done);
     while let Some((key, value)) = backup.next_item()? {
@@ -50,6 +59,14 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     }
     writers.finish().await?;
     if force { delete_others(client, backup, on_done).await } else { Ok(()) }
+}
+
+/// Returns true if the backup is from this cluster's past. Its versions then continue, and its watchers receive the restored keys.
+async fn is_own_backup(client: &Client, backup: Header) -> bool {
+    let Some(cluster) = backup.cluster.map(|cluster| format!("{cluster:016x}")) else { return false };
+    let has_passed =
+        |status: &Status| status.cluster_id.as_ref() == Some(&cluster) && status.version >= Some(backup.version);
+    client.statuses().await.values().flatten().any(has_passed)
 }
 
 /// Deletes the cluster's keys that are not in the backup, by comparing the two sorted key lists.
@@ -74,28 +91,49 @@ async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -
     }
 }
 
-/// Writes JSON values to the leader of replica-nodes. `None` deletes a key. Without `force`, keys that exist are kept.
+/// Writes JSON values to the leader of replica-nodes. `None` deletes a key. Without `force`, keys that exist are kept. `is_dump` is
+/// true if the values may come from another cluster.
 pub async fn replica(
     client: &Client,
     writes: impl Iterator<Item = (String, Option<String>)>,
     force: bool,
+    is_dump: bool,
     on_done: &OnDone,
 ) -> Result<(), Error> {
     client.replica_leader().await?; // fail early if the address is wrong; the writers would keep retrying it
+    let first = &client.nodes[0];
+    let peers = client.status(first).await?.peers.into_iter().filter_map(|peer| peer.addr);
+    let client = &Client { nodes: [first.clone()].into_iter().chain(peers).collect(), ..client.clone() };
+    let skip = if is_dump { replica_skip(client).await? } else { String::new() };
     let mut writers = Writers::start(client, on_done);
     for (key, value) in writes {
         let (path, condition) = (format!("/key/{}", encoded(&key)), (!force).then(|| ("if-none-match", "*".into())));
         match value {
             Some(value) => {
-                writers
-                    .submit(key, Request { body: value.into(), condition, ..Request::new(Method::PUT, path) })
-                    .await?;
+                let request = Request { body: value.into(), condition, ..Request::new(Method::PUT, path + &skip) };
+                writers.submit(key, request).await?;
             }
             None if force => writers.submit(key, Request::new(Method::DELETE, path)).await?,
             None => on_done(Done::Kept),
         }
     }
     writers.finish().await
+}
+
+/// Returns the query that makes a write skip versions. Fails if a node is too old for that.
+async fn replica_skip(client: &Client) -> Result<String, Error> {
+    let patient = Client { status_timeout: client.timeout, ..client.clone() };
+    for (addr, status) in patient.statuses().await {
+        match status {
+            Ok(status) if status.json["skipsVersions"] == true => {}
+            Ok(_) => {
+                let why = format!("the netbelt on {} is too old to skip versions. Upgrade it first", escaped(&addr));
+                return Err(Error::Rejected(StatusCode::CONFLICT.as_u16(), why));
+            }
+            Err(error) => tracing::warn!("{error}. If that node has an older netbelt, upgrade it before it returns"),
+        }
+    }
+    Ok(format!("?min-version={}", skip_target(0, unix_time())))
 }
 
 /// Concurrent writers, each with its own connection.
@@ -144,14 +182,14 @@ impl Writers {
 struct Writer {
     client: Client,
     connection: Option<Connection>,
-    /// Index of the current raft-node, modulo the number of nodes.
+    /// Index of the node that receives the writes or names their leader, modulo the number of nodes.
     node: usize,
     /// `None` for a replica-node, which has no idempotency keys.
     name: Option<ClientName>,
 }
 
 impl Writer {
-    /// Sends a write, and retries it with the same idempotency key until the timeout.
+    /// Sends a write, and retries it with the same idempotency key until the timeout has passed and every node has been tried.
     async fn write(&mut self, key: &str, mut request: Request) -> Result<Done, Error> {
         let is_raft = self.name.is_some();
         let (timeout, pauses) =
@@ -161,9 +199,10 @@ impl Writer {
         // The first error that left the outcome of the write unknown. This error is reported if all attempts fail.
         let mut unknown = None;
         request.idempotency_key = self.name.as_mut().map(ClientName::next_key);
+        let last_node = self.node + self.client.nodes.len() - 1;
         loop {
             let result = self.send(&request).await;
-            if result.is_err() || !is_raft && !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
+            if !result.as_ref().is_ok_and(|answer| answer.status.as_u16() < 500) {
                 (self.connection, self.node) = (None, self.node + 1);
             }
             let (is_answered, error) = match (result, &mut self.name) {
@@ -188,7 +227,7 @@ impl Writer {
             };
             if is_answered && !error.is_temporary() {
                 return Err(error);
-            } else if Instant::now() >= end {
+            } else if Instant::now() >= end && self.node > last_node {
                 return Err(unknown.unwrap_or(error));
             } else if is_raft && error.is_outcome_unknown() && error.is_temporary() {
                 unknown.get_or_insert(error);
@@ -199,13 +238,13 @@ impl Writer {
 
     async fn send(&mut self, request: &Request) -> Result<Response, Error> {
         let Self { client, connection, node, name } = self;
+        let node = &client.nodes[*node % client.nodes.len()];
         let connection = match connection {
             Some(connection) => connection,
-            None if name.is_some() => {
-                connection.insert(client.connect(&client.nodes[*node % client.nodes.len()]).await?)
-            }
-            None => connection.insert(client.connect(&client.replica_leader().await?).await?),
+            None if name.is_some() => connection.insert(client.connect(node).await?),
+            None => connection.insert(client.connect(&client.leader_known_to(node).await?).await?),
         };
-        Ok(request.send(connection, client.timeout).await?)
+        let request = request.clone().with_parameter(&timeout_parameter(client.timeout));
+        Ok(request.send(connection, client.timeout + ANSWER_MARGIN).await?)
     }
 }

@@ -6,7 +6,7 @@ use serde::Deserialize;
 use serde_json::Value;
 use tokio::time::Instant;
 
-use super::request::{encoded, timeout_parameter};
+use super::request::{ANSWER_MARGIN, encoded, timeout_parameter};
 use super::{Client, Error};
 use crate::backoff::Backoff;
 use crate::escape::escaped;
@@ -39,6 +39,8 @@ pub struct Watch {
     after: Option<u64>,
     /// Index of the node to try after the current one.
     next_node: usize,
+    /// Number of consecutive streams that ended because the node lacked the next changes.
+    gaps: usize,
     stream: Option<Stream>,
     parser: Parser,
 }
@@ -47,7 +49,7 @@ impl Client {
     /// Watches the keys that start with `prefix`, from the first change after the version `after`, or else from now on.
     pub async fn watch(&self, prefix: &str, after: Option<u64>) -> Result<Watch, Error> {
         let (client, prefix, parser) = (self.clone(), prefix.to_owned(), Parser::new(MAX_EVENT_LINE));
-        let mut watch = Watch { client, prefix, after, next_node: 0, stream: None, parser };
+        let mut watch = Watch { client, prefix, after, next_node: 0, gaps: 0, stream: None, parser };
         watch.connect(Some(Instant::now() + self.timeout)).await.map(|()| watch)
     }
 }
@@ -68,10 +70,18 @@ impl Watch {
                         let data: Value = serde_json::from_str(&message.data).map_err(foreign)?;
                         self.parser = Parser::new(MAX_EVENT_LINE);
                         self.stream = None;
+                        self.gaps += 1;
+                        // A node that has restarted or received a snapshot has fewer changes than the others.
+                        if self.gaps < self.client.nodes.len() {
+                            continue;
+                        }
                         return Err(Error::Gone(escaped(data["error"].as_str().unwrap_or_default()).into_owned()));
                     }
-                    _ => None, // only an ID, or an event that a newer server has added
+                    _ => None, // only an ID, the reason why the stream ends, or an event that a newer server has added
                 };
+                if message.id > self.after {
+                    self.gaps = 0;
+                }
                 self.after = message.id.or(self.after);
                 if let Some(change) = change {
                     return Ok(change);
@@ -95,6 +105,7 @@ impl Watch {
     /// Tries the nodes in rounds. Fails after a round that ends after `end`, or in which all nodes reject the watch.
     async fn connect(&mut self, end: Option<Instant>) -> Result<(), Error> {
         let (count, mut backoff) = (self.client.nodes.len(), Backoff::new(RECONNECT));
+        let mut warn_at = end.is_none().then(|| Instant::now() + self.client.timeout);
         loop {
             let mut refusals = 0;
             while let Some(node) = self.client.nodes.get(self.next_node) {
@@ -109,10 +120,15 @@ impl Watch {
                 };
                 // Another node may accept this client, for example while the key is being replaced.
                 refusals += usize::from(!error.is_temporary());
-                if refusals == count || self.next_node == count && end.is_some_and(|end| Instant::now() >= end) {
+                // All nodes agree that a version does not exist. Waiting until it does would hide the gap.
+                let is_final = refusals == count || matches!(error, Error::Rejected(400, _)) && self.after.is_some();
+                if is_final || self.next_node == count && end.is_some_and(|end| Instant::now() >= end) {
                     return Err(error);
                 }
                 tracing::debug!("{node}: {error}");
+                if self.next_node == count && warn_at.take_if(|at| Instant::now() >= *at).is_some() {
+                    tracing::warn!("no node serves the watch ({node}: {error}). Trying again");
+                }
             }
             self.next_node = 0;
             backoff.wait().await;
@@ -120,10 +136,11 @@ impl Watch {
     }
 
     async fn open(&self, node: &str) -> Result<Stream, Error> {
-        let timeout = self.client.timeout;
+        let timeout = self.client.timeout_share();
         let path = format!("/watch?prefix={}&{}", encoded(&self.prefix), timeout_parameter(timeout));
         let header = self.after.map(|after| (LAST_EVENT_ID, after.to_string()));
-        let stream = self.client.connect(node).await?.open(&path, header.as_slice(), timeout * 2).await?;
+        let stream =
+            self.client.connect(node).await?.open(&path, header.as_slice(), timeout * 2 + ANSWER_MARGIN).await?;
         if stream.status.is_success() {
             return Ok(stream);
         }

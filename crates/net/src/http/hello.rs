@@ -7,9 +7,10 @@
 //! netbelt-state: begun          "begun" if the sender has data, or "new" if it has none yet, see founding
 //! netbelt-knows: 70.. 17        the receiver's data directory id and latest boot number, if the sender has stored them
 //! netbelt-start: 9 d4..         the number and id of the sender's last boot that the receiver saw, if that is an older boot
+//! netbelt-skips: 1              the sender can apply a skip of versions, see http::raft::versions
 //! ```
 //!
-//! Older versions do not send `state`, `knows` or `start`.
+//! Older versions do not send `state`, `knows`, `start` or `skips`.
 
 use std::str::FromStr;
 
@@ -24,6 +25,7 @@ const STARTS: HeaderName = HeaderName::from_static("netbelt-starts");
 const START: HeaderName = HeaderName::from_static("netbelt-start");
 const STATE: HeaderName = HeaderName::from_static("netbelt-state");
 const KNOWS: HeaderName = HeaderName::from_static("netbelt-knows");
+pub(super) const SKIPS: HeaderName = HeaderName::from_static("netbelt-skips");
 const NEW: &str = "new";
 const BEGUN: &str = "begun";
 
@@ -32,6 +34,7 @@ pub(super) fn introduce(hello: &Hello, headers: &mut HeaderMap) {
     let value = |text: String| HeaderValue::try_from(text).expect("digits are a header's value");
     headers.insert(INCARNATION, value(hello.incarnation.to_string()));
     headers.insert(STARTS, value(hello.starts.to_string()));
+    headers.insert(SKIPS, HeaderValue::from_static("1"));
     Version::put_own(headers);
     let state = hello.has_begun.map(|has_begun| if has_begun { BEGUN } else { NEW }.to_owned());
     let optional = [

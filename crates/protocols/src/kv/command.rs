@@ -17,10 +17,14 @@
 //! | 4 + n, or 8 | the condition's value, or its version |
 //!
 //! An `InitCluster` operation continues with the 8-byte cluster id. Numbers are big-endian.
+//!
+//! The released [`Operation`] cannot grow, so a skip of versions is a `Delete` of the empty key, with the target as its condition. An older
+//! netbelt cannot decode an empty key, so it never misreads a skip.
 
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
+use super::versions::MAX_SKIP;
 use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
 use crate::wire::{put_sized, take, take_sized};
 
@@ -189,6 +193,12 @@ impl SessionRequest {
         matches!(bytes, [FORMAT, 0, INIT_CLUSTER_KEEP_FORGOTTEN, ..])
     }
 
+    /// Returns true if `bytes` start like an encoded skip of versions, which has no session.
+    #[doc(hidden)]
+    pub const fn is_skip(bytes: &[u8]) -> bool {
+        matches!(bytes, [FORMAT, 0, DELETE, _, 0, 0, 0, 0, ..])
+    }
+
     /// Decodes the bytes of a log entry without copying them.
     /// Fails if the bytes are malformed or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
@@ -245,6 +255,19 @@ impl TryFrom<Bytes> for EncodedRequest {
 }
 
 impl Operation {
+    /// Returns the operation that raises the version of the store to at least `version`.
+    #[doc(hidden)]
+    pub const fn skip_to(version: u64) -> Self {
+        Self::Delete { key: Bytes::new(), condition: Some(Condition::Version(version)) }
+    }
+
+    pub(super) const fn skip_target(&self) -> Option<u64> {
+        match self {
+            Self::Delete { key, condition: Some(Condition::Version(version)) } if key.is_empty() => Some(*version),
+            Self::Set { .. } | Self::Delete { .. } | Self::InitCluster { .. } => None,
+        }
+    }
+
     pub const fn key(&self) -> Option<&Bytes> {
         match self {
             Self::Set { key, .. } | Self::Delete { key, .. } => Some(key),
@@ -331,7 +354,8 @@ impl Operation {
             return Err(DecodeError::Length);
         }
         let value_len = value.as_ref().map_or(0, Bytes::len);
-        if key.is_empty() || key.len() > MAX_KEY_BYTES || value_len > MAX_VALUE_BYTES {
+        let is_skip = kind == DELETE && matches!(condition, Some(Condition::Version(..=MAX_SKIP)));
+        if key.is_empty() && !is_skip || key.len() > MAX_KEY_BYTES || value_len > MAX_VALUE_BYTES {
             return Err(DecodeError::Limit { key: key.len(), value: value_len });
         }
         Ok(match value {

@@ -5,6 +5,7 @@
 //! - [`forgotten`]: the names of clients whose sessions were evicted.
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
 //! - [`changes`]: the latest changes, for watchers.
+//! - `versions`: skips versions when the data moves to another cluster.
 //!
 //! [`replicated`](crate::replicated) combines Raft and this state into one machine.
 
@@ -22,6 +23,8 @@ pub mod state;
 pub mod store;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod versions;
 pub mod view;
 
 pub use changes::{Change, Changes, Gone};

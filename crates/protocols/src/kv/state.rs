@@ -10,6 +10,7 @@ use super::command::{Operation, Outcome, SessionRequest, Versioned};
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
 use super::store::Store;
+use super::versions::GAP;
 use super::view::{View, ViewId};
 use crate::mutant;
 
@@ -50,6 +51,10 @@ impl State {
     }
 
     fn execute(&mut self, operation: Operation) -> (Outcome, Option<Change>) {
+        if let Some(version) = operation.skip_target() {
+            self.store.skip_to(version);
+            return (Outcome::Deleted { existed: false }, None);
+        }
         if let Some(key) = operation.key() {
             self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
         }
@@ -106,8 +111,16 @@ impl State {
     /// Returns this state with a new cluster id. The store's version jumps far ahead, so that no new write gets a version number that the
     /// old cluster has used.
     #[must_use]
-    pub fn moved_to(mut self, cluster: u64) -> Self {
-        self.store.skip_versions();
+    pub fn moved_to(self, cluster: u64) -> Self {
+        let version = self.store.version() + GAP;
+        self.moved_and_skipped_to(cluster, version)
+    }
+
+    /// Returns this state with a new cluster id, and at least at `version`.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn moved_and_skipped_to(mut self, cluster: u64, version: u64) -> Self {
+        self.store.skip_to(version);
         Self { cluster: Some(cluster), ..self }
     }
 

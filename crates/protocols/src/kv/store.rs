@@ -10,10 +10,6 @@ use super::command::{Condition, Outcome, Versioned};
 use super::key::{Key, Keyed, Probe};
 use crate::defaults::MAX_LIST_BYTES;
 
-/// Number of versions to skip when the data moves to a new cluster, so that no version of the old cluster is reused. At ten thousand writes
-/// per second, the old cluster would need more than a day to use this many versions.
-const VERSION_GAP: u64 = 1_000_000_000;
-
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     map: BTreeMap<Key, Versioned>,
@@ -71,9 +67,9 @@ impl Store {
         (Outcome::Deleted { existed: true }, Some(Change { version: self.version, key: key.into_bytes(), value: None }))
     }
 
-    /// Advances the version by `VERSION_GAP` without changing any key.
-    pub(super) const fn skip_versions(&mut self) {
-        self.version += VERSION_GAP;
+    /// Raises the version to at least `version`, without changing any key.
+    pub(super) fn skip_to(&mut self, version: u64) {
+        self.version = self.version.max(version);
     }
 
     /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.

@@ -34,6 +34,9 @@ impl StateMachine for KeyValue {
     fn apply(&mut self, request: SessionRequest) -> Outcome {
         let (outcome, change) = self.state.apply(request);
         change.into_iter().for_each(|change| self.changes.push(change));
+        if self.changes.latest() < self.version() {
+            self.changes = Changes::starting_after(self.version()); // a skip of versions is a gap for every watcher
+        }
         outcome
     }
 

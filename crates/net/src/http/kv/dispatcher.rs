@@ -13,7 +13,7 @@ use std::fs::File;
 use std::os::unix::fs::FileExt;
 use std::time::Duration;
 
-use bytes::Bytes;
+use bytes::{Bytes, BytesMut};
 use serde_json::json;
 use tokio::sync::mpsc::error::TrySendError;
 use tokio::sync::{mpsc, watch};
@@ -28,6 +28,7 @@ use crate::net::driver::Handle;
 use netbelt_protocols::defaults::CLIENT_STALL;
 use netbelt_protocols::kv::changes::Changes;
 use netbelt_protocols::protocol::Protocol;
+use netbelt_protocols::wire::sse;
 
 /// Maximum number of watchers served in one round, which takes about half a millisecond. The state machine can run between rounds.
 const WATCH_TURNS: usize = 32;
@@ -59,11 +60,18 @@ pub(super) struct Watcher {
     pub(super) abort: CancellationToken,
 }
 
-/// Sends the store's changes to watchers. New watchers arrive on `joining`. Returns when the node stops or `joining` is closed.
+#[derive(Debug)]
+pub(super) enum Order {
+    Join(Watcher),
+    /// End all streams, for this reason.
+    EndAll(String),
+}
+
+/// Sends the store's changes to watchers. Returns when the node stops or `orders` is closed.
 pub(super) async fn run<P: Protocol + 'static>(
     node: Handle<P>,
     changes_of: fn(&P) -> &Changes,
-    mut joining: mpsc::Receiver<Watcher>,
+    mut orders: mpsc::Receiver<Order>,
     mut announced: watch::Receiver<u64>,
     spent: TimeSpent,
 ) {
@@ -73,16 +81,16 @@ pub(super) async fn run<P: Protocol + 'static>(
         if !dispatcher.has_work(*announced.borrow()) {
             let pause = if dispatcher.waiting.is_empty() { WATCH_REVIEW } else { WATCH_PAUSE };
             tokio::select! {
-                watcher = joining.recv() => match watcher {
-                    Some(watcher) => dispatcher.join(watcher, *announced.borrow()),
+                order = orders.recv() => match order {
+                    Some(order) => dispatcher.execute(order, *announced.borrow()),
                     None => return,
                 },
                 changed = announced.changed(), if !dispatcher.watchers.is_empty() => if changed.is_err() { return },
                 () = sleep(pause), if !dispatcher.watchers.is_empty() => {}
             }
         }
-        while let Ok(watcher) = joining.try_recv() {
-            dispatcher.join(watcher, *announced.borrow());
+        while let Ok(order) = orders.try_recv() {
+            dispatcher.execute(order, *announced.borrow());
         }
         dispatcher.requeue(Instant::now());
         let through = *announced.borrow_and_update();
@@ -148,6 +156,30 @@ impl Dispatcher {
     /// Returns true if a watcher is waiting to be served, or if changes up to version `through` still need to be scanned.
     fn has_work(&self, through: u64) -> bool {
         !self.ready.is_empty() || (!self.watchers.is_empty() && self.scanned_version < through)
+    }
+
+    fn execute(&mut self, order: Order, through: u64) {
+        match order {
+            Order::Join(watcher) => self.join(watcher, through),
+            Order::EndAll(why) => self.end_all(&why),
+        }
+    }
+
+    /// Sends each watcher its position and the reason, and closes its stream.
+    fn end_all(&mut self, why: &str) {
+        for mut entry in std::mem::take(&mut self.watchers).into_values() {
+            if !entry.is_queued {
+                entry.queue(self.scanned_version);
+            }
+            let Watcher { cursor, parts, abort, .. } = entry.watcher;
+            let mut last = BytesMut::new();
+            sse::put(&mut last, Some(cursor.after), "unavailable", &json!({ "error": why }));
+            // No event can follow a partly sent one.
+            if cursor.value_offset > 0 || parts.try_send(Ok(last.freeze())).is_err() {
+                abort.cancel();
+            }
+        }
+        *self = Self::default();
     }
 
     fn join(&mut self, watcher: Watcher, through: u64) {
@@ -477,6 +509,21 @@ mod tests {
             "{received:?}"
         );
         assert!(dispatcher.watchers.is_empty() && dispatcher.groups.is_empty());
+    }
+
+    #[test]
+    fn ended_stream_gives_position_without_unsent_changes() {
+        let (mut dispatcher, all) = (Dispatcher::default(), changes(&["a", "b", "b", "b"]));
+        let (mut idle, _) = join(&mut dispatcher, "a", 0, 0);
+        run_until_idle(&mut dispatcher, &mut [&mut idle], &all, 1);
+        dispatcher.scan(&all, 4);
+        let (mut behind, _) = join(&mut dispatcher, "b", 2, 4);
+        dispatcher.end_all("no leader");
+        for (receiver, id) in [(&mut idle, 4), (&mut behind, 2)] {
+            let expected = format!("id: {id}\nevent: unavailable\ndata: {{\"error\":\"no leader\"}}\n\n");
+            assert_eq!(receiver.try_recv().unwrap().unwrap(), expected);
+            assert!(receiver.is_closed());
+        }
     }
 
     #[test]

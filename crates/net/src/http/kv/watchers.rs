@@ -6,7 +6,7 @@ use hyper::body::Bytes;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, watch};
 use tokio_util::sync::CancellationToken;
 
-use super::dispatcher::{self, Watcher};
+use super::dispatcher::{self, Order, Watcher};
 use super::pages::Cursor;
 use crate::http::events;
 use crate::http::hangup::{StreamSlot, TimeSpent};
@@ -22,7 +22,7 @@ pub(in crate::http) struct Watchers {
     published_version: watch::Receiver<u64>,
     shutdown: CancellationToken,
     slots: Arc<Semaphore>,
-    new_watchers: mpsc::Sender<Watcher>,
+    orders: mpsc::Sender<Order>,
     time_spent: TimeSpent,
 }
 
@@ -37,12 +37,12 @@ impl Watchers {
     where
         P: Protocol<Peer: Send, Message: Send, Command: Send, Timer: Send> + 'static,
     {
-        let (new_watchers, joined) = mpsc::channel(MAX_WATCHERS);
+        let (orders, received) = mpsc::channel(MAX_WATCHERS);
         let time_spent = TimeSpent::default();
-        let task = dispatcher::run(node, changes_of, joined, published_version.clone(), time_spent.clone());
+        let task = dispatcher::run(node, changes_of, received, published_version.clone(), time_spent.clone());
         let end = shutdown.clone();
         tokio::spawn(async move { end.run_until_cancelled(task).await });
-        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), new_watchers, time_spent }
+        Self { published_version, shutdown, slots: Arc::new(Semaphore::new(MAX_WATCHERS)), orders, time_spent }
     }
 
     /// Returns the latest version that may be sent to watchers.
@@ -59,6 +59,11 @@ impl Watchers {
         slot.map_err(|_| Refusal::unavailable("too many watchers").retry_after(5))
     }
 
+    /// Ends all current streams with the event `unavailable`, so that the clients resume at another node.
+    pub(in crate::http) async fn end_all(&self, why: String) {
+        let _ = self.orders.send(Order::EndAll(why)).await; // fails if the streams have ended already
+    }
+
     /// Returns a response that streams changes to keys with `prefix`, starting after version `after`.
     pub(in crate::http) async fn subscribe(
         &self,
@@ -69,7 +74,7 @@ impl Watchers {
         let (parts, body) = mpsc::channel(1);
         let cut = CancellationToken::new();
         let watcher = Watcher { prefix, cursor: Cursor::after(after), parts, abort: cut.clone() };
-        self.new_watchers.send(watcher).await.map_err(|_| Stopped)?;
+        self.orders.send(Order::Join(watcher)).await.map_err(|_| Stopped)?;
         Ok(events::reply(body, StreamSlot::new(cut, self.time_spent.clone(), slot)))
     }
 }

@@ -9,6 +9,7 @@
 //! | `/members`, `/leader` | see `members` |
 //! | `POST /snapshot` | writes a snapshot into this node's log and discards the entries that it replaces: `{"snapshotIndex"}` |
 //! | `GET /snapshot` | a backup, see [`backup`] |
+//! | `POST /version` `{"min"}` | skips versions, see `versions` |
 //! | `GET /watch?prefix=&after=` | a stream of changes, see `watch` |
 //! | `GET /events` | a stream of the node's events, see `events` |
 //! | `GET /status`, `GET /debug`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |
@@ -40,6 +41,7 @@ mod store;
 mod subscribers;
 #[cfg(test)]
 mod tests;
+mod versions;
 mod watch;
 
 pub use members_table::Members;

@@ -10,7 +10,7 @@ use tokio::net::TcpStream;
 
 use super::members_table::Members;
 use crate::http::handshake::{self, Handshake};
-use crate::http::hello::hello_in;
+use crate::http::hello::{SKIPS, hello_in};
 use crate::http::peers::{self, Call, Verdict};
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{Admission, DialError, PeerProtocol, Version};
@@ -58,8 +58,16 @@ impl Call for RaftCall<'_> {
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
         let members = &self.from.members;
         let verdict = self.handshake.judge(status, headers, members.member_addr(self.to).as_ref());
+        // While a cluster is founded, its nodes identify themselves in responses that open no link.
+        let can_skip = headers.contains_key(SKIPS);
+        if matches!(verdict, Verdict::Accept | Verdict::Skip) {
+            members.record_skip_support(self.to, can_skip);
+        }
         if verdict == Verdict::Accept {
             members.record_version(self.to, Version::in_headers(headers));
+            if !can_skip && members.requires_skip_support() {
+                return Verdict::Reject("its netbelt is too old for the log of this restored cluster: upgrade it");
+            }
         }
         verdict
     }

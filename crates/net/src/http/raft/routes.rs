@@ -13,7 +13,7 @@ use super::node::RaftApi;
 use super::status::NodeInfo;
 use super::store::StoreApi;
 use super::subscribers::Subscribers;
-use super::{backup, keys, members, watch};
+use super::{backup, keys, members, versions, watch};
 use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
@@ -42,7 +42,11 @@ impl Api {
     }
 
     pub(crate) fn of_store(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
-        Self(Arc::new(StoreApi::new(node, subscribers)))
+        let store = Arc::new(StoreApi::new(node, subscribers));
+        let exclude = versions::exclude_older_nodes(store.machine.handle.clone(), Arc::clone(&store.info.members));
+        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(exclude));
+        tokio::spawn(subscribers.shutdown.clone().run_until_cancelled_owned(watch::supervise(Arc::clone(&store))));
+        Self(store)
     }
 
     /// Transfers the leadership to another voter if this node is the leader. Waits at most `timeout`.
@@ -95,6 +99,10 @@ async fn route_store(node: &Arc<StoreApi>, request: Request<Incoming>) -> Result
         (&Method::DELETE, path) if let Some(key) = path.strip_prefix("/kv/") => keys::delete(node, &request, key).await,
         (&Method::GET, "/snapshot") => backup::start(node, &request).await,
         (&Method::GET, "/watch") => watch::start(node, &request).await,
+        (&Method::POST, "/version") => versions::skip(node, request).await,
+        (_, "/version") => {
+            Err(Refusal::method("POST", "POST /version {\"min\"} skips versions; GET /status shows the version"))
+        }
         (&Method::GET, "/debug") => {
             let (info, halted) = (node.info.clone(), node.machine.halted.get().cloned());
             let status = node.machine.inspect(move |machine| info.status(machine, halted.as_deref(), true)).await?;

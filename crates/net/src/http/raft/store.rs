@@ -2,6 +2,7 @@
 
 use std::ops::Deref;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 
 use netbelt_protocols::defaults::MAX_BACKUPS;
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
@@ -23,6 +24,8 @@ pub(super) fn no_data_error() -> Refusal {
 pub(super) struct StoreApi {
     node: Arc<RaftApi<KeyValue>>,
     pub(super) watchers: Watchers,
+    /// True while the node ends its watches, because it receives no changes.
+    pub(super) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
 }
 
@@ -38,7 +41,7 @@ impl StoreApi {
     pub(super) fn new(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
         let (published, shutdown) = (subscribers.published_version.subscribe(), subscribers.shutdown.clone());
         let watchers = Watchers::new(node.machine.handle.clone(), RaftKv::changes, published, shutdown);
-        Self { node, watchers, backups: Arc::new(Semaphore::new(MAX_BACKUPS)) }
+        Self { node, watchers, is_cut_off: AtomicBool::new(false), backups: Arc::new(Semaphore::new(MAX_BACKUPS)) }
     }
 
     /// Runs `query` with the `consistency` and `timeout` from `parameters`.

@@ -16,15 +16,17 @@ use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use netbelt_protocols::defaults::MAX_VALUE_BYTES;
 use netbelt_protocols::kv::command::{Operation, Outcome, SessionRequest, Versioned};
+use netbelt_protocols::kv::versions::MAX_SKIP;
 use netbelt_protocols::replica::{Answer, Ask, Offset, Term};
 
 pub(super) async fn put(node: &ReplicaApi, request: Request<Incoming>, key: &str) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
-    let parameters = Parameters::parse(head.uri.query(), &["term", "timeout"])?;
+    let parameters = Parameters::parse(head.uri.query(), &["term", "min-version", "timeout"])?;
     let (key, term, condition) = (key_in_path(key)?, term_of(&parameters)?, condition_of(&head.headers)?);
     let (body, reservation) = node.memory.body(body).await?;
     let value = value_in(&body)?;
     let stored = Bytes::copy_from_slice(value.get().as_bytes());
+    skip_versions(node, term, &parameters).await?;
     let operation = Operation::Set { key: key.clone(), value: stored, condition };
     let Write { outcome, term, offset, acks } = write(node, operation, term, &parameters).await?;
     let Outcome::Set { version } = outcome else { return Ok(condition_failed(&key, &outcome)) };
@@ -64,6 +66,18 @@ pub(super) async fn get(node: &ReplicaApi, request: &Request<Incoming>, key: &st
         lag_ms: lag.map(ms),
     };
     Ok(with_tag(json(StatusCode::OK, &found), version))
+}
+
+/// Raises the version of the store to the parameter `min-version`. Each write of a restore has it, because a failover can lose a skip.
+async fn skip_versions(node: &ReplicaApi, term: Option<Term>, parameters: &Parameters<'_>) -> Result<(), Refusal> {
+    let Some(min) = number(parameters, "min-version", "a version")? else { return Ok(()) };
+    if min > MAX_SKIP {
+        return Err(Refusal::bad_request(&format!("min-version can be at most {MAX_SKIP}")));
+    }
+    if node.machine.inspect(|machine| machine.store().version()).await? < min {
+        write(node, Operation::skip_to(min), term, parameters).await?;
+    }
+    Ok(())
 }
 
 /// The result of an acknowledged write.

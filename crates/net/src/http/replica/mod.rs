@@ -3,7 +3,7 @@
 //! | request | response |
 //! |---|---|
 //! | `GET /key/KEY?after=OFFSET&timeout=` | `{"key","value","nodeRole","offset","lagMs"}`, or 404 |
-//! | `PUT /key/KEY?term=`, any JSON value as the body | `{"success","key","value","leaderId","term","offset","acks"}` |
+//! | `PUT /key/KEY?term=&min-version=`, any JSON value as the body | `{"success","key","value","leaderId","term","offset","acks"}` |
 //! | `DELETE /key/KEY?term=` | `{"success","key","leaderId","term","offset","acks"}`, or 404 |
 //! | `GET /keys?prefix=` | see `dump` |
 //! | `GET /status`, `GET /health`, `GET /readyz`, `GET /metrics` | see `status` |

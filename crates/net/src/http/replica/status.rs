@@ -86,6 +86,8 @@ pub(in crate::http) struct Status {
     netbelt: &'static str,
     /// The version of the peer protocol.
     protocol: u32,
+    /// Always true. An older node lacks this field, and cannot follow a log that skips versions.
+    skips_versions: bool,
     rule: &'static str,
     sticky: bool,
     replication: &'static str,
@@ -201,6 +203,7 @@ impl Monitored<Replica> for NodeInfo {
             guarantee: config.guarantee(),
             netbelt: data_dir::VERSION,
             protocol: PROTOCOL,
+            skips_versions: true,
             rule: config.rule.as_str(),
             sticky: config.sticky,
             replication: config.replication.as_str(),
