@@ -63,6 +63,11 @@ impl Net {
         inside(command, inner)
     }
 
+    /// Replaces `/etc/NAME` on host `number`. Running programs see the change only if the host had its own file at their start.
+    pub(crate) fn write_etc(&self, number: u8, name: &str, text: &str) {
+        fs::write(self.etc(number).join(name), text).expect("root may write there");
+    }
+
     /// Disconnects a host from the bridge. Packets are dropped silently in both directions.
     pub(crate) fn cut(&self, number: u8) {
         self.ip(0, &format!("link set to{number} nomaster"));

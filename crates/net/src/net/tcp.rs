@@ -2,12 +2,15 @@
 
 use std::io;
 use std::net::SocketAddr;
+use std::pin::pin;
+use std::task::Poll;
 use std::time::Duration;
 
 use nix::sys::socket::{setsockopt, sockopt::IpBindAddressNoPort};
 use socket2::{Domain, Protocol, SockRef, Socket, TcpKeepalive, Type};
 use thiserror::Error;
 use tokio::net::{TcpListener, TcpSocket, TcpStream};
+use tokio::time::{Instant, sleep};
 
 use super::address::{ResolveError, resolve};
 use super::bind::{BindError, bind_first};
@@ -15,6 +18,10 @@ use netbelt_protocols::defaults::{ACCEPT_PAUSE, BACKLOG};
 
 /// Number of file descriptors that client connections may not use. They are kept for log files, peer connections and the runtime.
 const RESERVED_FILES: usize = 64;
+/// Time after which the next address of a name is tried while the earlier attempts go on (RFC 8305, section 5).
+const ATTEMPT_DELAY: Duration = Duration::from_millis(250);
+/// The delay is shorter if the last address would otherwise start later than this, which is half of `CONNECT_TIMEOUT`.
+const LAST_ATTEMPT: Duration = Duration::from_secs(1);
 
 #[derive(Debug, Error)]
 pub enum ConnectError {
@@ -35,7 +42,7 @@ pub enum ConnectError {
 /// Connects to the first reachable address of `addr` (a `host:port`) and sets `TCP_NODELAY`. `timeout` covers all attempts.
 ///
 /// # Errors
-/// If no connection is made. The error is that of the last address tried.
+/// If no connection is made. The error is that of [`connect_to`].
 pub async fn connect(addr: &str, timeout: Duration) -> Result<TcpStream, ConnectError> {
     let attempt = async { connect_to(&resolve(addr).await?).await.map_err(|source| failed(addr, timeout, source)) };
     let late = |_| ConnectError::TimedOut { addr: addr.to_owned(), after: timeout };
@@ -45,35 +52,84 @@ pub async fn connect(addr: &str, timeout: Duration) -> Result<TcpStream, Connect
 /// Resolves `addr` and connects, for callers that have their own timeout and error messages.
 ///
 /// # Errors
-/// If `addr` cannot be resolved, or all its addresses fail. In that case the last error is returned.
+/// If `addr` cannot be resolved, or all its addresses fail.
 pub async fn dial(addr: &str) -> io::Result<TcpStream> {
     connect_to(&resolve(addr).await?).await
 }
 
-/// Connects to the first reachable address in `addrs` and sets `TCP_NODELAY`. If all addresses fail, returns the last error.
+/// Connects to the address in `addrs` that answers first, and sets `TCP_NODELAY`. The attempts start in order and overlap (RFC 8305).
+///
+/// # Errors
+/// If all addresses fail. A refusal is preferred to other errors, because it shows that the host is reachable.
 pub async fn connect_to(addrs: &[SocketAddr]) -> io::Result<TcpStream> {
-    let stream = TcpStream::connect(addrs).await?;
+    let stream = race(addrs, TcpStream::connect).await?;
     stream.set_nodelay(true)?;
     Ok(stream)
 }
 
-/// Connects to the first reachable address in the list `to`. `from` is the local address, in which port 0 selects a free port.
+/// Connects like [`connect_to`]. `from` is the local address, in which port 0 selects a free port.
 ///
 /// # Errors
-/// If all addresses fail, returns the last error. Also fails if no address has the IP version of the local address.
+/// If all addresses fail, or if no address has the IP version of the local address.
 pub async fn connect_from(from: SocketAddr, to: &[SocketAddr]) -> io::Result<TcpStream> {
-    let mut last = io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is of IPv4, the other of IPv6");
-    for to in to.iter().filter(|to| to.is_ipv4() == from.is_ipv4()) {
-        let connected = match bound_to(from) {
-            Ok(socket) => socket.connect(*to).await,
-            Err(error) => Err(io::Error::new(error.kind(), format!("from {from}: {error}"))),
+    let to: Vec<_> = to.iter().copied().filter(|to| to.is_ipv4() == from.is_ipv4()).collect();
+    if to.is_empty() {
+        return Err(io::Error::new(io::ErrorKind::AddrNotAvailable, "one address is of IPv4, the other of IPv6"));
+    }
+    let unbound = move |error: io::Error| io::Error::new(error.kind(), format!("from {from}: {error}"));
+    race(&to, |to| async move { bound_to(from).map_err(unbound)?.connect(to).await }).await
+}
+
+/// Starts an attempt for each address, when an earlier attempt fails or the latest one is slow. Returns the first success.
+async fn race<T, F>(addrs: &[SocketAddr], attempt: impl Fn(SocketAddr) -> F) -> io::Result<T>
+where
+    F: Future<Output = io::Result<T>>,
+{
+    if let [only] = addrs {
+        return attempt(*only).await;
+    }
+    let delay = ATTEMPT_DELAY.min(LAST_ATTEMPT.div_f64(addrs.len().max(1) as f64)).max(Duration::from_millis(10));
+    let (mut waiting, mut running) = (interleave(addrs).into_iter(), Vec::new());
+    let (mut pause, mut failure) = (pin!(sleep(delay)), None::<io::Error>);
+    loop {
+        running.extend(waiting.next().map(|addr| Box::pin(attempt(addr))));
+        if running.is_empty() {
+            return Err(failure.unwrap_or_else(|| io::Error::other("the name has no address")));
+        }
+        pause.as_mut().reset(Instant::now() + delay);
+        let first_ended = std::future::poll_fn(|context| {
+            for (index, attempt) in running.iter_mut().enumerate() {
+                if let Poll::Ready(result) = attempt.as_mut().poll(context) {
+                    return Poll::Ready((index, result));
+                }
+            }
+            Poll::Pending
+        });
+        let (index, error) = tokio::select! {
+            biased;
+            (index, result) = first_ended => match result {
+                Ok(connected) => return Ok(connected),
+                Err(error) => (index, error),
+            },
+            () = &mut pause, if waiting.len() > 0 => continue,
         };
-        match connected {
-            Ok(stream) => return Ok(stream),
-            Err(error) => last = error,
+        running.remove(index);
+        if failure.is_none() || error.kind() == io::ErrorKind::ConnectionRefused {
+            failure = Some(error);
         }
     }
-    Err(last)
+}
+
+/// Alternates between IPv4 and IPv6, starting with the first address, so that a broken IP version delays the other only once.
+fn interleave(addrs: &[SocketAddr]) -> Vec<SocketAddr> {
+    let (mut ordered, mut counts) = (Vec::new(), [0; 2]);
+    for addr in addrs {
+        let version = usize::from(addr.is_ipv4() != addrs[0].is_ipv4());
+        counts[version] += 1;
+        ordered.push((counts[version], version, *addr));
+    }
+    ordered.sort();
+    ordered.into_iter().map(|(_, _, addr)| addr).collect()
 }
 
 fn bound_to(from: SocketAddr) -> io::Result<TcpSocket> {
@@ -164,7 +220,7 @@ impl<L: Listen> Acceptor<L> {
                     if !std::mem::replace(&mut self.has_logged_exhaustion, true) {
                         tracing::error!("cannot accept connections until others close: {error}");
                     }
-                    tokio::time::sleep(ACCEPT_PAUSE).await;
+                    sleep(ACCEPT_PAUSE).await;
                 }
                 // Only this connection failed. The listener still works.
                 Err(error) => tracing::debug!("a connection failed before it was accepted: {error}"),
@@ -186,4 +242,43 @@ pub fn most_connections(wanted: usize) -> usize {
     let files = rustix::process::getrlimit(rustix::process::Resource::Nofile).current;
     let files = files.map_or(usize::MAX, |files| usize::try_from(files).unwrap_or(usize::MAX));
     wanted.min(files.saturating_sub(RESERVED_FILES).max(files / 4))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::cell::RefCell;
+
+    use super::*;
+
+    /// Races `addrs`, whose ports are their behaviour: 0 is silent, 1 is unreachable, 2 refuses, and 3 accepts. Returns the result, and the
+    /// addresses in the order of the attempts.
+    async fn race_among(addrs: &[&str]) -> (io::Result<String>, Vec<String>) {
+        let (addrs, tried): (Vec<_>, _) =
+            (addrs.iter().map(|addr| addr.parse().unwrap()).collect(), RefCell::new(vec![]));
+        let attempt = |addr: SocketAddr| {
+            tried.borrow_mut().push(addr.to_string());
+            async move {
+                match addr.port() {
+                    0 => std::future::pending().await,
+                    1 => Err(io::ErrorKind::NetworkUnreachable.into()),
+                    2 => Err(io::ErrorKind::ConnectionRefused.into()),
+                    _ => Ok(addr.to_string()),
+                }
+            }
+        };
+        (tokio::time::timeout(Duration::from_secs(20), race(&addrs, attempt)).await.unwrap(), tried.take())
+    }
+
+    #[tokio::test]
+    async fn silent_addresses_do_not_block_later_ones_and_versions_alternate() {
+        let (result, tried) = race_among(&["[::1]:0", "[::2]:0", "[::3]:3", "10.0.0.1:1", "10.0.0.2:3"]).await;
+        assert_eq!(result.unwrap(), "10.0.0.2:3");
+        assert_eq!(tried, ["[::1]:0", "10.0.0.1:1", "[::2]:0", "10.0.0.2:3"]);
+    }
+
+    #[tokio::test]
+    async fn refusal_is_reported_in_preference_to_a_missing_route() {
+        let (result, _) = race_among(&["[::1]:1", "10.0.0.1:2", "[::2]:1"]).await;
+        assert_eq!(result.unwrap_err().kind(), io::ErrorKind::ConnectionRefused);
+    }
 }

@@ -7,6 +7,7 @@ use tokio::time::Instant;
 
 use super::error::Error;
 use crate::http::roster::{Roster, RosterProtocol};
+use crate::net::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 use crate::net::identity::known_peers::KnownPeers;
 
 /// How often a node logs why it is still waiting to join. A shorter interval would flood the log.
@@ -14,6 +15,8 @@ pub(super) const JOIN_REMINDER: Duration = Duration::from_secs(10);
 
 /// Contacts the peers first, because a node whose settings they reject must not lead a separate cluster. Then waits for the founding.
 pub(super) async fn wait_until_admitted(roster: &Roster<impl RosterProtocol>, timeout: Duration) -> Result<(), Error> {
+    // Without the addresses, the node would take its peers for dead.
+    look_up_ahead(roster.peers().into_values(), LOOK_UP_TIMEOUT).await;
     roster.may_start(timeout).await.map_err(|reason| Error::Refused { reason })?;
     if let Some(known) = roster.known_peers() {
         wait_for_founding(known).await;

@@ -2,14 +2,21 @@
 //!
 //! - If a name such as `localhost` resolves to 127.0.0.1, that address comes first, because servers listen there by default.
 //! - A link-local address must name its interface, as in `[fe80::1%eth0]:7000`, because it is ambiguous otherwise.
+//! - While the name server is slow or down, a name keeps its last addresses (`names`).
+
+mod names;
 
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr, SocketAddrV6};
+use std::time::Duration;
 
 use nix::net::if_::{if_nameindex, if_nametoindex};
 use thiserror::Error;
+use tokio::task::JoinSet;
 
-use crate::threads;
+/// Longest wait for the first look-up of a name. It covers two dead name servers, which take 5 s each by default.
+#[doc(hidden)]
+pub const LOOK_UP_TIMEOUT: Duration = Duration::from_secs(12);
 
 #[derive(Debug, Error)]
 pub enum ResolveError {
@@ -55,9 +62,20 @@ pub async fn resolve(addr: &str) -> Result<Vec<SocketAddr>, ResolveError> {
     if let Some(found) = parse_literal(addr, host, port)? {
         return Ok(vec![found]);
     }
-    let mut addrs = threads::look_up(host, port).await.map_err(not_found)?;
+    let mut addrs = names::SYSTEM.addresses(host, names::ask_system).await.map_err(not_found)?;
+    addrs.iter_mut().for_each(|addr| addr.set_port(port));
     addrs.sort_by_key(|addr| addr.ip() != IpAddr::V4(Ipv4Addr::LOCALHOST)); // stable sort keeps the other addresses in order
     if addrs.is_empty() { Err(not_found(io::Error::other("the name has no address"))) } else { Ok(addrs) }
+}
+
+/// Starts the look-ups of all `addrs`, so that a slow name server does not use up the time limit of the first connections. Waits until one
+/// has an address, all have failed, or `timeout` has passed.
+#[doc(hidden)]
+pub async fn look_up_ahead(addrs: impl IntoIterator<Item = String>, timeout: Duration) {
+    let look_up = |addr: String| async move { resolve(&addr).await.is_ok() };
+    let mut look_ups: JoinSet<_> = addrs.into_iter().map(look_up).collect();
+    let first = async { while let Some(Ok(false)) = look_ups.join_next().await {} };
+    let _ = tokio::time::timeout(timeout, first).await; // the connections report the failures
 }
 
 /// Splits `HOST:PORT` into the host, without brackets, and the port.
