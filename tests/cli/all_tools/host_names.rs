@@ -6,7 +6,7 @@ use std::process::Command;
 use serde_json::Value;
 
 use crate::common::net::Net;
-use crate::common::{Server, bully_elect, eventually, raft_ctl, raft_node, replica_node, run};
+use crate::common::{Server, bully_elect, dht_node, dht_put, eventually, raft_ctl, raft_node, replica_node, run};
 
 const NAMES: [&str; 4] = ["node1", "node2", "node3", "node4"];
 
@@ -142,4 +142,38 @@ fn loopback_only_node_warns_that_peers_cannot_reach_it() {
             "{warning}"
         );
     }
+}
+
+#[test]
+fn cluster_forms_although_each_look_up_outlasts_the_connect_timeout() {
+    let Some(net) = Net::of(2, &NAMES[..2]) else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let _nodes = [(1, "node2:3000"), (2, "node1:3000")].map(|(number, peer)| {
+        // The name server does not exist, so `/etc/hosts` answers after three seconds.
+        net.write_etc(number, "nsswitch.conf", "hosts: dns files\n");
+        net.write_etc(number, "resolv.conf", "nameserver 10.99.0.53\noptions timeout:3 attempts:1\n");
+        let variables = [("PORT", "3000"), ("INSECURE", "1"), ("PEER_IDS", peer), ("ADVERTISE", "")];
+        Server::start(net.on(number, &container(dir.path(), NAMES[usize::from(number) - 1], &variables)))
+    });
+    retry_ctl(&net, 1, "10.99.0.1:3000", &["set", "colour", "green"], |_| true);
+}
+
+#[test]
+fn client_reaches_name_whose_first_address_is_silent() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let dir = tempfile::tempdir().unwrap();
+    let _node = Server::start(net.on(1, &container(dir.path(), "n1", &[("PORT", "3000"), ("INSECURE", "1")])));
+    net.write_etc(2, "hosts", "10.99.0.3 store\n10.99.0.1 store\n");
+    retry_ctl(&net, 2, "store:3000", &["set", "colour", "green"], |_| true);
+}
+
+#[test]
+fn dht_works_over_ipv6_without_default_route() {
+    let Some(net) = Net::of(2, &[]) else { return };
+    let (home, mut node, mut put) = (tempfile::tempdir().unwrap(), dht_node(), dht_put());
+    node.args(["--json", "--listen", "[::]:6881"]);
+    let _node = Server::start(net.on(1, &node));
+    net.write_etc(2, "hosts", "fd00:99::1 first\n");
+    put.env("XDG_DATA_HOME", home.path()).args(["--bootstrap", "first:6881", "greeting", "hello"]);
+    run(net.on(2, &put)).expect(0);
 }

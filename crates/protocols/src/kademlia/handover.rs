@@ -14,6 +14,7 @@ use super::id::Id;
 use super::items::Items;
 use super::message::{Contact, Method};
 use super::table::{Change, K, Table};
+use super::trickle::Trickle;
 use crate::mutant;
 use crate::protocol::Time;
 
@@ -35,7 +36,9 @@ pub(super) struct Handovers {
     passes: VecDeque<(Change, Option<Id>)>,
     /// Item transfers in progress, keyed by recipient and item id. The value is the recipient's write token, or `None` until it arrives.
     offers: BTreeMap<(Endpoint, Id), Option<Bytes>>,
-    /// Time when the paused scans of the stored items continue.
+    /// The items that wait for nodes of other programs.
+    trickle: Trickle,
+    /// Time when the paused scans of the stored items or the trickle continue.
     pub(super) resume_at: Option<Time>,
 }
 
@@ -51,6 +54,13 @@ impl Handovers {
 
     pub(super) fn end_offer(&mut self, to: Endpoint, target: Id) {
         self.offers.remove(&(to, target));
+    }
+
+    /// Returns false if the transfer is in progress already.
+    fn begin_offer(&mut self, (to, target): (Contact, Id)) -> bool {
+        let is_new = !self.offers.contains_key(&(to.at, target));
+        self.offers.entry((to.at, target)).or_default();
+        is_new
     }
 
     fn is_busy(&self, to: Endpoint) -> bool {
@@ -77,6 +87,7 @@ impl Handovers {
             let Some((change, previous)) = self.passes.pop_front() else { break };
             let Some(target) = items.target_after(previous) else { continue };
             let recipients = recipients(change, target, own, table.closest(target, K));
+            let (foreign, recipients): (Vec<_>, Vec<_>) = recipients.into_iter().partition(|to| table.is_foreign(*to));
             let waits_for_newcomer = matches!(change, Change::Joined(newcomer) if table.has_timed_out(newcomer));
             if waits_for_newcomer || recipients.iter().any(|to| self.is_busy(to.at)) {
                 blocked += 1;
@@ -85,13 +96,11 @@ impl Handovers {
             }
             blocked = 0;
             self.passes.push_back((change, Some(target)));
-            for to in recipients {
-                self.offers.entry((to.at, target)).or_insert_with(|| {
-                    offers.push((to, target));
-                    None
-                });
-            }
+            foreign.into_iter().for_each(|to| self.trickle.add(now, own, table, to, target));
+            offers.extend(recipients.into_iter().map(|to| (to, target)).filter(|offer| self.begin_offer(*offer)));
         }
+        offers.extend(self.trickle.take_due(now, table).into_iter().filter(|offer| self.begin_offer(*offer)));
+        self.resume_at = self.resume_at.into_iter().chain(self.trickle.next_due()).min();
         offers
     }
 

@@ -27,6 +27,7 @@ mod table;
 #[cfg(test)]
 mod tests;
 mod token;
+mod trickle;
 mod upkeep;
 mod votes;
 

@@ -44,6 +44,7 @@ pub struct Kademlia {
     /// Addresses at which a query has recently timed out. Searches skip these addresses, to avoid another timeout.
     pub(super) unresponsive: Unresponsive,
     pub(super) counts: Counts,
+    pub(super) has_ipv6_route: bool,
 }
 
 /// Counters since the start of the node.
@@ -92,7 +93,16 @@ impl Kademlia {
             joins: 0,
             unresponsive: Unresponsive::default(),
             counts: Counts::default(),
+            has_ipv6_route: true,
         }
+    }
+
+    /// Without a default route for IPv6, the node still serves IPv6. It asks for IPv6 nodes only once one has responded, because searches
+    /// would otherwise wait for unreachable nodes.
+    #[doc(hidden)]
+    #[must_use]
+    pub fn with_ipv6_route(self, has_ipv6_route: bool) -> Self {
+        Self { has_ipv6_route, ..self }
     }
 
     pub const fn config(&self) -> &Config {

@@ -117,7 +117,7 @@ impl Kademlia {
         // IPv4 and IPv6 form separate DHTs (BEP 32). Most queries need only nodes of the address family over which they are sent.
         let wants_both = match pending.purpose {
             Purpose::Search { wants_both, .. } => wants_both,
-            Purpose::Refresh(_) => self.networks.len() > 1,
+            Purpose::Refresh(_) => self.can_reach(pending.to.family().other()),
             Purpose::Ping | Purpose::Store { .. } | Purpose::Offer { .. } => false,
         };
         let (id, want) = (self.networks[&pending.to.family()].id, Want { v4: wants_both, v6: wants_both });
@@ -243,7 +243,7 @@ impl Kademlia {
             self.pace.refund(from);
         }
         if let Ok(reply) = response {
-            self.record_responder(now, Contact { id: reply.id, at: from }, round_trip, message.you_are, out);
+            self.record_responder(now, Contact { id: reply.id, at: from }, round_trip, message, out);
         }
         match pending.purpose {
             Purpose::Ping => {}

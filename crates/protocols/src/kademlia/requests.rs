@@ -86,7 +86,7 @@ impl Kademlia {
         let is_first = !std::mem::replace(&mut searching.has_sent_query, true) || next.id.is_none();
         let other = next.at.family().other();
         let needs_other = searching.lookups.contains_key(&other) && self.networks[&other].table.len() == 0;
-        Some((next, is_first && needs_other))
+        Some((next, is_first && needs_other && self.can_reach(other)))
     }
 
     /// Records that a search's query has failed or timed out. If a late response may still arrive, `sent_at` is the query's send time.

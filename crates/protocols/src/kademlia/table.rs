@@ -7,6 +7,7 @@
 //! lookup reaches a node in the same 1/256 of the id space as the target. That node knows all its neighbours (as §2.4 of the paper
 //! requires), so the second query can reach the closest node.
 
+use std::collections::BTreeSet;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -65,6 +66,8 @@ pub(super) struct Table {
     oldest_contact: Seconds,
     /// The changes since the last call of [`Self::take_changes`].
     changes: Vec<Change>,
+    /// The nodes that run another program than netbelt. Some may have left the table.
+    foreign: BTreeSet<Contact>,
 }
 
 #[derive(Clone, Copy, Debug)]
@@ -87,7 +90,8 @@ struct RoutingEntry {
 impl Table {
     pub(super) fn new(own: Id) -> Self {
         let buckets = vec![Bucket { end: 0, last_refresh: None }; 1 << PREFIX_BITS];
-        Self { own, nodes: Vec::new(), buckets, replacements: Vec::new(), oldest_contact: 0, changes: Vec::new() }
+        let (changes, foreign) = (Vec::new(), BTreeSet::new());
+        Self { own, nodes: Vec::new(), buckets, replacements: Vec::new(), oldest_contact: 0, changes, foreign }
     }
 
     pub(super) const fn len(&self) -> usize {
@@ -236,6 +240,26 @@ impl Table {
     /// Records that a node of the table has restarted with the same id.
     pub(super) fn on_restart(&mut self, contact: Contact) {
         self.changes.extend(self.contains(contact).then_some(Change::Joined(contact)));
+    }
+
+    /// Records whether a node that has responded runs netbelt.
+    pub(super) fn set_program(&mut self, contact: Contact, is_netbelt: bool) {
+        if is_netbelt {
+            self.foreign.remove(&contact);
+        } else if self.foreign.insert(contact) && self.foreign.len() > 2 * self.len() {
+            self.foreign = self.contacts().filter(|contact| self.foreign.contains(contact)).collect();
+        }
+    }
+
+    pub(super) fn is_foreign(&self, contact: Contact) -> bool {
+        self.foreign.contains(&contact) && !mutant!("dht_no_pace")
+    }
+
+    /// Returns the node to ask for the nodes near `target`. In a small network, a close netbelt node is preferred: the refreshes of all
+    /// nodes would otherwise meet at the same few nodes, and libtorrent bans a busy address.
+    pub(super) fn node_for_refresh(&self, target: Id) -> Option<Contact> {
+        let close = self.closest(target, if self.len() < NEAR_NODES { K } else { 1 });
+        close.iter().find(|node| !self.is_foreign(**node)).or(close.first()).copied()
     }
 
     /// Returns true if the node is in the table and its last query timed out.

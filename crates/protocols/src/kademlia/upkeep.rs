@@ -6,9 +6,10 @@ use std::time::Duration;
 use super::api::{Event, Search};
 use super::endpoint::{Endpoint, Family};
 use super::id::Id;
-use super::message::{Contact, Reply};
+use super::message::{Contact, Message, Reply};
 use super::node::{Kademlia, Timer, random_id};
 use super::pending::{Purpose, SearchId, free_if_empty};
+use super::table::K;
 use crate::mutant;
 use crate::protocol::{Effects, Time};
 
@@ -32,6 +33,12 @@ impl Kademlia {
 
     pub(super) fn schedule_upkeep_soon(out: &mut Effects<Self>) {
         out.set_timer(Timer::Upkeep, BUSY_INTERVAL);
+    }
+
+    /// Returns true if queries over the other IP version should ask for nodes of `family`.
+    pub(super) fn can_reach(&self, family: Family) -> bool {
+        let has_route = family == Family::V4 || self.has_ipv6_route;
+        self.networks.get(&family).is_some_and(|network| has_route || network.table.len() > 0)
     }
 
     fn families(&self) -> Vec<Family> {
@@ -91,14 +98,15 @@ impl Kademlia {
         now: Time,
         responder: Contact,
         round_trip: Duration,
-        you_are: Option<Endpoint>,
+        response: &Message,
         out: &mut Effects<Self>,
     ) {
         let family = responder.at.family();
         let Some(network) = self.networks.get_mut(&family) else { return };
         let was_alone = network.table.len() == 0;
         network.table.on_response(now, responder, round_trip);
-        let elected = you_are.and_then(|seen| network.votes.vote(responder.at, seen));
+        network.table.set_program(responder, response.is_from_netbelt());
+        let elected = response.you_are.and_then(|seen| network.votes.vote(responder.at, seen));
         if let Some(ip) = elected
             && !network.id.fits(ip)
         {
@@ -193,8 +201,11 @@ impl Kademlia {
             }
             for _ in 0..REFRESHES_PER_ROUND {
                 let Some(target) = network.table.next_refresh_target(now, &mut self.rng) else { break };
-                let closest = network.table.closest(target, 1);
-                queries.extend(closest.first().map(|closest| (*closest, Purpose::Refresh(target))));
+                let Some(node) = network.table.node_for_refresh(target) else { continue };
+                queries.push((node, Purpose::Refresh(target)));
+                if network.table.len() < K && network.table.is_foreign(node) {
+                    break; // it gets all refreshes, and its limit must leave room for the responses to its own queries
+                }
             }
             queries.extend(network.table.next_stale_node(now).map(|stale| (stale, Purpose::Ping)));
         }

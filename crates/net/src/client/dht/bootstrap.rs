@@ -13,18 +13,17 @@ use crate::net::advertise::local_toward;
 use netbelt_protocols::kademlia::{Command, Endpoint, Family};
 
 /// Returns the address families for a node that listens on `addr`.
-/// A node on `[::]` uses IPv4, and also IPv6 if the host has an IPv6 route or a bootstrap node has an IPv6 address.
-pub(super) fn families(addr: SocketAddr, names: &[String]) -> Vec<Family> {
-    // A global unicast address (RFC 4291, 2.4), used only to check whether the host has an IPv6 route. No packet is sent.
-    let global_addr = SocketAddr::from((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9));
+pub(super) fn families(addr: SocketAddr) -> Vec<Family> {
     match addr {
         SocketAddr::V4(_) => vec![Family::V4],
         SocketAddr::V6(v6) if !v6.ip().is_unspecified() => vec![Family::V6],
-        SocketAddr::V6(_) => {
-            let has_v6 = names.iter().any(|name| name.starts_with('[')) || local_toward(global_addr).is_ok();
-            if has_v6 { vec![Family::V4, Family::V6] } else { vec![Family::V4] }
-        }
+        SocketAddr::V6(_) => vec![Family::V4, Family::V6],
     }
+}
+
+/// Returns true if the host has a route to global IPv6 addresses (RFC 4291, 2.4). No packet is sent.
+pub(super) fn has_ipv6_route() -> bool {
+    local_toward((Ipv6Addr::new(0x2000, 0, 0, 0, 0, 0, 0, 1), 9).into()).is_ok()
 }
 
 /// Bootstraps the node whenever it has no contacts, or has lost all contacts of an address family. Each attempt resolves `names` again, and
@@ -53,7 +52,11 @@ pub(super) async fn stay_joined(
         while let Some(Ok((found, name))) = found.join_next().await {
             match found {
                 Err(error) => problem.push(error.to_string()),
-                Ok(addrs) => {
+                Ok(mut addrs) => {
+                    // A search would wait for an address without a route, such as the IPv6 address of a name on a host without IPv6.
+                    if addrs.iter().any(|addr| local_toward(*addr).is_ok()) {
+                        addrs.retain(|addr| local_toward(*addr).is_ok());
+                    }
                     let before = endpoints.len();
                     endpoints.extend(addrs.into_iter().filter(|addr| !is_own(*addr)).map(Endpoint::from));
                     if endpoints.len() > before {

@@ -8,7 +8,7 @@ use std::time::Duration;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
-use super::bootstrap::{families, stay_joined};
+use super::bootstrap::{families, has_ipv6_route, stay_joined};
 use super::error::Error;
 use super::handle::{BootstrapState, NodeHandle, Notice, entropy};
 use super::node_cache;
@@ -65,9 +65,10 @@ impl Client {
             None => Udp::bind("a free port", &[(Ipv6Addr::UNSPECIFIED, 0).into(), (Ipv4Addr::UNSPECIFIED, 0).into()])?,
         };
         let addr = udp.local_addr().map_err(|error| Error::System("read the address of the socket", error))?;
-        let networks = families(addr, &names).into_iter().map(|family| (family, None)).collect();
+        let networks = families(addr).into_iter().map(|family| (family, None)).collect();
         let defaults = kademlia::Config::new(entropy()?);
         let machine = Kademlia::new(kademlia::Config { read_only: true, networks, port: addr.port(), ..defaults });
+        let machine = machine.with_ipv6_route(has_ipv6_route());
         let (mut node, mut tasks) = NodeHandle::start(machine, udp.clone(), true, Arc::new(observer)).await?;
         (node.started, node.timeout) = (started, config.timeout);
         let handle = node.handle.clone();

@@ -6,11 +6,12 @@ use ed25519_dalek::SigningKey;
 
 use super::net::{Net, at, config};
 use crate::dht::string;
+use crate::host::Host;
 use crate::kademlia::{
     Body, Command, Config, Endpoint, Event, Family, Item, Kademlia, LIFETIME, Limits, Method, Query, Search, Store,
     StoredItem, Want,
 };
-use crate::protocol::Time;
+use crate::protocol::{Input, Time};
 
 const MINUTE: Duration = Duration::from_secs(60);
 
@@ -228,4 +229,38 @@ fn node_restores_newest_version_of_every_saved_item() {
         assert!(node.restore(&StoredItem { item, from, expires: Time::ZERO + MINUTE }));
     }
     assert_eq!(node.items_since(0).map(|stored| stored.item.clone()).collect::<Vec<_>>(), [item(0), version(2, b"b")]);
+}
+
+#[test]
+fn nodes_at_one_address_hand_over_to_libtorrent_without_a_ban() {
+    for (nodes, count) in [(1, 100), (3, 200), (11, 20), (11, 0), (16, 60)] {
+        let (mut net, shared) = (Net::with_nodes(0), |number: u8| at(1).with_port(7000 + u16::from(number)));
+        for number in 0..nodes {
+            net.start(shared(number), Config { contacts: vec![shared(0)], ..config(number) });
+        }
+        net.run(Duration::from_secs(1));
+        let items: Vec<_> = (0..count).map(item).collect();
+        items.iter().for_each(|item| drop(net.put(shared(0), item)));
+
+        net.strict.insert(at(99));
+        net.start(at(99), Config { contacts: vec![shared(0)], ..config(99) });
+        net.run(20 * MINUTE);
+        let is_due = |item: &&Item| by_distance(&net, item).iter().take(8).any(|node| *node == at(99));
+        let missing = items.iter().filter(is_due).filter(|item| !has(&net, at(99), item)).count();
+        assert_eq!(missing, 0, "{nodes} nodes, {count} items");
+        assert!(net.search(at(99), Search::Nodes(item(0).target())).answered > 0, "{nodes} nodes, {count} items");
+    }
+}
+
+#[test]
+fn node_without_ipv6_route_does_not_ask_for_ipv6_nodes() {
+    let mut net = Net::with_nodes(3);
+    let networks = vec![(Family::V4, None), (Family::V6, None)];
+    let node = Kademlia::new(Config { networks, contacts: vec![at(1)], ..config(9) }).with_ipv6_route(false);
+    net.hosts.insert(at(9), Host::new(node, 9));
+    net.step(at(9), Input::Started);
+    net.run(MINUTE);
+    assert!(net.get(at(9), &item(0)).answered > 0);
+    let wants_ipv6 = |body: &Body| matches!(body, Body::Query(query) if query.want.v6);
+    assert!(!net.sent.iter().any(|(_, _, message)| wants_ipv6(&message.body)));
 }

@@ -1,6 +1,7 @@
 //! An in-memory network of Kademlia machines for tests. Messages arrive after a fixed latency.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::net::IpAddr;
 use std::time::Duration;
 
 use crate::host::{Host, Output};
@@ -11,6 +12,8 @@ use crate::kademlia::{
 use crate::protocol::{Input, Time};
 
 const LATENCY: Duration = Duration::from_millis(10);
+/// libtorrent bans an address at 50 datagrams within ten seconds, and its own operations need 20 of them for responses.
+const BAN_QUERIES: usize = 30;
 
 pub(super) struct Net {
     pub(super) now: Time,
@@ -24,6 +27,10 @@ pub(super) struct Net {
     pub(super) tamper: fn(Endpoint, &mut Reply),
     /// The node whose next outgoing message is dropped.
     pub(super) loses_next: Option<Endpoint>,
+    /// Nodes that act like libtorrent: they do not claim to be netbelt, and ignore an address that sends too many queries.
+    pub(super) strict: BTreeSet<Endpoint>,
+    /// The times of the last queries that a strict node has received from an address. They stop changing at a ban.
+    arrivals: BTreeMap<(Endpoint, IpAddr), VecDeque<Time>>,
     pub(super) events: Vec<(Endpoint, Event)>,
     pub(super) sent: Vec<(Endpoint, Endpoint, Message)>,
     requests: u64,
@@ -49,6 +56,8 @@ impl Net {
             slow: BTreeSet::new(),
             tamper: |_, _| {},
             loses_next: None,
+            strict: BTreeSet::new(),
+            arrivals: BTreeMap::new(),
             events: Vec::new(),
             sent: Vec::new(),
             requests: 0,
@@ -90,6 +99,7 @@ impl Net {
                     if let Body::Reply(reply) = &mut message.body {
                         (self.tamper)(at, reply);
                     }
+                    message.client.take_if(|_| self.strict.contains(&at));
                     self.sent.push((at, to, message.clone()));
                     let arrival = self.now + if self.slow.contains(&at) { 25 * LATENCY } else { LATENCY };
                     let place = self.in_flight.partition_point(|(other, ..)| *other <= arrival);
@@ -114,7 +124,8 @@ impl Net {
             (_, Some(arrival)) if arrival <= end => {
                 self.now = arrival;
                 let (_, from, to, message) = self.in_flight.pop_front().expect("it is the first");
-                if self.hosts.contains_key(&to) && !self.offline.contains(&to) && !self.offline.contains(&from) {
+                let is_online = !self.offline.contains(&to) && !self.offline.contains(&from);
+                if self.hosts.contains_key(&to) && is_online && !self.is_banned(from, to, &message) {
                     self.step(to, Input::Received { from, message });
                 }
             }
@@ -124,6 +135,21 @@ impl Net {
             }
         }
         true
+    }
+
+    /// Counts a query, and returns true if its receiver has banned the sender's address.
+    fn is_banned(&mut self, from: Endpoint, to: Endpoint, message: &Message) -> bool {
+        if !self.strict.contains(&to) {
+            return false;
+        }
+        let times = self.arrivals.entry((to, from.ip())).or_default();
+        let is_flood =
+            |times: &VecDeque<Time>| times.get(BAN_QUERIES - 1).is_some_and(|last| last.since(times[0]).as_secs() < 10);
+        if !is_flood(times) && matches!(message.body, Body::Query(_)) {
+            times.push_back(self.now);
+            times.drain(..times.len().saturating_sub(BAN_QUERIES));
+        }
+        is_flood(times)
     }
 
     pub(super) fn run(&mut self, duration: Duration) {

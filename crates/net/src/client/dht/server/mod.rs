@@ -8,7 +8,7 @@ use std::sync::Arc;
 use tokio::task::JoinSet;
 use tokio_util::sync::CancellationToken;
 
-use super::bootstrap::{families, stay_joined};
+use super::bootstrap::{families, has_ipv6_route, stay_joined};
 use super::error::Error;
 use super::handle::{NodeHandle, Notice, Observer, entropy};
 use crate::datagram::socket::own_addresses;
@@ -91,10 +91,11 @@ impl Node {
         let addr = udp.local_addr().map_err(|error| Error::System("listen", error))?;
         let (mut file, saved) = path.as_deref().map(|path| StateFile::open(path, &observer)).transpose()?.unzip();
         let saved = saved.unwrap_or_default();
-        let networks = families(addr, &bootstrap).into_iter().map(|family| (family, saved.id(family))).collect();
+        let networks = families(addr).into_iter().map(|family| (family, saved.id(family))).collect();
         let (is_first, contacts) = (bootstrap.is_empty() && saved.contacts.is_empty(), saved.contacts.clone());
         let mut machine =
-            Kademlia::new(Config { networks, contacts, read_only, port: addr.port(), ..Config::new(entropy()?) });
+            Kademlia::new(Config { networks, contacts, read_only, port: addr.port(), ..Config::new(entropy()?) })
+                .with_ipv6_route(has_ipv6_route());
         let id = machine.id(Family::V4).or(machine.id(Family::V6)).expect("it is in one of them");
         // Write the state file only if the state has changed. A failed write aborts the start-up, and a node must be able to restart on a
         // full disk.
