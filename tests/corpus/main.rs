@@ -1,5 +1,6 @@
-//! Replays the corpus of the fuzzers for sync-peer's decoders: inputs that reached new code or caused a failure.
+//! Replays the corpus of the fuzzers for the cluster nodes and sync-peer: inputs that reached new code or caused a failure.
 
+mod cluster;
 mod discovery;
 mod sync;
 
@@ -53,4 +54,34 @@ fn beacons_are_recognised_only_if_genuine() {
 #[test]
 fn pairing_shows_a_code_only_after_a_kept_commitment() {
     replay("pairing", discovery::pairing);
+}
+
+#[test]
+fn peer_messages_round_trip() {
+    replay("peer_message", cluster::peer_message);
+}
+
+#[test]
+fn log_records_recover_or_fail_cleanly() {
+    replay("log_record", cluster::log_record);
+}
+
+#[test]
+fn snapshots_round_trip_and_accept_writes() {
+    replay("snapshot", cluster::snapshot);
+}
+
+#[test]
+fn backups_round_trip_and_detect_damage() {
+    replay("backup", cluster::backup);
+}
+
+#[test]
+fn key_files_round_trip() {
+    replay("key_file", cluster::key_file);
+}
+
+#[test]
+fn accepted_requests_survive_the_log() {
+    replay("http_request", cluster::http_request);
 }

@@ -3,8 +3,11 @@
 //! - `keys`: parses keys, values and conditions in requests.
 //! - `items`: builds the responses.
 //! - `watchers`: registers watchers. `dispatcher` sends the changes to them, and `pages` encodes the changes.
+//! - `fuzzing`: passes arbitrary requests to the parsers.
 
 pub(super) mod dispatcher;
+#[doc(hidden)]
+pub mod fuzzing;
 pub(super) mod items;
 pub(super) mod keys;
 mod pages;
