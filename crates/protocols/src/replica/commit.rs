@@ -64,6 +64,9 @@ impl Replica {
             return reached;
         }
         let before = self.log.in_sync_at(since.prev());
+        if before != self.log.in_sync_at(self.commit) {
+            return Offset(0); // several changes are uncommitted, so the oldest set would count as well
+        }
         reached.min(self.offset_on_all(before)).min(since.prev())
     }
 
@@ -108,14 +111,12 @@ impl Replica {
     /// Removes lagging followers from the in-sync set, and ends an expired leadership transfer.
     ///
     /// Each change of the in-sync set is a log entry. The leader keeps waiting for a removed node until all remaining nodes have stored
-    /// this entry. Only one change can be uncommitted at a time. The set never shrinks below its minimum size.
+    /// this entry. A change does not wait for the previous one, which a lagging node would block for ever. The set never shrinks below its
+    /// minimum size.
     pub(super) fn review_followers(&mut self, now: Time, out: &mut Effects<Self>) {
         self.end_late_transfer(now, out);
-        let (since, nodes) = self.log.in_sync();
-        if !matches!(self.role, Role::Leader(_))
-            || self.config.replication != Replication::Sync
-            || since > self.commit && since > self.log.base().at.offset
-        {
+        let (_, nodes) = self.log.in_sync();
+        if !matches!(self.role, Role::Leader(_)) || self.config.replication != Replication::Sync {
             return;
         }
         let late = nodes.iter().filter(|node| self.is_lagging(**node, now));
@@ -133,7 +134,8 @@ impl Replica {
         let has_all = leader.followers.get(&node).is_some_and(|progress| {
             progress.matched >= self.commit && matches!(progress.flow, Flow::Stream { .. }) && progress.matched >= since
         });
-        if self.config.replication == Replication::Sync && has_all && !nodes.contains(&node) && since <= self.commit {
+        let may_change = || since <= self.commit || nodes.iter().any(|other| self.is_lagging(*other, now));
+        if self.config.replication == Replication::Sync && has_all && !nodes.contains(&node) && may_change() {
             let nodes = nodes.iter().copied().chain([node]).collect();
             self.change_in_sync(now, nodes, out);
         }

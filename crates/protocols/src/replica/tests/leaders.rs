@@ -127,6 +127,18 @@ fn write_is_acknowledged_only_after_enough_nodes_store_it() {
 }
 
 #[test]
+fn uncommitted_change_of_in_sync_set_does_not_block_removal_of_dead_follower() {
+    let mut bench = leader(Config { replication: Replication::Sync, ..config(3) });
+    bench.advance_time(bench.machine.config().timeout());
+    bench.appended(2, 2);
+    assert_eq!(bench.machine.commit(), Offset(0), "node 3 lacks the first set");
+    bench.fire(Timer::Heartbeat);
+    assert_eq!(*bench.machine.in_sync(), [n(1), n(2)].into());
+    bench.appended(2, 3);
+    assert_eq!(bench.machine.commit(), Offset(3));
+}
+
+#[test]
 fn leader_records_vote_for_itself() {
     let bench = leader(config(2));
     assert_eq!(bench.machine.promise(), Promise { term: Term(1), to: Some(n(1)) });
