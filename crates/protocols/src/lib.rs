@@ -7,7 +7,7 @@
 //! 3. [`host`]: the part of every driver that does no I/O: timers, and the barrier that delays effects until records are durable;
 //! 4. [`raft`], [`bully`]: Raft, and leader election by node number;
 //! 5. [`kv`]: a key-value store; [`state_machine`], [`replicated`]: Raft with that store or a user's state;
-//!    [`replica`]: leader-follower replication;
+//!    [`replica`]: leader-follower replication; `one_way`: how `bully` and `replica` detect links that work in one direction only;
 //! 6. [`kademlia`]: a node of a DHT; [`dht`]: named and large values in that DHT;
 //! 7. [`founding`]: the check that keeps a wiped node from taking part in a cluster as if it were new;
 //! 8. [`defaults`]: the default timeouts and limits, with their reasons.
@@ -22,6 +22,8 @@ pub mod kademlia;
 pub mod kv;
 pub mod mutants;
 pub mod node_id;
+#[doc(hidden)]
+pub mod one_way;
 #[warn(missing_docs)]
 pub mod protocol;
 pub mod quorum;

@@ -4,7 +4,7 @@
 //! event is hashed into the [`trace`]. The simulator has these modules:
 //!
 //! - [`world`]: simulated nodes, network, disks and crashes for any [`Protocol`](netbelt_protocols::protocol::Protocol);
-//! - [`faults`]: the kinds of faults and their rates;
+//! - [`faults`]: the kinds of faults and their rates; `firewall`: a one-way fault with a liveness check while it lasts;
 //! - [`scenario`]: the simulated test of a protocol, and [`run`], which injects faults and then checks the recovery;
 //! - [`sweep`](mod@sweep): runs many seeds in parallel, and `summary` reports them;
 //! - [`observe`], [`trace`], [`jsonl`]: describe machines and messages, record them in order, and write them as JSON for `draw`;
@@ -16,6 +16,8 @@ pub mod bully;
 #[doc(hidden)]
 pub mod draw;
 pub mod faults;
+#[doc(hidden)]
+pub mod firewall;
 pub mod history;
 pub mod jsonl;
 pub mod kademlia;

@@ -1,7 +1,7 @@
 //! Defines and runs the simulated test of a protocol.
 //!
-//! A simulation has two phases. The first phase injects random faults, which the seed determines. In the second phase, all faults have
-//! ended and the nodes must recover within a time limit.
+//! The first phase of a simulation injects random faults, which the seed determines. In the second phase, all faults have
+//! ended and the nodes must recover within a time limit. Protocols with a leader have a third phase, in the module `firewall`.
 //!
 //! A protocol needs two parts to be simulated: its state machine implements [`Observable`], and a [`Scenario`] acts as its clients and
 //! checks its properties.
@@ -18,6 +18,7 @@ use rand_chacha::rand_core::{Rng, SeedableRng};
 use serde::Serialize;
 
 use super::faults::{Faults, Kind, Tally};
+use super::firewall::{self, FIREWALL, Leadership, Walled};
 use super::observe::Observable;
 use super::trace::{Keep, Moment};
 use super::world::{Occurrence, Spawn, World};
@@ -86,6 +87,24 @@ pub trait Scenario: fmt::Display + Sized + 'static {
     }
 
     fn figures(&self) -> Self::Figures;
+
+    /// Prepares the fault `firewall`. Returns false if the drawn configuration does not promise to serve without one node.
+    #[doc(hidden)]
+    fn begin_firewall(&mut self, _world: &World<Self::Machine>) -> bool {
+        false
+    }
+
+    /// Returns the leader that `machine` follows or is.
+    #[doc(hidden)]
+    fn leadership(_machine: &Self::Machine) -> Option<Leadership<PeerOf<Self>>> {
+        None
+    }
+
+    /// Starts a request while the firewall is closed. Returns true if the previous one has succeeded.
+    #[doc(hidden)]
+    fn serve(&mut self, _world: &mut World<Self::Machine>, _leader: PeerOf<Self>, _healthy: &[PeerOf<Self>]) -> bool {
+        false
+    }
 
     /// Runs the simulation for one seed. Each scenario should override this method with the same body, a call to [`perform`]. This saves
     /// compile time: an override is compiled once in the scenario's crate, but the default method is compiled in every calling crate.
@@ -269,6 +288,29 @@ struct Run<S: Scenario> {
     world: World<S::Machine>,
 }
 
+impl<S: Scenario> Walled for Run<S> {
+    type Machine = S::Machine;
+
+    fn world(&mut self) -> &mut World<S::Machine> {
+        &mut self.world
+    }
+
+    fn run_for(&mut self, duration: Duration) -> Result<(), String> {
+        for occurrence in self.world.take_occurrences() {
+            self.scenario.on_occurrence(&mut self.world, occurrence)?;
+        }
+        self.run_until(self.world.now() + duration, |_| false).map(drop)
+    }
+
+    fn leadership(&self, node: PeerOf<S>) -> Option<Leadership<PeerOf<S>>> {
+        self.world.machine(node).and_then(S::leadership)
+    }
+
+    fn serve(&mut self, leader: PeerOf<S>, healthy: &[PeerOf<S>]) -> bool {
+        self.scenario.serve(&mut self.world, leader, healthy)
+    }
+}
+
 impl<S: Scenario> Run<S> {
     fn run_to_end(&mut self, plan: &Plan) -> Result<Report<S::Figures>, String> {
         self.world.set_faults(self.scenario.draws().faults.clone());
@@ -284,13 +326,17 @@ impl<S: Scenario> Run<S> {
             ));
         }
         self.scenario.check_end(&self.world)?;
+        let (recovery, figures) = (self.world.now().since(healed), self.scenario.figures());
+        if plan.has(FIREWALL) && self.scenario.begin_firewall(&self.world) {
+            firewall::check(self, S::RECOVERY)?;
+        }
         Ok(Report {
             faults: self.world.tally().clone(),
-            recovery: self.world.now().since(healed),
+            recovery,
             trace_hash: self.world.trace().hash(),
             trace: self.world.take_moments(),
             virtual_time: self.world.now().since_epoch(),
-            figures: self.scenario.figures(),
+            figures,
         })
     }
 

@@ -186,6 +186,7 @@ impl<P: Observable> World<P> {
     pub fn heal(&mut self) {
         self.faults = Faults::none();
         self.cuts.clear();
+        self.queue.retain(|_, event| !matches!(**event, SimEvent::Joins { .. })); // they would end a later cut
         self.trace.hash_in(self.now, format_args!("heal"));
         self.trace.moment(self.now, || What::Healed);
         for node in self.peers.clone() {

@@ -1,6 +1,8 @@
-//! Uses strace to make system calls fail or to delay them.
+//! Injects faults: strace makes system calls fail or delays them, and relays block connections.
 
+use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
 use std::process::{Command, Stdio};
+use std::sync::{Arc, Mutex};
 
 use super::{Process, TestNode};
 
@@ -32,5 +34,43 @@ impl FaultInjector {
             return None;
         }
         Some(Self(process))
+    }
+}
+
+/// TCP relays that stand for a firewall. Once it has closed, it has ended all connections through it, and ends each new one.
+#[derive(Clone, Debug)]
+pub(crate) struct Firewall(Arc<Mutex<Option<Vec<TcpStream>>>>);
+
+impl Firewall {
+    pub(crate) fn open() -> Self {
+        Self(Arc::new(Mutex::new(Some(Vec::new()))))
+    }
+
+    pub(crate) fn close(&self) {
+        for stream in self.0.lock().unwrap().take().into_iter().flatten() {
+            let _ = stream.shutdown(Shutdown::Both);
+        }
+    }
+
+    /// Returns an address that leads through the firewall to `to`.
+    pub(crate) fn before(&self, to: SocketAddr) -> SocketAddr {
+        let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let (addr, firewall) = (listener.local_addr().unwrap(), self.clone());
+        std::thread::spawn(move || {
+            for near in listener.incoming().map_while(Result::ok) {
+                let mut streams = firewall.0.lock().unwrap();
+                let Some(streams) = streams.as_mut() else { continue };
+                let Ok(far) = TcpStream::connect(to) else { continue };
+                for (from, to) in [(&near, &far), (&far, &near)] {
+                    let (mut from, mut to) = (from.try_clone().unwrap(), to.try_clone().unwrap());
+                    std::thread::spawn(move || {
+                        let _ = std::io::copy(&mut from, &mut to);
+                        let _ = to.shutdown(Shutdown::Both);
+                    });
+                }
+                streams.push(near);
+            }
+        });
+        addr
     }
 }

@@ -1,5 +1,6 @@
 //! A test cluster of real `replica-node` processes.
 
+use std::collections::BTreeMap;
 use std::io;
 use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
@@ -20,6 +21,8 @@ pub(crate) const TIMES: [&str; 4] = ["--heartbeat", "100ms", "--election-timeout
 #[derive(Debug)]
 pub(crate) struct Replicas {
     addrs: Vec<SocketAddr>,
+    /// The address at which one node dials another, if it is not that node's own.
+    routes: BTreeMap<(usize, usize), SocketAddr>,
     nodes: Vec<Option<Server>>,
     dir: TempDir,
     flags: Vec<String>,
@@ -36,14 +39,19 @@ impl Replicas {
             replicas.leader();
             return replicas;
         }
-        // On a busy machine, another node may time out before node-1 contacts it, and become the leader. In that case, promote node-1.
+        replicas.make_first_lead();
+        replicas
+    }
+
+    /// On a busy machine, another node may time out before node-1 contacts it, and become the leader. In that case, promotes node-1.
+    #[track_caller]
+    pub(crate) fn make_first_lead(&self) {
         eventually("node-1 as the leader", || {
-            if replicas.leader() == 0 {
+            if self.leader() == 0 {
                 return Ok(());
             }
-            Err(format!("{:?}", replicas.request(0, "POST", "/promote?timeout=5s", "")))
+            Err(format!("{:?}", self.request(0, "POST", "/promote?timeout=5s", "")))
         });
-        replicas
     }
 
     /// Starts three nodes and waits for a leader. Each node gets the URLs of all nodes, including its own, but no peer IDs.
@@ -58,6 +66,7 @@ impl Replicas {
     pub(crate) fn not_started(count: usize, flags: &[&str], by_url: bool) -> Self {
         Self {
             addrs: (0..count).map(|_| ([127, 0, 0, 1], reserve_port()).into()).collect(),
+            routes: BTreeMap::new(),
             nodes: (0..count).map(|_| None).collect(),
             dir: tempfile::tempdir().expect("a temporary directory"),
             flags: flags.iter().map(|flag| (*flag).to_owned()).collect(),
@@ -93,6 +102,7 @@ impl Replicas {
         command.args(["--id", &Self::id(number), "--listen", &self.addr(number).to_string(), "--json"]);
         command.args(TIMES).args(&self.flags).arg("--data-dir").arg(self.data_dir(number));
         for (other, addr) in self.addrs.iter().enumerate() {
+            let addr = self.routes.get(&(number, other)).unwrap_or(addr);
             match self.by_url {
                 true => command.args(["--peer", &format!("http://{addr}")]),
                 false if other != number => command.args(["--peer", &format!("{}={addr}", Self::id(other))]),
@@ -100,6 +110,11 @@ impl Replicas {
             };
         }
         command
+    }
+
+    /// Makes node `from` dial node `to` at `addr` from its next start on.
+    pub(crate) fn route(&mut self, from: usize, to: usize, addr: SocketAddr) {
+        self.routes.insert((from, to), addr);
     }
 
     /// Replaces the flags that nodes get when they are next started.

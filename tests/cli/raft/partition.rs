@@ -1,4 +1,4 @@
-//! Tests a Raft leader that is partitioned from the other nodes and is slow to detect the partition.
+//! Tests Raft nodes that are partitioned from the other nodes.
 
 use std::io::{Read, Write};
 use std::net::{Shutdown, SocketAddr, TcpListener, TcpStream};
@@ -7,6 +7,7 @@ use std::sync::{Arc, Condvar, Mutex};
 use tempfile::TempDir;
 
 use crate::common::cluster::{reserve_port, status};
+use crate::common::fault_injector::Firewall;
 use crate::common::http::{self, set_body, value_in};
 use crate::common::{TestNode, eventually, raft_node};
 
@@ -139,4 +140,23 @@ fn partitioned_leader_never_returns_stale_value() {
         other => Err(format!("{other:?}")),
     });
     assert_eq!(value_in(&read).as_deref(), Some("new"), "what it wrote while it was cut off is gone");
+}
+
+/// Such a follower receives heartbeats, but can neither forward a write nor confirm a read.
+#[test]
+fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
+    let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
+    cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
+    let nodes =
+        [(0, "2s..3s"), (1, "20s..21s"), (2, "20s..21s")].map(|(number, timeout)| cluster.start(number, timeout));
+    let wait_for_health = |status| {
+        eventually("the health of n3", || match nodes[2].get("/health") {
+            response if response.status == status => Ok(response),
+            response => Err(format!("{response:?}")),
+        })
+    };
+    wait_for_health(200);
+    firewall.close();
+    assert_eq!(wait_for_health(503).json()["status"], "this node cannot connect to its leader n1");
+    nodes[0].set("k", "v");
 }

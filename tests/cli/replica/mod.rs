@@ -4,6 +4,7 @@ mod commands;
 mod cors;
 mod disk;
 mod failover;
+mod firewall;
 mod keys;
 mod peers;
 mod reports;
@@ -88,11 +89,14 @@ fn unreachable_peer_is_not_accepted_as_leader() {
         command.args(TIMES).current_dir(dir.path());
         command
     });
-    wait_leader(&second);
     eventually("that it ignores the peer", || {
         let log = first.process.err.text();
         if log.contains("so it ignores the messages of node-2") { Ok(()) } else { Err(log) }
     });
-    assert_eq!(json(send_request(&first, "GET", "/leader", &[], ""))["leaderId"], "node-1");
+    wait_leader(&first);
+    eventually("that the unreachable node does not lead", || match get(&second, "/health") {
+        response if response.status == 503 => Ok(()),
+        response => Err(format!("{response:?}")),
+    });
     put(&first, "/key/a", "1").expect(200);
 }

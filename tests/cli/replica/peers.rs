@@ -243,6 +243,27 @@ fn nodes_of_different_clusters_do_not_merge_data() {
     replicas.get(1, "/key/of0").expect(404);
 }
 
+/// The first leader can stop before its followers have fetched the cluster id.
+#[test]
+fn successor_without_cluster_id_arrives_at_id_of_first_leader() {
+    let mut replicas = Replicas::of_three(&[]);
+    let files = [0, 1, 2].map(|number| replicas.data_dir(number).join("cluster.json"));
+    let id_of = |number: usize| {
+        eventually("the cluster id", || fs::read_to_string(&files[number]).map_err(|error| error.to_string()))
+    };
+    replicas.put(0, "a", "1");
+    let ids = [0, 1, 2].map(id_of);
+    (0..3).for_each(|number| replicas.kill(number));
+    for number in [1, 2] {
+        fs::remove_file(&files[number]).unwrap();
+        replicas.start(number);
+    }
+    replicas.put_at_leader("b", "2");
+    assert_eq!([0, 1, 2].map(id_of), ids);
+    replicas.start(0);
+    replicas.wait_for(0, "b", Some("2"));
+}
+
 #[test]
 fn raft_node_is_rejected_as_peer() {
     let dir = tempfile::tempdir().unwrap();

@@ -117,12 +117,10 @@ where
     upgrade::accept(request, &**admission, async move |from, stream| {
         let replaced = streams.register(from);
         tracing::debug!("{from} is connected");
-        if !policy.wait_until_connected(from).await {
-            return;
-        }
+        let screen = policy.screen(from).await;
         let since = Instant::now();
         tokio::select! {
-            received = link::receive(A::peer(from), (stream, Session::Plain), &handle) => match received {
+            received = link::receive_screened(A::peer(from), (stream, Session::Plain), &handle, screen) => match received {
                 Ok(()) => tracing::debug!("{from} has hung up"),
                 Err(error) => policy.on_receive_error(from, &error.to_string(), since.elapsed() > LINK_STABLE_AFTER),
             },

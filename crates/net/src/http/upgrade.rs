@@ -121,13 +121,13 @@ pub(super) trait Admission {
     ) -> Result<HeaderMap, Box<Reply>>;
 
     /// Returns the response headers for a peer that queries this node's name, or `None` if this node does not support such queries.
-    fn name_query_headers(&self) -> Option<HeaderMap> {
+    fn name_query_headers(&self, _from: NodeId) -> Option<HeaderMap> {
         None
     }
 
-    /// Waits until this node has its own outgoing connection to a peer that has just connected. Returns false on timeout.
-    fn wait_until_connected(&self, _from: NodeId) -> impl Future<Output = bool> + Send {
-        std::future::ready(true)
+    /// Waits until the messages of a peer that has just connected may be read. Returns a function that may replace or drop each of them.
+    fn screen(&self, _from: NodeId) -> impl Future<Output = impl FnMut(Bytes) -> Option<Bytes> + Send> + Send {
+        std::future::ready(Some)
     }
 
     /// Waits until the accepted peer `from` must be disconnected, and logs the reason. The default implementation never returns.
@@ -353,8 +353,8 @@ where
         return reply;
     }
     let (from, to) = (dialler(&request), parse_header::<NodeId>(request.headers(), &TO));
-    if let (Some(_), false, Some(own_headers)) =
-        (from, request.headers().contains_key(TO), admission.name_query_headers())
+    if !request.headers().contains_key(TO)
+        && let Some(own_headers) = from.and_then(|from| admission.name_query_headers(from))
     {
         let mut answer = json(StatusCode::OK, &serde_json::json!({ "nodeId": id.as_str() }));
         answer.headers_mut().extend(own_headers);

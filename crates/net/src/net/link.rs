@@ -13,11 +13,12 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{Arc, Mutex, PoisonError};
 use std::time::Duration;
 
-use bytes::{Buf, BytesMut};
+use bytes::{Buf, Bytes, BytesMut};
 use thiserror::Error;
 use tokio::io::{AsyncRead, AsyncReadExt};
 use tokio::net::TcpStream;
 use tokio::sync::Notify;
+use tokio::time::Instant;
 
 use super::driver::{Handle, Stopped};
 use super::session::{Session, SessionError};
@@ -41,6 +42,8 @@ pub struct Outbox {
 struct Queue {
     /// The peer's connection, while it is up.
     stream: Option<Arc<TcpStream>>,
+    /// When the last connection ended.
+    lost_at: Option<Instant>,
     session: Session,
     frames: BytesMut,
 }
@@ -64,7 +67,7 @@ impl Queue {
 impl Outbox {
     /// Queues a message. Drops the message if the connection is down or the queue has reached `LINK_QUEUE_BYTES`.
     pub fn put(&self, message: &impl Wire) {
-        let Queue { stream, session, frames } = &mut *self.queue();
+        let Queue { stream, session, frames, .. } = &mut *self.queue();
         if stream.is_some() && frames.len() < LINK_QUEUE_BYTES {
             session.seal(frames, message);
         } else {
@@ -84,6 +87,12 @@ impl Outbox {
         self.queue().stream.is_some()
     }
 
+    /// Returns true if the link is down, and has not been up within `duration`.
+    pub(crate) fn is_down_for(&self, duration: Duration) -> bool {
+        let queue = self.queue();
+        queue.stream.is_none() && queue.lost_at.is_none_or(|at| at.elapsed() >= duration)
+    }
+
     pub fn dropped(&self) -> u64 {
         self.dropped.load(Ordering::Relaxed)
     }
@@ -94,6 +103,7 @@ impl Outbox {
 
     fn connect(&self, stream: Option<Arc<TcpStream>>, session: Session) {
         let mut queue = self.queue();
+        queue.lost_at = stream.is_none().then(Instant::now);
         (queue.stream, queue.session) = (stream, session);
         queue.frames.clear();
     }
@@ -208,8 +218,21 @@ pub enum ReceiveError {
 /// Fails if the stream breaks or contains invalid data, or if the driver has stopped. The connection is then closed.
 pub async fn receive<P>(
     from: P::Peer,
+    connection: (impl AsyncRead + Unpin, Session),
+    handle: &Handle<P>,
+) -> Result<(), ReceiveError>
+where
+    P: Protocol<Message: Wire>,
+{
+    receive_screened(from, connection, handle, Some).await
+}
+
+/// Like [`receive`], but `screen` may replace or drop each encoded message.
+pub(crate) async fn receive_screened<P>(
+    from: P::Peer,
     (mut stream, mut session): (impl AsyncRead + Unpin, Session),
     handle: &Handle<P>,
+    mut screen: impl FnMut(Bytes) -> Option<Bytes>,
 ) -> Result<(), ReceiveError>
 where
     P: Protocol<Message: Wire>,
@@ -218,7 +241,9 @@ where
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {
         while let Some(content) = session.open(&mut buffer)? {
-            handle.received(from, P::Message::decode(content)?).await?;
+            if let Some(content) = screen(content) {
+                handle.received(from, P::Message::decode(content)?).await?;
+            }
         }
         buffer.reserve(16 << 10);
         if stream.read_buf(&mut buffer).await? == 0 {

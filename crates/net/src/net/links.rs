@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
 
 use tokio_util::sync::{CancellationToken, DropGuard};
 
@@ -52,6 +53,11 @@ impl<P: Copy + Ord> Links<P> {
 
     pub fn is_up(&self, peer: P) -> bool {
         self.lock().get(&peer).is_some_and(|link| link.outbox.is_up())
+    }
+
+    /// Returns true if the link to `peer` is down, and has not been up within `duration`.
+    pub(crate) fn is_down_for(&self, peer: P, duration: Duration) -> bool {
+        self.lock().get(&peer).is_none_or(|link| link.outbox.is_down_for(duration))
     }
 
     pub fn states(&self) -> BTreeMap<P, LinkState> {

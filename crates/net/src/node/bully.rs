@@ -57,12 +57,9 @@ pub fn start(
     }
     let ((writer, disk), links, feed, tasks) = (writer.unzip(), Links::default(), Feed::default(), site.tasks());
     let addrs = peers.iter().map(|(id, addr)| (name_of(*id), addr.clone())).collect();
-    let roster = Arc::new(site.roster::<BullyProtocol>(
-        shared_settings(&settings, &peers),
-        addrs,
-        known.clone(),
-        links.clone(),
-    )?);
+    let roster =
+        site.roster::<BullyProtocol>(shared_settings(&settings, &peers), addrs, known.clone(), links.clone())?;
+    let roster = Arc::new(roster.with_pings::<Bully>());
     let mut publisher = Publisher::new(feed.clone(), settings.id, settings.rule, machine.term());
     let on_event = move |event: Event| {
         if let (Some(known), Event::Leader { term, .. }) = (&known, event) {
@@ -89,6 +86,7 @@ pub fn start(
     let api = Api::with_feed(handle.clone(), info, feed);
     let place = ServerAddress::Listening(site.addr);
     tasks.spawn(Arc::clone(&roster).follow(place.clone()));
+    tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), (epoch, settings.heartbeat), place.clone()));
     tasks.spawn(warn_if_unreachable(place, peers.into_values().collect()));
     let (machine, failing) = (handle.clone(), tasks.clone());
     tasks.spawn(async move {

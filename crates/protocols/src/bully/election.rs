@@ -37,6 +37,9 @@ impl Bully {
 
     /// Handles the expiry of the election timer. The action depends on the node's role.
     pub(super) fn on_election_timeout(&mut self, now: Time, out: &mut Effects<Self>) {
+        if !self.config.quorum {
+            self.review_links(now); // this node may lead at once, and must not announce that to peers that have just timed out
+        }
         match &mut self.role {
             Role::Follower { reason, .. } => {
                 let reason = *reason;
@@ -67,11 +70,13 @@ impl Bully {
 
     /// Starts an election at once if that is allowed. Otherwise sets the timer for the earliest allowed time.
     pub(super) fn schedule_election(&mut self, now: Time, reason: Reason, out: &mut Effects<Self>) {
-        if self.may_start_election(now) {
+        let must_check_links = self.is_losing_all_peers(now) || self.one_way.forbids_election(self.own_side());
+        if self.may_start_election(now) && !must_check_links {
             return self.start_election(now, reason, out);
         }
         self.role = Role::Follower { leader: None, reason };
         let rest = self.no_election_until.max(self.no_vote_until).since(now);
+        let rest = if must_check_links { rest.max(self.config.margin()) } else { rest };
         out.set_timer(Timer::Silence, rest..=rest + self.config.margin());
     }
 

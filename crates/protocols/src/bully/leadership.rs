@@ -7,6 +7,7 @@ use super::message::{Body, Event, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
 use crate::mutant;
+use crate::one_way::Pinging;
 use crate::protocol::{Effects, Time};
 
 impl Bully {
@@ -40,6 +41,10 @@ impl Bully {
     /// Sends heartbeats to all peers, and marks timed-out peers as down (procedure Check in Garcia-Molina 1982).
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
+        self.review_links(now);
+        if !self.config.quorum && matches!(self.role, Role::Leader { .. }) && self.one_way.is_cut_off(self.own_side()) {
+            self.step_down(now, Reason::LostQuorum, out);
+        }
         self.broadcast(self.heartbeat_body(now), out);
         let timeout = self.config.timeout;
         for (id, peer) in &mut self.peers {
@@ -47,6 +52,9 @@ impl Bully {
                 peer.is_alive = false;
                 out.emit(Event::PeerDown { peer: *id });
             }
+        }
+        for peer in self.peers.keys().filter(|peer| self.one_way.is_silent(**peer)) {
+            out.send(*peer, Self::message_of(self.own_ping()));
         }
     }
 
@@ -61,6 +69,7 @@ impl Bully {
 
     /// Records that a message from the peer has arrived. A peer that was down gets a heartbeat at once, so that it learns the term.
     pub(super) fn record_contact(&mut self, now: Time, from: Id, out: &mut Effects<Self>) {
+        self.one_way.on_message(from);
         let Some(peer) = self.peers.get_mut(&from) else { return };
         peer.last_contact = peer.last_contact.max(now);
         if !std::mem::replace(&mut peer.is_alive, true) {

@@ -67,7 +67,8 @@ pub enum Reason {
     NoCoordinator,
     /// The application told the leader to resign.
     Resigned,
-    /// The leader's lease expired because no majority acknowledged its heartbeats.
+    /// The leader's lease expired because no majority acknowledged its heartbeats. In classic mode: its links to most peers work in one
+    /// direction only.
     LostQuorum,
     /// A peer has a higher term than the leader.
     HigherTerm,

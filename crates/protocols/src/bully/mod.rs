@@ -24,6 +24,8 @@
 //! A new leader takes the highest term that it has seen, plus one. Terms are kept only in memory. Two leaders without contact can have the
 //! same term, and terms restart if all nodes are down at once. So terms are valid fencing tokens only while the assumptions hold.
 //!
+//! In both modes, a link that works in one direction only counts as down ([`pings`](self)).
+//!
 //! # Quorum mode
 //!
 //! A leader needs durable votes from a majority, and each node votes once per term. Any two majorities share a node, so a term never has
@@ -48,6 +50,7 @@ mod election;
 pub mod invariants;
 mod leadership;
 mod message;
+mod pings;
 mod state;
 mod step;
 #[cfg(test)]

@@ -8,6 +8,7 @@ use super::config::{Config, ConfigError};
 use super::message::{Promise, Reason, RoleName};
 use super::types::{Id, Term};
 use crate::mutant;
+use crate::one_way::OneWay;
 use crate::protocol::Time;
 use crate::quorum::{majority, reached_by_majority};
 
@@ -19,6 +20,7 @@ pub struct Bully {
     pub(super) highest_term: Term,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<Id, Peer>,
+    pub(super) one_way: OneWay<Id>,
     /// The node does not vote before this time, because the current leader's lease may still be valid (quorum mode only).
     pub(super) no_vote_until: Time,
     /// Peers that have not reported their term yet. In quorum mode, a node that starts with an empty disk may have lost its votes, so it
@@ -81,6 +83,7 @@ impl Bully {
             vote,
             role: Role::Follower { leader: None, reason: Reason::Start },
             peers,
+            one_way: OneWay::new(),
             no_vote_until: Time::ZERO,
             awaited_peers: BTreeSet::new(),
             no_election_until: Time::ZERO,
@@ -186,7 +189,7 @@ impl Bully {
     }
 
     pub(super) fn may_start_election(&self, now: Time) -> bool {
-        now >= self.no_election_until && !self.is_vote_blocked(now)
+        now >= self.no_election_until && !self.is_vote_blocked(now) && !self.one_way.forbids_election(self.own_side())
     }
 
     /// Returns true if no message has arrived from `peer` within the timeout.

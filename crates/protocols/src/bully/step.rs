@@ -7,6 +7,7 @@ use super::invariants;
 use super::message::{Body, Command, Event, Message, Promise, Reason, Timer};
 use super::state::{Bully, Role};
 use super::types::{Id, Term};
+use crate::one_way::Pinging;
 use crate::protocol::{Effects, Input, Protocol, Time};
 
 impl Protocol for Bully {
@@ -34,6 +35,11 @@ impl Protocol for Bully {
 
 impl Bully {
     fn receive(&mut self, now: Time, from: Id, message: Message, out: &mut Effects<Self>) {
+        if let Some(ping) = Self::ping_in(&message)
+            && self.peers.contains_key(&from)
+        {
+            return self.on_ping(now, from, ping, out);
+        }
         let Message { term, body } = message;
         if !self.is_plausible(now, from, message) {
             self.counters.bad_messages += 1;
@@ -88,9 +94,11 @@ impl Bully {
             }
     }
 
-    /// Sends a message with the current term.
+    /// Sends a message with the current term, unless the peer is silent.
     pub(super) fn send(&self, to: Id, body: Body, out: &mut Effects<Self>) {
-        out.send(to, Message { term: self.term(), body });
+        if !self.one_way.is_silent(to) {
+            out.send(to, Message { term: self.term(), body });
+        }
     }
 
     pub(super) fn broadcast(&self, body: Body, out: &mut Effects<Self>) {

@@ -107,6 +107,9 @@ impl Replica {
             Role::Leader(_) => return out.cancel_timer(Timer::Election),
         };
         self.mark_timed_out_peers(now, out);
+        if self.is_losing_all_peers(now) {
+            return out.set_timer(Timer::Election, self.config.heartbeat..=self.config.heartbeat);
+        }
         if !self.may_start_election() {
             return;
         }
@@ -139,7 +142,7 @@ impl Replica {
             || self.config.min_replicas == 0
             || reachable + self.config.min_in_sync() > self.config.nodes()
             || mutant!("replica_leads_out_of_sync");
-        is_in_sync && !self.has_hash_mismatch && !self.is_rejoining
+        is_in_sync && !self.has_hash_mismatch && !self.is_rejoining && !self.one_way.forbids_election(self.own_side())
     }
 
     /// Returns true if no live peer is a better candidate. The more up-to-date log wins, and the node ids break a tie.

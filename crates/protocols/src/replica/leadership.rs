@@ -155,7 +155,7 @@ impl Replica {
     pub(super) fn on_heartbeat_timer(&mut self, now: Time, out: &mut Effects<Self>) {
         out.set_timer(Timer::Heartbeat, self.config.heartbeat..=self.config.heartbeat);
         self.mark_timed_out_peers(now, out);
-        if self.has_lost_its_majority(now) {
+        if self.has_lost_its_majority(now) || self.one_way.is_cut_off(self.own_side()) {
             self.step_down(now, Reason::LostMajority, out);
         }
         for peer in self.peers.keys() {
@@ -168,6 +168,7 @@ impl Replica {
     }
 
     pub(super) fn mark_timed_out_peers(&mut self, now: Time, out: &mut Effects<Self>) {
+        self.review_links(now);
         let timeout = self.config.timeout();
         for (id, peer) in &mut self.peers {
             if peer.is_alive && peer.last_contact.is_none_or(|last_contact| now.since(last_contact) >= timeout) {

@@ -398,7 +398,7 @@ pub enum Reason {
     Behind,
     /// The leader's data is wrong: a majority of the nodes agree on a state hash that differs from the leader's.
     Differs,
-    /// The leader had no response from a majority for an election timeout (`Rule::Vote` only).
+    /// The leader had no response from a majority for an election timeout. Without votes: its links to most peers work in one direction only.
     LostMajority,
 }
 

@@ -14,6 +14,7 @@
 //! | Readers do not see a write until enough nodes have it, because a failover may roll it back (PostgreSQL's cancelled waits) | [`Replica::applied`], [`commit`](self) |
 //! | A leader needs a majority of durable votes. A node votes once per term, and never for an older log (Raft §5.2, §5.4.1) | [`election`](self) |
 //! | A leader steps down if it loses contact with the majority (Raft thesis §6.2) | `has_lost_its_majority` in [`leadership`](self) |
+//! | A link counts only if it works in both directions (OSPF's 2-Way state) | [`pings`](self) |
 //! | Hashes detect a state that differs from the leader's state (etcd's consistency check) | [`hash`](self) |
 //!
 //! # Rules without votes
@@ -44,6 +45,7 @@ pub mod log;
 mod message;
 mod node;
 mod parts;
+mod pings;
 mod record;
 mod replication;
 mod requests;

@@ -18,6 +18,7 @@ use crate::deadlines::Deadlines;
 use crate::kv::state::State;
 use crate::kv::store::Store;
 use crate::node_id::NodeId;
+use crate::one_way::OneWay;
 use crate::protocol::Time;
 
 #[derive(Debug)]
@@ -40,6 +41,7 @@ pub struct Replica {
     pub(super) persisted_commit: Offset,
     pub(super) role: Role,
     pub(super) peers: BTreeMap<NodeId, Peer>,
+    pub(super) one_way: OneWay<NodeId>,
     /// Number of peers whose names are not known yet.
     pub(super) unnamed: usize,
     pub(super) lag: Lag,
@@ -144,6 +146,7 @@ impl Replica {
             persisted_commit: stored.committed,
             role: Role::follower(super::message::Reason::Start),
             peers: config.peers.iter().map(|peer| (*peer, Peer::default())).collect(),
+            one_way: OneWay::new(),
             unnamed: config.unnamed,
             lag: Lag::default(),
             started_at: Time::ZERO,

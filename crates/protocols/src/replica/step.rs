@@ -7,6 +7,7 @@ use super::record::{Promise, Record};
 use super::role::Role;
 use super::types::{Position, Rule, Term};
 use crate::node_id::NodeId;
+use crate::one_way::Pinging;
 use crate::protocol::{Effects, Input, Protocol, Time};
 
 impl Protocol for Replica {
@@ -50,6 +51,11 @@ impl Protocol for Replica {
 
 impl Replica {
     fn receive(&mut self, now: Time, from: NodeId, message: Message, out: &mut Effects<Self>) {
+        if let Some(ping) = Self::ping_in(&message)
+            && self.introduce(from)
+        {
+            return self.on_ping(now, from, ping, out);
+        }
         let Message { term, body } = message;
         if !self.introduce(from) || !self.is_plausible(term, &body) {
             self.counters.bad_messages += 1;
@@ -133,6 +139,7 @@ impl Replica {
 
     /// Updates the information about the sender of a message. If the peer was down, sends it a heartbeat at once.
     fn record_contact(&mut self, now: Time, from: NodeId, body: &Body, out: &mut Effects<Self>) {
+        self.one_way.on_message(from);
         let peer = self.peers.entry(from).or_default();
         peer.last_contact = Some(now);
         match body {
@@ -158,9 +165,10 @@ impl Replica {
         }
     }
 
-    /// Sends a heartbeat: an empty append from a leader, or `Alive` from any other node.
+    /// Sends a heartbeat: an empty append from a leader, or `Alive` from any other node. A silent peer gets a ping.
     pub(super) fn send_heartbeat(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         match &self.role {
+            _ if self.one_way.is_silent(to) => out.send(to, Self::message_of(self.own_ping())),
             Role::Leader(_) => self.send_probe(now, to, out),
             Role::Follower(_) | Role::Candidate(_) => {
                 // A node whose state hash is wrong reports an empty log, so that no peer expects this node to become the leader.
@@ -171,9 +179,11 @@ impl Replica {
         }
     }
 
-    /// Sends a message with the current term.
+    /// Sends a message with the current term, unless the peer is silent.
     pub(super) fn send(&self, to: NodeId, body: Body, out: &mut Effects<Self>) {
-        out.send(to, Message { term: self.vote.term, body });
+        if !self.one_way.is_silent(to) {
+            out.send(to, Message { term: self.vote.term, body });
+        }
     }
 
     pub(super) fn broadcast(&self, body: &Body, out: &mut Effects<Self>) {

@@ -15,7 +15,8 @@
 //! are injected, there must still never be two leaders or two commands.
 //!
 //! Liveness is checked with and without a quorum. Within [`RECOVERY`] after the faults end, all nodes must follow one leader, and its
-//! command must run. Unless leadership is sticky, this leader must have the highest or lowest id, as configured.
+//! command must run. Unless leadership is sticky, this leader must have the highest or lowest id, as configured. The module `firewall`
+//! checks liveness while one node is cut off in one direction.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -28,6 +29,7 @@ use serde::Serialize;
 use super::checker::Checker;
 use super::commands::{self, Commands, RESIGN};
 use crate::faults::{Kind, draw_within};
+use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::bully::{Bully, Config, Event, Id, RoleName, Rule, Term};
@@ -104,7 +106,7 @@ impl Scenario for Electors {
     type Machine = Bully;
     type Figures = Figures;
 
-    const OWN_FAULTS: &'static [Kind] = &[RESIGN];
+    const OWN_FAULTS: &'static [Kind] = &[RESIGN, FIREWALL];
     const RECOVERY: Duration = RECOVERY;
     const RECOVERED: &'static str = "agreed on one leader";
 
@@ -213,6 +215,18 @@ impl Scenario for Electors {
         };
         let follow: Vec<_> = self.peers.iter().map(follows).collect();
         format!("{}; commands run on {:?}; {} has the best id", follow.join(", "), self.commands.running(), self.best())
+    }
+
+    fn begin_firewall(&mut self, _: &World<Bully>) -> bool {
+        self.peers.len() >= 3
+    }
+
+    fn leadership(machine: &Bully) -> Option<Leadership<Id>> {
+        Some((machine.leader()?, machine.term().0))
+    }
+
+    fn serve(&mut self, _: &mut World<Bully>, leader: Id, healthy: &[Id]) -> bool {
+        self.commands.running().into_iter().filter(|node| healthy.contains(node)).eq([leader])
     }
 
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {

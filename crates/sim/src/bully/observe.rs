@@ -4,10 +4,11 @@ use serde_json::json;
 
 use crate::observe::{Label, Look, Observable, facts};
 use netbelt_protocols::bully::{Body, Bully, Id, Message};
+use netbelt_protocols::one_way::Pinging;
 
 /// The message types that a script can name. The messages of the original bully algorithm keep their textbook names.
 pub(super) const MESSAGE_TYPES: &[&str] =
-    &["election", "answer", "willing", "claim", "promise", "coordinator", "following", "alive", "released"];
+    &["election", "answer", "willing", "claim", "promise", "coordinator", "following", "alive", "released", "ping"];
 
 impl Observable for Bully {
     fn looks(&self, number: impl Fn(Id) -> usize) -> Vec<Look> {
@@ -21,6 +22,7 @@ impl Observable for Bully {
 
     fn label(message: &Message) -> Label {
         let kind = match message.body {
+            _ if Self::ping_in(message).is_some() => "ping",
             Body::Election => "election",
             Body::Answer => "answer",
             Body::Willing => "willing",

@@ -10,6 +10,7 @@
 //! | linearizability | the client history of each key is linearizable ([`history`](crate::history)) |
 //! | exactly-once | in that history, all retries of a write with a session count as one operation |
 //! | liveness | after the faults end, every node serves a write within [`RECOVERY`] |
+//! | liveness behind a firewall | with pre-vote and check-quorum, see the module `firewall` |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -25,6 +26,7 @@ use super::clients::{CLIENT_TIMEOUT, Clients};
 use super::load::{Load, Node};
 use super::operator::{self, MEMBERS, Operator};
 use crate::faults::{Kind, TICK, draw_rate, percent};
+use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::node_id::NodeId;
@@ -112,7 +114,7 @@ impl<L: Load> Scenario for Replicas<L> {
     type Machine = Node<L>;
     type Figures = Figures;
 
-    const OWN_FAULTS: &'static [Kind] = &[MEMBERS];
+    const OWN_FAULTS: &'static [Kind] = &[MEMBERS, FIREWALL];
     const RECOVERY: Duration = RECOVERY;
     const RECOVERED: &'static str = "served a write";
 
@@ -251,6 +253,23 @@ impl<L: Load> Scenario for Replicas<L> {
         let nodes: Vec<_> = world.machines().map(Replicated::raft).collect();
         check_pairs(&nodes)?;
         self.clients.check_end(world, || self.checker.committed_log(&nodes))
+    }
+
+    fn begin_firewall(&mut self, world: &World<Node<L>>) -> bool {
+        let can_spare_voter = world.machines().all(|node| node.raft().configuration().voters().count() >= 3);
+        self.pre_vote && self.check_quorum && can_spare_voter
+    }
+
+    fn leadership(machine: &Node<L>) -> Option<Leadership<NodeId>> {
+        Some((machine.raft().leader()?, machine.raft().hard_state().current_term.0))
+    }
+
+    fn serve(&mut self, world: &mut World<Node<L>>, _: NodeId, healthy: &[NodeId]) -> bool {
+        let has_served = self.probes.is_empty();
+        for node in healthy {
+            self.probe(world, *node);
+        }
+        has_served
     }
 
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {

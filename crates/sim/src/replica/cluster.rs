@@ -16,6 +16,7 @@
 //! | state never goes back | all | the applied offset decreases only through a log truncation or a full copy |
 //! | equal states | all | state hashes never differ, and at the end each state matches its history |
 //! | liveness | all | within [`RECOVERY`] after the faults end, one leader accepts a write, and every node serves that write |
+//! | liveness behind a firewall | all that can spare a node | see the module `firewall` |
 //!
 //! The lossless modes are `sync` with votes, and `semi-sync` with votes if a majority must have each write. In the other modes, the run
 //! only counts the lost writes.
@@ -35,6 +36,7 @@ use super::clients::{Clients, ask_to_write};
 use super::ledger::{Ledger, Losses};
 use super::operator::{OPERATOR, Operator};
 use crate::faults::{Kind, draw_rate, draw_within, percent};
+use crate::firewall::{FIREWALL, Leadership};
 use crate::scenario::{Draws, Plan, Report, Scenario, Violation, perform};
 use crate::world::{Occurrence, Spawn, World};
 use netbelt_protocols::kv::command::Operation;
@@ -145,7 +147,7 @@ impl Scenario for Cluster {
     type Machine = Replica;
     type Figures = Figures;
 
-    const OWN_FAULTS: &'static [Kind] = &[OPERATOR];
+    const OWN_FAULTS: &'static [Kind] = &[OPERATOR, FIREWALL];
     const RECOVERY: Duration = RECOVERY;
     const RECOVERED: &'static str = "served a write";
 
@@ -308,6 +310,23 @@ impl Scenario for Cluster {
         }
     }
 
+    fn begin_firewall(&mut self, _: &World<Replica>) -> bool {
+        (self.only_crashes, self.probe_at) = (false, None);
+        let Config { replication, lag_timeout, min_replicas, .. } = self.config;
+        let needed = if replication == Replication::Async && lag_timeout.is_none() { 0 } else { min_replicas };
+        self.peers.len() >= 3 && needed + 2 <= self.peers.len()
+    }
+
+    fn leadership(machine: &Replica) -> Option<Leadership<NodeId>> {
+        Some((machine.leader()?, machine.term().0))
+    }
+
+    fn serve(&mut self, world: &mut World<Replica>, leader: NodeId, _: &[NodeId]) -> bool {
+        let has_served = self.served.take().is_some();
+        self.send_probe(world, leader, Probe::Write, self.test_write());
+        has_served
+    }
+
     fn run_seed(seed: u64, plan: &Plan) -> Result<Report<Figures>, Violation> {
         perform::<Self>(seed, plan)
     }
@@ -456,10 +475,7 @@ impl Cluster {
         let Some(leader) = leader else { return };
         let mut asks = Vec::new();
         match &self.served {
-            None => {
-                let (key, value) = (Bytes::from("probe"), Bytes::from(format!("p{}", self.next_request)));
-                asks.push((leader, Probe::Write, ask_to_write((key, Some(value)), None)));
-            }
+            None => asks.push((leader, Probe::Write, self.test_write())),
             Some((after, served)) if served.len() < self.peers.len() => {
                 for node in self.peers.iter().copied().filter(|node| !served.contains(node)) {
                     let ask = Ask::Read { key: Bytes::from("probe"), after: Some(*after) };
@@ -470,11 +486,19 @@ impl Cluster {
             Some(_) => self.probe_at = None,
         }
         for (node, probe, ask) in asks {
-            let id = RequestId(self.next_request);
-            self.next_request += 1;
-            if world.request(node, Command::Ask { id, ask, timeout: PROBE_TIMEOUT }) {
-                self.probes.insert(id, probe);
-            }
+            self.send_probe(world, node, probe, ask);
+        }
+    }
+
+    fn test_write(&self) -> Ask {
+        ask_to_write((Bytes::from("probe"), Some(Bytes::from(format!("p{}", self.next_request)))), None)
+    }
+
+    fn send_probe(&mut self, world: &mut World<Replica>, node: NodeId, probe: Probe, ask: Ask) {
+        let id = RequestId(self.next_request);
+        self.next_request += 1;
+        if world.request(node, Command::Ask { id, ask, timeout: PROBE_TIMEOUT }) {
+            self.probes.insert(id, probe);
         }
     }
 

@@ -5,6 +5,7 @@ use serde_json::{Value, json};
 use crate::observe::{Label, Look, Observable, facts};
 use netbelt_protocols::kv::command::{Operation, SessionRequest};
 use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::one_way::Pinging;
 use netbelt_protocols::replica::{Append, Body, Chunk, Entry, Message, Payload, Position, Replica};
 
 /// The message types that a script can name.
@@ -23,6 +24,7 @@ pub(super) const MESSAGE_TYPES: &[&str] = &[
     "hand_over",
     "take_over",
     "hashed",
+    "ping",
 ];
 
 /// Returns a short text for an entry, such as `key=value`.
@@ -80,6 +82,7 @@ impl Observable for Replica {
     fn label(message: &Message) -> Label {
         let last = |last: &Position| json!({ "last": last.offset.0, "last_term": last.epoch.term.0 });
         let (kind, details) = match &message.body {
+            _ if Self::ping_in(message).is_some() => ("ping", json!({})),
             Body::Alive { last: at, .. } => ("alive", last(at)),
             Body::Canvass { last: at } => ("canvass", last(at)),
             Body::Willing => ("willing", json!({})),

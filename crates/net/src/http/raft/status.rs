@@ -212,6 +212,9 @@ impl NodeInfo {
         let stands_still = self.disk.stall_reason();
         match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
+            (None, Some(leader)) if leader != self.id && !self.members.links().is_up(leader) => {
+                format!("this node cannot connect to its leader {leader}")
+            }
             (None, Some(_)) => HEALTHY.to_owned(),
             (None, None) => match self.members.known_peers().refusal() {
                 Some(refusal) => refusal,

@@ -16,9 +16,11 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
+use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::{HeaderMap, HeaderName, HeaderValue};
 use tokio::net::TcpStream;
@@ -26,6 +28,7 @@ use tokio::sync::watch;
 use tokio::task::JoinSet;
 use tokio::time::Instant;
 
+mod one_way;
 mod protocol;
 mod reports;
 mod settings;
@@ -58,11 +61,6 @@ const SETTINGS: HeaderName = HeaderName::from_static("netbelt-settings");
 const BOOT: HeaderName = HeaderName::from_static("netbelt-boot");
 const CLUSTER: HeaderName = HeaderName::from_static("netbelt-belongs-to");
 
-/// How long to wait for the outgoing connection to a peer that has connected to this node. The value allows several dial attempts.
-const REACH_TIMEOUT: Duration = Duration::from_secs(10);
-/// Interval between checks whether the outgoing connection to a peer is up.
-const REACH_INTERVAL: Duration = Duration::from_millis(10);
-
 /// The peers of a node, and the links to them.
 #[derive(Debug)]
 pub struct Roster<S: RosterProtocol> {
@@ -79,6 +77,10 @@ pub struct Roster<S: RosterProtocol> {
     view: watch::Sender<View>,
     state: Mutex<BTreeMap<NodeId, PeerState>>,
     keyring: Option<Arc<Keyring>>,
+    /// Turns the encoded message of an unreachable peer into a ping.
+    as_ping: fn(Bytes) -> Option<Bytes>,
+    /// True if the machine is the leader, and has two-way links with a majority.
+    leads_majority: AtomicBool,
     protocol: PhantomData<S>,
 }
 
@@ -148,6 +150,8 @@ impl<S: RosterProtocol> Roster<S> {
             view,
             state,
             keyring: Keyring::share_installed(),
+            as_ping: |_| None,
+            leads_majority: AtomicBool::new(false),
             protocol: PhantomData,
         }
     }
@@ -174,10 +178,15 @@ impl<S: RosterProtocol> Roster<S> {
 
     /// Queries the cluster id of `peer`. `own_addr` is this node's address.
     pub async fn cluster_of(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<ClusterInfo> {
+        self.query_cluster(peer, own_addr).await.flatten()
+    }
+
+    /// Like [`Roster::cluster_of`], but returns `Some(None)` if the peer responds and has no id.
+    pub(crate) async fn query_cluster(&self, peer: NodeId, own_addr: &ServerAddress) -> Option<Option<ClusterInfo>> {
         let addr = self.peers().remove(&peer).filter(|_| !self.view.borrow().addrs.is_cut(peer))?;
         let from = (self.id, own_addr, self.keyring.as_deref());
         let (_, headers) = upgrade::query_name(&addr, S::PROTOCOL, from).await.ok()?;
-        parse_header(&headers, &CLUSTER)
+        Some(parse_header(&headers, &CLUSTER))
     }
 
     /// Asks each peer that is known only by its address for its name. `own_addr` is this node's address. The caller must first report each
@@ -622,28 +631,17 @@ impl<S: RosterProtocol> Admission for Roster<S> {
         Ok(own)
     }
 
-    fn name_query_headers(&self) -> Option<HeaderMap> {
+    fn name_query_headers(&self, from: NodeId) -> Option<HeaderMap> {
         let mut own = HeaderMap::new();
         self.introduce(&mut own);
+        self.put_ping(from, &mut own);
         Some(own)
     }
 
-    /// Waits until this node has an outgoing connection to the peer `from`. Returns false on timeout. The peer's messages are not read
-    /// before then, because a peer that can send but cannot receive responses must not become the leader.
-    async fn wait_until_connected(&self, from: NodeId) -> bool {
-        let reached = async {
-            while !self.links.is_up(S::peer(from)) {
-                tokio::time::sleep(REACH_INTERVAL).await;
-            }
-        };
-        let is_reached = tokio::time::timeout(REACH_TIMEOUT, reached).await.is_ok();
-        if !is_reached {
-            let addr = self.peers().remove(&from).unwrap_or_default();
-            tracing::warn!(
-                "disconnected {from}: this node cannot connect to {addr}, so it ignores the messages of {from}"
-            );
-        }
-        is_reached
+    async fn screen(&self, from: NodeId) -> impl FnMut(Bytes) -> Option<Bytes> + Send {
+        self.wait_for_link(from).await;
+        let mut is_ignored = false;
+        move |content| self.screen_message(from, content, &mut is_ignored)
     }
 
     async fn wait_until_revoked(&self, from: NodeId) {

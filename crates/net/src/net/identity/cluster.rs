@@ -5,7 +5,7 @@
 //! DIR/cluster.json   {"format":1,"cluster":"5e.."}
 //! ```
 //!
-//! The leader that receives the first write generates the id. A node that lacks either an id or data adopts the id of the first peer that
+//! The leader that receives the first write chooses the id. A node that lacks either an id or data adopts the id of the first peer that
 //! has data. A peer without data can have an id too, because an earlier release stored one, but such an id is never adopted. Two nodes
 //! reject each other if both have data and their ids differ.
 

@@ -1,7 +1,9 @@
-//! Determines the cluster ID. The leader that receives the first write generates the ID, and each follower adopts its leader's ID.
+//! Determines the cluster ID once the node has data. Each follower adopts its leader's ID.
 //!
-//! A node without data never generates an ID, because it may be a wiped node that is only briefly the leader. A follower that has data but
-//! has not stored the real ID yet could adopt the wrong ID from that leader. The rest of the cluster would then reject both nodes.
+//! A leader without an ID takes that of a peer, or else the random number of the first epoch in its log. Every node with the first write
+//! has that epoch too. So if the first leader stops before its followers have fetched the ID, its successor arrives at the same ID.
+//!
+//! A node without data never chooses an ID, because it may be a wiped node that is only briefly the leader.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -12,10 +14,10 @@ use crate::http::replica::ReplicaProtocol;
 use crate::http::roster::Roster;
 use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
-use crate::net::identity::cluster::Cluster;
+use crate::net::identity::cluster::{Cluster, ClusterInfo};
 use crate::net::identity::random_id::RandomId;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replica::{Replica, RoleName};
+use netbelt_protocols::replica::{Epoch, Replica, Term};
 
 /// Interval between attempts to get a peer's name or the cluster ID.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -25,29 +27,27 @@ pub(super) struct ClusterIdTask {
     pub(super) roster: Arc<Roster<ReplicaProtocol>>,
     pub(super) handle: Handle<Replica>,
     pub(super) place: ServerAddress,
-    /// The random ID to use if this node creates the cluster.
-    pub(super) new_id: RandomId,
-    /// True if this node has never followed a leader. Such a node assumes that no cluster ID exists yet when it becomes the leader.
-    pub(super) is_first: bool,
     /// Notified when the role or the leader of the node changes.
     pub(super) role_changed: Arc<Notify>,
 }
 
-/// The information about the leader and the peers that this node needs to choose between generating and adopting a cluster ID.
-struct LeaderState {
-    is_leader: bool,
+/// The part of the machine's state that decides between choosing and adopting a cluster ID.
+struct Seen {
+    id: NodeId,
     leader: Option<NodeId>,
-    all_peers_alive: bool,
+    alive_peers: Vec<NodeId>,
+    first_epoch: Option<Epoch>,
 }
 
 impl ClusterIdTask {
     /// Keeps the cluster ID up to date until the node stops.
-    pub(super) async fn run(mut self) -> Result<(), Stopped> {
+    pub(super) async fn run(self) -> Result<(), Stopped> {
         if !self.cluster.has_data() {
-            self.wait_for_data().await?;
+            self.handle.until(|machine| (!machine.store().is_empty()).then_some(())).await?;
+            self.cluster.set_has_data();
         }
         loop {
-            let seen = self.handle.inspect(LeaderState::of).await?;
+            let seen = self.handle.inspect(Seen::of).await?;
             if self.learn(&seen).await {
                 self.role_changed.notified().await;
             } else {
@@ -56,43 +56,49 @@ impl ClusterIdTask {
         }
     }
 
-    async fn wait_for_data(&mut self) -> Result<(), Stopped> {
-        let mut is_first = self.is_first;
-        let with_data = self.handle.until(move |machine| {
-            is_first &= machine.role() == RoleName::Leader || machine.leader().is_none();
-            (!machine.store().is_empty()).then_some(is_first)
-        });
-        self.is_first = with_data.await?;
-        self.cluster.set_has_data();
-        Ok(())
-    }
-
     /// Determines the cluster ID and stores it. Returns false if the caller must try again.
-    async fn learn(&mut self, seen: &LeaderState) -> bool {
+    async fn learn(&self, seen: &Seen) -> bool {
         let found = match seen.leader {
             None => return true,
-            Some(_) if seen.is_leader && self.cluster.info().is_some() => return true,
-            // Generate a new ID only if there was no earlier leader, or if all peers are connected. Otherwise a disconnected peer may be
-            // the only node that knows the ID from an earlier leader.
-            Some(_) if seen.is_leader => {
-                let hears_all = seen.all_peers_alive && self.roster.unnamed().is_empty();
-                Some(self.new_id).filter(|_| self.is_first || hears_all)
+            Some(leader) if leader != seen.id => {
+                self.roster.cluster_of(leader, &self.place).await.and_then(id_with_data)
             }
-            Some(leader) => {
-                self.is_first = false;
-                self.roster.cluster_of(leader, &self.place).await.filter(|word| word.has_data).map(|word| word.id)
+            Some(_) if self.cluster.info().is_some() => return true,
+            Some(_) => {
+                let chosen = self.choose(seen).await;
+                self.cluster.info().map(|adopted| adopted.id).or(chosen) // a peer may have connected meanwhile
             }
         };
         found.is_some_and(|id| self.cluster.set_id(id).inspect_err(|error| tracing::debug!("{error}")).is_ok())
     }
+
+    /// Returns the ID for a leader that has none. The peers come first, because older releases chose a random ID.
+    async fn choose(&self, seen: &Seen) -> Option<RandomId> {
+        let mut answers = 0;
+        for peer in &seen.alive_peers {
+            let Some(theirs) = self.roster.query_cluster(*peer, &self.place).await else { continue };
+            if let Some(id) = theirs.and_then(id_with_data) {
+                return Some(id);
+            }
+            answers += 1;
+        }
+        // If the log starts after the first term, an absent peer may have led earlier, and be the only node with its entries and the ID.
+        let have_all_answered = answers == self.roster.peers().len() + self.roster.unnamed().len();
+        seen.first_epoch.filter(|first| first.term == Term(1) || have_all_answered).map(|first| RandomId(first.history))
+    }
 }
 
-impl LeaderState {
+fn id_with_data(info: ClusterInfo) -> Option<RandomId> {
+    info.has_data.then_some(info.id)
+}
+
+impl Seen {
     fn of(machine: &Replica) -> Self {
         Self {
-            is_leader: machine.role() == RoleName::Leader,
+            id: machine.config().id,
             leader: machine.leader(),
-            all_peers_alive: machine.peers().all(|(_, alive)| alive),
+            alive_peers: machine.peers().filter_map(|(peer, is_alive)| is_alive.then_some(peer)).collect(),
+            first_epoch: machine.log().histories().iter().map(|(epoch, _)| *epoch).find(|epoch| epoch.term > Term(0)),
         }
     }
 }

@@ -14,7 +14,7 @@ use cluster_id::ClusterIdTask;
 pub use config::Config;
 use names::NameDiscovery;
 use netbelt_protocols::defaults::DRAIN;
-use netbelt_protocols::replica::{Event, Record};
+use netbelt_protocols::replica::{Event, Record, Replica};
 use recovery::RecoveredNode;
 use report::Reporter;
 pub use report::{Print, Report};
@@ -30,7 +30,6 @@ use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers};
 use crate::net::advertise::ServerAddress;
 use crate::net::driver::Driver;
 use crate::net::fault_injection::FaultyTransport;
-use crate::net::identity::random_id::RandomId;
 use crate::net::links::Links;
 use crate::net::writer::RecordKind;
 use crate::net::{disk, full_disk};
@@ -49,7 +48,7 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
     let (writer, disk) = start_writer(log, known.as_deref(), RECORDS, Arc::clone(&dir))?;
     let (links, first, halted, tasks) = (Links::default(), first_request(), Halted::default(), site.tasks());
     let roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
-    let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)));
+    let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)).with_pings::<Replica>());
 
     let subscribers = Subscribers::new(first / 1000); // keeps event ids small enough for JavaScript numbers
     let reporter = Reporter::new(print, subscribers.feed.clone(), config.machine.rule, Arc::clone(&roster));
@@ -71,10 +70,11 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
     let (driver, handle) = Driver::new(machine, entropy()?, site.busy_poll, writer, transport, on_event);
 
     tasks.spawn(warn_if_unreachable(place.clone(), config.named.values().chain(&config.unnamed).cloned().collect()));
+    let times = (driver.epoch(), config.machine.heartbeat);
+    tasks.spawn(Arc::clone(&roster).fetch_pings(handle.clone(), times, place.clone()));
     {
-        let (roster, handle, place, new_id) =
-            (Arc::clone(&roster), handle.clone(), place.clone(), RandomId(entropy()?));
-        tasks.spawn(ClusterIdTask { cluster, roster, handle, place, new_id, is_first: !has_begun, role_changed }.run());
+        let (roster, handle, place) = (Arc::clone(&roster), handle.clone(), place.clone());
+        tasks.spawn(ClusterIdTask { cluster, roster, handle, place, role_changed }.run());
     }
     let (save_error, not_saved) = watch::channel(None);
     tasks.spawn(Saver { files: rejected.clone(), handle: handle.clone(), reporter, save_error }.run(events));

@@ -122,6 +122,7 @@ fn node_starts_at_most_one_election_per_timeout() {
         fire_timeout(&mut node, 600);
         receive(&mut node, 610, 3, 0, Body::Answer);
         assert_eq!(sent(&receive(&mut node, 620, 1, 0, Body::Election)), [(1, Body::Answer)]);
+        receive(&mut node, 1990, 1, 0, Body::Alive);
         fire_timeout(&mut node, 2000);
         assert_eq!(node.role(), RoleName::Candidate, "the better one has not become leader in time");
         receive(&mut node, 2010, 3, 0, Body::Answer);

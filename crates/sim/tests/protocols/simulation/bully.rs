@@ -6,7 +6,7 @@ use netbelt_sim::bully::electors::{Electors, Figures};
 use netbelt_sim::run;
 use netbelt_sim::scenario::Plan;
 
-use super::{cluster_size, seeds};
+use super::{check_firewall, cluster_size, seeds};
 
 /// Set `NETBELT_SEEDS` to run more seeds.
 #[test]
@@ -56,4 +56,9 @@ fn same_seed_gives_same_bully_trace() {
         let hash = || run::<Electors>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
         assert_eq!(hash(), hash(), "seed {seed}");
     }
+}
+
+#[test]
+fn every_seed_of_bully_serves_behind_firewall() {
+    check_firewall::<Electors>("bully");
 }

@@ -13,9 +13,10 @@ mod wipes;
 
 use std::time::{Duration, Instant};
 
+use netbelt_sim::faults::Kind;
 use netbelt_sim::raft::cluster::Cluster;
 use netbelt_sim::run;
-use netbelt_sim::scenario::Plan;
+use netbelt_sim::scenario::{Plan, Scenario};
 
 const fn cluster_size(seed: u64) -> usize {
     [5, 3, 5, 4, 5, 3, 5, 2, 5, 1][(seed % 10) as usize]
@@ -62,4 +63,24 @@ fn same_seed_gives_same_raft_trace() {
         let hash = || run::<Cluster>(seed, &plan).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
         assert_eq!(hash(), hash(), "seed {seed}");
     }
+}
+
+/// Short runs, so that many seeds reach the firewall.
+fn check_firewall<S: Scenario>(protocol: &str) {
+    let firewall = Kind::Own("firewall");
+    let mut closed = 0;
+    for seed in 0..seeds() {
+        let nodes = 3 + (seed % 3) as usize;
+        let plan = Plan { nodes, faults: Some(vec![firewall]), faults_for: Duration::from_secs(1), ..Plan::default() };
+        let report = run::<S>(seed, &plan).unwrap_or_else(|e| {
+            panic!("{e} (netsim {protocol} --seed {seed} --nodes {nodes} --until 1s --faults firewall)")
+        });
+        closed += report.faults.of(firewall);
+    }
+    assert!(closed >= seeds() / 3, "the runs must do something: {closed} firewalls");
+}
+
+#[test]
+fn every_seed_of_raft_serves_behind_firewall() {
+    check_firewall::<Cluster>("raft");
 }

@@ -4,7 +4,7 @@ use netbelt_sim::replica::cluster::{Cluster, Figures};
 use netbelt_sim::run;
 use netbelt_sim::scenario::Plan;
 
-use super::{cluster_size, seeds};
+use super::{check_firewall, cluster_size, seeds};
 
 fn run_seeds(seeds: u64, choices: &[(&'static str, &str)]) -> Figures {
     let mut sum = Figures::default();
@@ -53,4 +53,9 @@ fn same_seed_gives_same_replica_trace() {
         let hash = || run::<Cluster>(seed, &Plan::default()).unwrap_or_else(|e| panic!("seed {seed}: {e}")).trace_hash;
         assert_eq!(hash(), hash(), "seed {seed}");
     }
+}
+
+#[test]
+fn every_seed_of_replica_serves_behind_firewall() {
+    check_firewall::<Cluster>("replica");
 }

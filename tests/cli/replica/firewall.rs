@@ -1,0 +1,48 @@
+//! Tests a running cluster without votes in which a firewall blocks the connections to or from one node.
+
+use crate::common::eventually;
+use crate::common::fault_injector::Firewall;
+use crate::common::replicas::Replicas;
+
+/// Starts three nodes, and closes a firewall on the connections for which `is_blocked(from, to)` holds. node-1 is the leader until then.
+fn behind_firewall(is_blocked: impl Fn(usize, usize) -> bool) -> Replicas {
+    let (mut replicas, firewall) = (Replicas::not_started(3, &[], false), Firewall::open());
+    for (from, to) in (0..3).flat_map(|from| (0..3).map(move |to| (from, to))) {
+        if from != to && is_blocked(from, to) {
+            replicas.route(from, to, firewall.before(replicas.addr(to)));
+        }
+    }
+    (0..3).for_each(|number| replicas.start(number));
+    replicas.make_first_lead();
+    replicas.put(0, "a", "1");
+    (1..3).for_each(|number| replicas.wait_for(number, "a", Some("1")));
+    firewall.close();
+    replicas
+}
+
+fn wait_until_unhealthy(replicas: &Replicas, number: usize) {
+    eventually("that the node is unhealthy", || match replicas.get(number, "/health") {
+        response if response.status == 503 => Ok(()),
+        response => Err(format!("{response:?}")),
+    });
+}
+
+#[test]
+fn follower_that_is_cut_off_in_one_direction_does_not_take_the_lead() {
+    for replicas in [behind_firewall(|_, to| to == 1), behind_firewall(|from, _| from == 1)] {
+        let term = replicas.status(0)["term"].clone();
+        wait_until_unhealthy(&replicas, 1);
+        assert_eq!(replicas.put(0, "b", "2")["term"], term);
+        replicas.wait_for(2, "b", Some("2"));
+        replicas.request(1, "PUT", "/key/c", "3").expect(503);
+    }
+}
+
+#[test]
+fn leader_that_is_cut_off_in_one_direction_is_replaced() {
+    for replicas in [behind_firewall(|_, to| to == 0), behind_firewall(|from, _| from == 0)] {
+        wait_until_unhealthy(&replicas, 0);
+        replicas.put(replicas.leader_among(&[1, 2]), "b", "2");
+        replicas.request(0, "PUT", "/key/c", "3").expect(503);
+    }
+}
