@@ -9,7 +9,7 @@ use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
 
 use super::{bind_failure, resolve};
-use crate::command::{Failure, Kind, OrFail, origin, ready};
+use crate::command::{Failure, Kind, OrFail, args, origin, ready};
 use crate::net::identity::data_dir::DataDirError;
 use crate::net::tcp;
 use crate::node_id::NodeId;
@@ -115,6 +115,12 @@ impl Listen<'_> {
         }
         tcp::bind(&listen, &addrs).map_err(bind_failure)
     }
+}
+
+/// Parses `--max-data`. Rejects tiny values, because 0 elsewhere means "no limit", and a small number probably lacks its unit.
+pub(super) fn max_data(text: &str) -> Result<u64, String> {
+    let size = args::size(text)? as u64;
+    if size >= 64 << 10 { Ok(size) } else { Err("the limit must be at least 64KiB".to_owned()) }
 }
 
 /// Adds the exit code and the remedy. The tools handle `OtherMembers` themselves.

@@ -8,6 +8,7 @@ mod dht;
 mod echo;
 mod keys;
 mod library;
+mod memory;
 mod netbelt;
 mod netsim;
 mod pool;

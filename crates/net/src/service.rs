@@ -202,6 +202,7 @@ impl<S: JsonMachine> Service<S> {
             join: config.join,
             place,
             snapshot_every: config.snapshot_every,
+            max_data: None,
         };
         let (node, api) =
             raft::start(site, raft, Some(released.clone().drop_guard()), Arc::new(|_| ()), |api, _| ServiceApi(api))?;

@@ -77,6 +77,12 @@ impl<P: Protocol> Host<P> {
         &self.machine
     }
 
+    /// Gives access to the settings of the machine. Every other change must be an input.
+    #[doc(hidden)]
+    pub const fn machine_mut(&mut self) -> &mut P {
+        &mut self.machine
+    }
+
     /// Passes one input to the machine, and queues the resulting effects.
     pub fn step(&mut self, now: Time, input: Input<P>) {
         self.machine.step(now, input, &mut self.effects);

@@ -10,7 +10,7 @@
 //!    [`replica`]: leader-follower replication; `one_way`: how `bully` and `replica` detect links that work in one direction only;
 //! 6. [`kademlia`]: a node of a DHT; [`dht`]: named and large values in that DHT;
 //! 7. [`founding`]: the check that keeps a wiped node from taking part in a cluster as if it were new;
-//! 8. [`defaults`]: the default timeouts and limits, with their reasons.
+//! 8. [`defaults`], `memory`: the default timeouts and limits, with their reasons, and the limits that follow from a node's memory.
 
 pub mod bully;
 pub mod deadlines;
@@ -20,6 +20,8 @@ pub mod founding;
 pub mod host;
 pub mod kademlia;
 pub mod kv;
+#[doc(hidden)]
+pub mod memory;
 pub mod mutants;
 pub mod node_id;
 #[doc(hidden)]

@@ -13,6 +13,7 @@ use crate::defaults::MIN_SNAPSHOT_EVERY;
 use crate::node_id::NodeId;
 use crate::raft::{Config, ConfigError};
 use crate::tools::key_options::Security;
+use crate::tools::node;
 
 /// Run one node of a replicated key-value store (Raft)
 ///
@@ -85,6 +86,10 @@ pub struct Args {
     /// Time without a leader after which a node starts an election, drawn at random from this range
     #[arg(long, value_name = "MIN..MAX", default_value = "150ms..300ms", value_parser = args::duration_range)]
     pub(super) election_timeout: RangeInclusive<Duration>,
+    /// Reject writes that grow the data beyond this size; a key counts 256 bytes more than it has. The smallest value in the cluster
+    /// applies [default: about a quarter of the memory of the smallest node]
+    #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
+    pub(super) max_data: Option<u64>,
     /// Write a snapshot and shorten the log after this many bytes of log [default: 64MiB]
     #[arg(long, value_name = "SIZE", value_parser = snapshot_every)]
     pub(super) snapshot_every: Option<u64>,

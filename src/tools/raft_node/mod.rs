@@ -42,6 +42,7 @@ impl Tool for Args {
             join: self.join.clone(),
             place: self.server_address(addr).await,
             snapshot_every: self.snapshot_every.unwrap_or(SNAPSHOT_EVERY),
+            max_data: self.max_data,
         };
         site.given_addrs.extend(config.advertised());
         self.security.apply(&mut site)?;

@@ -6,13 +6,15 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::Parser;
+use netbelt_net::node::replica::default_backlog;
 
 use super::peer::{self, Peer};
 use crate::command::{Common, Failure, Kind, args, origin};
-use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_BACKLOG, REPLICA_HASH_EVERY};
+use crate::defaults::{MIN_SNAPSHOT_EVERY, REPLICA_HASH_EVERY};
 use crate::node_id::NodeId;
 use crate::replica::{Config, ConfigError, Replication, Rule};
 use crate::tools::key_options::Security;
+use crate::tools::node;
 
 pub(super) const NAME: &str = "replica-node";
 
@@ -95,7 +97,12 @@ pub(super) struct Args {
     /// acknowledged writes are lost
     #[arg(long)]
     pub(super) peers_have_no_data: bool,
-    /// Memory for the log that is kept for followers that reconnect; a follower that missed more gets a full copy [default: 128MiB]
+    /// Reject writes that grow the data beyond this size; a key counts 256 bytes more than it has. The smallest value in the cluster
+    /// applies [default: about a quarter of the memory of the smallest node]
+    #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
+    pub(super) max_data: Option<u64>,
+    /// Memory for the log that is kept for followers that reconnect; a follower that missed more gets a full copy [default: half of
+    /// --max-data, at most 128MiB]
     #[arg(long, value_name = "SIZE", value_parser = backlog)]
     pub(super) backlog: Option<u64>,
     /// Number of writes after which all nodes compare a hash of their data with that of the leader; 0 turns this off
@@ -190,7 +197,7 @@ impl Args {
             lag_timeout: self.lag_timeout,
             heartbeat: self.heartbeat,
             election_timeout: self.election_timeout.clone(),
-            backlog: self.backlog.unwrap_or(REPLICA_BACKLOG),
+            backlog: self.backlog.unwrap_or_else(|| default_backlog(self.max_data)),
             hash_every: self.hash_every,
             ..Config::new(self.id, 0, self.named().into_keys())
         }

@@ -50,6 +50,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
         change_settings,
         delay: args.replication_delay,
         allow_origin: args.allow_origin,
+        max_data: args.max_data,
     };
     let (events, is_json) = (Events::of_node(output)?, output.is_json());
     let lines = events.clone();

@@ -81,6 +81,11 @@ impl Cluster {
         Self { members: members.collect(), dir, election_timeout: ELECTION_TIMEOUT }
     }
 
+    /// Sets the election timeout of the nodes that are started later.
+    pub(crate) fn with_timeout(self, election_timeout: &'static str) -> Self {
+        Self { election_timeout, ..self }
+    }
+
     fn try_start(&mut self, number: usize) -> Result<(), String> {
         self.try_start_with(number, &[])
     }

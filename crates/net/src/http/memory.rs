@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
+use crate::net::budget::Budget;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// Timeout for the body of a request. This is enough for 1 MiB over a slow link.
@@ -30,9 +31,9 @@ const BODY_TIMEOUT: Duration = Duration::from_secs(20);
 const MAX_BODY_BYTES: usize = 6 * (MAX_VALUE_BYTES + MAX_KEY_BYTES) + 1024;
 /// A request body up to this size counts as small, because it fits into the connection's header buffer.
 const SMALL_BODY: usize = MAX_HEADER_BYTES;
-/// Maximum total memory for the large bodies of all pending requests.
+/// Maximum total memory for the large bodies of all pending requests. A node with little memory allows less.
 pub(crate) const MAX_BODY_MEMORY: usize = 128 << 20;
-/// Maximum total memory for all large responses that are being sent.
+/// Maximum total memory for all large responses that are being sent. A node with little memory allows less.
 pub(crate) const MAX_ANSWER_MEMORY: usize = 128 << 20;
 /// A response above this size counts against the memory limit for large responses.
 const LARGE_ANSWER: usize = 64 << 10;
@@ -45,6 +46,7 @@ pub(super) type Reservation = Option<OwnedSemaphorePermit>;
 pub(super) struct Memory {
     bodies: Bodies,
     responses: Arc<Semaphore>,
+    response_bytes: usize,
 }
 
 /// The memory budget that all request bodies share.
@@ -57,11 +59,16 @@ struct Bodies {
 
 impl Default for Memory {
     fn default() -> Self {
-        Self { bodies: Bodies::default(), responses: Arc::new(Semaphore::new(MAX_ANSWER_MEMORY)) }
+        let budget = Budget::of_process();
+        Self::new(budget.bodies().clamp(MAX_BODY_BYTES, MAX_BODY_MEMORY), budget.responses().min(MAX_ANSWER_MEMORY))
     }
 }
 
 impl Memory {
+    fn new(body_bytes: usize, response_bytes: usize) -> Self {
+        Self { bodies: Bodies::new(body_bytes), responses: Arc::new(Semaphore::new(response_bytes)), response_bytes }
+    }
+
     /// Returns the semaphores of the request body budget and of the response budget.
     #[cfg(test)]
     pub(super) fn budgets(&self) -> (Arc<Semaphore>, Arc<Semaphore>) {
@@ -92,7 +99,8 @@ impl Memory {
         if size <= LARGE_ANSWER {
             return Some(None);
         }
-        Arc::clone(&self.responses).try_acquire_many_owned(size as u32).ok().map(Some)
+        // A response that exceeds the whole budget is sent alone.
+        Arc::clone(&self.responses).try_acquire_many_owned(size.min(self.response_bytes) as u32).ok().map(Some)
     }
 }
 
@@ -120,16 +128,6 @@ impl Uploads {
         }
         self.awaited_bytes += more;
         true
-    }
-}
-
-impl Default for Bodies {
-    fn default() -> Self {
-        Self {
-            memory: Arc::new(Semaphore::new(MAX_BODY_MEMORY)),
-            uploads: Mutex::default(),
-            next_id: AtomicU64::default(),
-        }
     }
 }
 
@@ -250,6 +248,10 @@ fn evicted() -> Refusal {
 }
 
 impl Bodies {
+    fn new(bytes: usize) -> Self {
+        Self { memory: Arc::new(Semaphore::new(bytes)), uploads: Mutex::default(), next_id: AtomicU64::default() }
+    }
+
     fn uploads(&self) -> std::sync::MutexGuard<'_, Uploads> {
         self.uploads.lock().unwrap_or_else(PoisonError::into_inner)
     }
@@ -314,7 +316,7 @@ mod tests {
     async fn upload_is_aborted_only_if_its_memory_is_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
-        let (bodies, end) = (Arc::new(Bodies::default()), CancellationToken::new());
+        let (bodies, end) = (Arc::new(Bodies::new(MAX_BODY_MEMORY)), CancellationToken::new());
         let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
         let begin = |id, size: usize| {
             let (bodies, end, sender) = (Arc::clone(&bodies), end.clone(), sender.clone());

@@ -8,7 +8,8 @@
 //! - [`page`]: serves one HTML page with a feed.
 //! - `request`, [`reply`], `memory`: parse requests, build responses, and limit the memory of their bodies.
 //! - [`machine`], `pending`: send requests to the machine, and track the requests in flight.
-//! - `monitor`, `probe`: the routes for monitoring, and the checks of load balancers.
+//! - `monitor`, `probe`, `loading`: the routes for monitoring, the checks of load balancers, and the responses before the data is loaded.
+//! - `quota`: agrees with the peers on the limit of the data.
 //! - `partition`: simulates a network partition.
 //! - `accept`, `dial`: start TLS on incoming and outgoing connections.
 //! - `gate`, `refusal_log`: check the certificate of a peer and the token of a client, and log refusals.
@@ -36,6 +37,7 @@ mod hello;
 pub mod kv;
 mod leadership;
 pub mod loader;
+pub(crate) mod loading;
 pub mod machine;
 mod memory;
 mod metrics;
@@ -46,6 +48,7 @@ mod partition;
 mod peers;
 mod pending;
 mod probe;
+pub(crate) mod quota;
 pub mod raft;
 mod refusal_log;
 mod replace;

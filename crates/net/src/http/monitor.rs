@@ -15,6 +15,7 @@ use crate::net::writer::DiskMetrics;
 
 /// The `status` value in the health response of a healthy node.
 pub(super) const HEALTHY: &str = "ok";
+const CATCHING_UP: &str = "this node has not applied the data of its cluster yet";
 
 /// The state of a node outside its machine `P`. `halted` is the error that has halted the node.
 pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
@@ -23,6 +24,10 @@ pub(super) trait Monitored<P>: Clone + Send + Sync + 'static {
     fn status_of(&self, machine: &P, halted: Option<&str>) -> Self::Status;
     /// Returns [`HEALTHY`], or the reason why the node cannot serve requests.
     fn health_of(&self, machine: &P, halted: Option<&str>) -> String;
+    /// Returns false while the node has not applied the data of its cluster.
+    fn has_caught_up(&self, _machine: &P) -> bool {
+        true
+    }
     /// Returns the metrics in the OpenMetrics text format.
     fn metrics_of(&self, machine: &P) -> String;
     fn disk(&self) -> Option<&DiskMetrics>;
@@ -52,7 +57,14 @@ pub(super) async fn get<P: Protocol>(
         }
         // `/livez` succeeds even without a leader or with a stalled disk, because a restart would fix neither.
         "/livez" => HEALTHY.to_owned(),
-        _ => inspect_with_timeout(handle, move |machine| own.health_of(machine, halted.as_deref())).await?,
+        path => {
+            let needs_data = path == "/readyz";
+            let health = move |machine: &P| match own.health_of(machine, halted.as_deref()) {
+                health if health == HEALTHY && needs_data && !own.has_caught_up(machine) => CATCHING_UP.to_owned(),
+                health => health,
+            };
+            inspect_with_timeout(handle, health).await?
+        }
     };
     Ok(json(health_status(health == HEALTHY), &serde_json::json!({ "status": health })))
 }

@@ -12,6 +12,7 @@ use tokio::net::TcpStream;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
+use super::quota::Stated;
 use super::reply::Reply;
 use super::upgrade::{self, Admission, DialError, PeerProtocol};
 use crate::net::driver::Handle;
@@ -114,7 +115,9 @@ where
     P: Protocol<Peer = A::Peer, Message: Wire + Send, Command: Send, Timer: Send> + 'static,
 {
     let (policy, streams, handle) = (Arc::clone(admission), Arc::clone(streams), handle.clone());
+    let limit = Stated::in_headers(request.headers());
     upgrade::accept(request, &**admission, async move |from, stream| {
+        policy.quota().inspect(|quota| quota.record(from, limit));
         let replaced = streams.register(from);
         tracing::debug!("{from} is connected");
         let screen = policy.screen(from).await;

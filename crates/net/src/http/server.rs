@@ -29,11 +29,12 @@ use super::request::MAX_HEADER_BYTES;
 use super::socket::prepare;
 use super::tether::Tether;
 use super::{probe, upgrade};
+use crate::net::budget::Budget;
 use crate::net::tcp::{Acceptor, most_connections};
 use crate::net::tls::Keyring;
 use netbelt_protocols::defaults::{ACCEPT_PAUSE, CLIENT_STALL};
 
-/// Maximum number of client connections per node, if the limit on open files allows it. Each costs at most a few tens of kilobytes.
+/// Maximum number of client connections per node, if the memory and the limit on open files allow it.
 const MAX_CONNECTIONS: usize = 12_000;
 /// Number of extra connection slots, which keep the server reachable for peers and health checks once the client limit is reached. The
 /// number is capped at a quarter of all slots. If all extra slots are in use, a new connection evicts the oldest one. Even at 10,000 new
@@ -87,7 +88,7 @@ impl Policy {
 async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, stop: CancellationToken) {
     // Each connection holds a `Sender` of this channel, so the channel closes when the last connection has ended.
     let (connection, mut connections) = mpsc::channel::<()>(1);
-    let most = most_connections(MAX_CONNECTIONS + OVERFLOW_SLOTS);
+    let most = most_connections(MAX_CONNECTIONS.min(Budget::of_process().connections()) + OVERFLOW_SLOTS);
     let mut doorstep = Overflow { size: OVERFLOW_SLOTS.min(most / 4), latest: VecDeque::new() };
     let slots = Arc::new(Semaphore::new(most - doorstep.size));
     let mut acceptor = Acceptor::new(listener);

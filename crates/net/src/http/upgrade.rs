@@ -37,6 +37,7 @@ use tokio::net::TcpStream;
 use tokio_util::either::Either;
 
 use super::dial::{self, ClientStream, Dialled, KeyMismatch};
+use super::quota::Quota;
 use super::reply::{NEEDS_KEY, Reply, error, json};
 use crate::net::address::without_zone;
 use crate::net::advertise::ServerAddress;
@@ -122,6 +123,11 @@ pub(super) trait Admission {
 
     /// Returns the response headers for a peer that queries this node's name, or `None` if this node does not support such queries.
     fn name_query_headers(&self, _from: NodeId) -> Option<HeaderMap> {
+        None
+    }
+
+    /// Returns the limits of the data, if the nodes store any.
+    fn quota(&self) -> Option<&Quota> {
         None
     }
 

@@ -27,7 +27,7 @@ pub struct Handle<P: Protocol> {
 
 enum QueueItem<P: Protocol> {
     Input(Input<P>),
-    Inspect(Box<dyn FnOnce(&P) + Send>),
+    Inspect(Box<dyn FnOnce(&mut P) + Send>),
     Watch(Watch<P>),
 }
 
@@ -61,8 +61,16 @@ impl<P: Protocol> Handle<P> {
         &self,
         callback: impl FnOnce(&P) -> T + Send + 'static,
     ) -> Result<T, Stopped> {
+        self.configure(|machine| callback(machine)).await
+    }
+
+    /// Like [`Handle::inspect`], for a `callback` that changes settings of the machine.
+    pub(crate) async fn configure<T: Send + 'static>(
+        &self,
+        callback: impl FnOnce(&mut P) -> T + Send + 'static,
+    ) -> Result<T, Stopped> {
         let (answer, answered) = tokio::sync::oneshot::channel();
-        let callback = Box::new(move |machine: &P| drop(answer.send(callback(machine))));
+        let callback = Box::new(move |machine: &mut P| drop(answer.send(callback(machine))));
         self.enqueue(QueueItem::Inspect(callback)).await?;
         answered.await.map_err(|_| Stopped)
     }
@@ -165,7 +173,7 @@ where
             for item in batch.drain(..) {
                 match item {
                     QueueItem::Input(input) => self.host.step(now, input),
-                    QueueItem::Inspect(callback) => callback(self.host.machine()),
+                    QueueItem::Inspect(callback) => callback(self.host.machine_mut()),
                     QueueItem::Watch(watch) => watches.push(watch),
                 }
             }
@@ -186,7 +194,7 @@ where
             tokio::select! {
                 () = stop.cancelled() => return,
                 item = self.queue.recv() => match item {
-                    Some(QueueItem::Inspect(callback)) => callback(self.host.machine()),
+                    Some(QueueItem::Inspect(callback)) => callback(self.host.machine_mut()),
                     Some(QueueItem::Input(_) | QueueItem::Watch(_)) => {}
                     None => return,
                 },

@@ -117,6 +117,7 @@ impl Outbox {
                     let mut queue = self.queue();
                     queue.send()?;
                     if queue.frames.is_empty() {
+                        queue.frames = BytesMut::new(); // a backlog has grown the buffer
                         break;
                     }
                 },
@@ -241,7 +242,8 @@ where
     let mut buffer = BytesMut::with_capacity(64 << 10);
     loop {
         while let Some(content) = session.open(&mut buffer)? {
-            if let Some(content) = screen(content) {
+            // Copy the message, because one log entry would keep the whole buffer alive, with all the heartbeats around it.
+            if let Some(content) = screen(content).map(|content| Bytes::copy_from_slice(&content)) {
                 handle.received(from, P::Message::decode(content)?).await?;
             }
         }

@@ -12,7 +12,7 @@
 //! - [`fault_injection`]: a transport that drops and delays messages on request;
 //! - [`udp`]: the UDP transport, with one socket for all peers; [`receiver`]: receives datagrams in batches;
 //! - [`writer`]: the thread that makes records durable; [`disk`]: the durable log; [`full_disk`]: compaction on a full disk;
-//! - [`node`]: orderly shutdown of a node;
+//! - [`node`]: orderly shutdown of a node; `system_memory`, `budget`: the memory of the process, and the shares of its parts;
 //! - [`address`], [`bind`], [`tcp`], [`unix`]: name resolution, ports and connections for all tools; [`tcp_info`]: TCP statistics;
 //! - [`advertise`]: the address that a server advertises; [`peer_addrs`]: the addresses at which a node dials its peers;
 //! - [`identity`]: the owner of a data directory, detection of copies, and the known peers; `private`: the modes of its files.
@@ -21,6 +21,7 @@ pub mod address;
 pub mod advertise;
 pub mod beacon;
 pub mod bind;
+pub(crate) mod budget;
 pub mod disk;
 #[warn(missing_docs)]
 pub mod driver;
@@ -36,6 +37,7 @@ pub mod peer_addrs;
 pub(crate) mod private;
 pub mod receiver;
 pub mod session;
+pub(crate) mod system_memory;
 pub mod tcp;
 pub mod tcp_info;
 pub mod tls;

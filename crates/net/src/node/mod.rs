@@ -2,11 +2,13 @@
 
 pub mod bully;
 mod error;
+mod loading;
 pub mod raft;
 pub mod reach;
 pub mod replica;
 mod site;
 mod storage;
+mod upkeep;
 mod waiting;
 
 pub use error::Error;

@@ -4,11 +4,13 @@ use std::collections::VecDeque;
 
 use bytes::Bytes;
 
+use crate::memory::{self, MAX_HISTORY_BYTES};
+
 /// Maximum number of changes kept for clients that watch keys. At 50,000 writes of 256 bytes per second, this covers more than a second,
 /// which is enough for a client to reconnect.
 const MAX_CHANGES: usize = 100_000;
-/// Maximum total size of the keys and values in the changes kept for watchers. The oldest changes are dropped first.
-const MAX_CHANGES_BYTES: usize = 32 << 20;
+/// Memory of a change beyond the bytes of its key and value: its slot in the ring, and three small allocations.
+const CHANGE_MEMORY: usize = 160;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
@@ -26,7 +28,7 @@ impl Change {
     }
 }
 
-/// The latest changes, limited to `MAX_CHANGES` changes and `MAX_CHANGES_BYTES` bytes. The newest change is always kept.
+/// The latest changes, limited in number and in memory. The newest change is always kept.
 #[derive(Clone, Debug, Default)]
 pub struct Changes {
     /// One change per version, without gaps.
@@ -52,14 +54,24 @@ impl Changes {
 
     /// Appends a change, which must have the next version. Discards the oldest changes if the list exceeds its limits.
     pub fn push(&mut self, change: Change) {
+        self.push_within(change, MAX_HISTORY_BYTES);
+    }
+
+    /// Like `push`, with `limit` bytes of memory.
+    pub(crate) fn push_within(&mut self, change: Change, limit: u64) {
         assert_eq!(change.version, self.latest() + 1, "every version has one change");
         self.bytes += change.size();
         self.ring.push_back(change);
-        while self.ring.len() > MAX_CHANGES || (self.bytes > MAX_CHANGES_BYTES && self.ring.len() > 1) {
+        while self.ring.len() > MAX_CHANGES || (self.memory() > limit && self.ring.len() > 1) {
             let Some(oldest) = self.ring.pop_front() else { break };
             self.bytes -= oldest.size();
             self.base_version = oldest.version;
         }
+        memory::shrink(&mut self.ring);
+    }
+
+    fn memory(&self) -> u64 {
+        (self.bytes + self.ring.len() * CHANGE_MEMORY) as u64
     }
 
     /// Returns the version of the latest change.
@@ -108,12 +120,12 @@ mod tests {
     #[test]
     fn oldest_changes_are_dropped_at_byte_limit() {
         let mut changes = Changes::default();
-        let value = Bytes::from(vec![0; MAX_CHANGES_BYTES / 2]);
+        let value = Bytes::from(vec![0; MAX_HISTORY_BYTES as usize / 2]);
         for version in 1..=3 {
             changes.push(Change { version, key: Bytes::from_static(b"k"), value: Some(value.clone()) });
         }
         assert_eq!(versions(&changes, 1), Err(Gone { oldest: 3 }));
-        let huge = Bytes::from(vec![0; MAX_CHANGES_BYTES * 2]);
+        let huge = Bytes::from(vec![0; MAX_HISTORY_BYTES as usize * 2]);
         changes.push(Change { version: 4, key: Bytes::from_static(b"k"), value: Some(huge) });
         assert_eq!(versions(&changes, 3), Ok(vec![4]));
     }

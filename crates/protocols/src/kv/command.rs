@@ -240,6 +240,10 @@ impl EncodedRequest {
         outcome.is_possible_for(self.0[2 + client + sequence])
     }
 
+    pub(super) const fn as_bytes(&self) -> &Bytes {
+        &self.0
+    }
+
     pub fn into_bytes(self) -> Bytes {
         self.0
     }

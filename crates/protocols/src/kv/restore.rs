@@ -4,6 +4,7 @@ use bytes::Bytes;
 
 use super::command::Versioned;
 use super::forgotten::Forgotten;
+use super::key::Key;
 use super::sessions::Sessions;
 use super::snapshot::{Reader, SnapshotError};
 use super::state::State;
@@ -13,13 +14,13 @@ use super::store::Store;
 #[derive(Debug, Default)]
 pub struct Restorer {
     reader: Reader,
-    items: Vec<(Bytes, Versioned)>,
+    items: Vec<(Key, Versioned)>,
 }
 
 impl Restorer {
     /// Decodes the next chunk. After an error, this `Restorer` must not be used again.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
-        self.reader.read(chunk, |key, versioned| self.items.push((key, versioned)))
+        self.reader.read(chunk, |key, versioned| self.items.push((Key::new(key), versioned)))
     }
 
     /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.

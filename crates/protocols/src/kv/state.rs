@@ -6,10 +6,10 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::changes::Change;
-use super::command::{Operation, Outcome, SessionRequest, Versioned};
+use super::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
-use super::store::Store;
+use super::store::{KEY_MEMORY, Store};
 use super::versions::GAP;
 use super::view::{View, ViewId};
 use crate::mutant;
@@ -106,6 +106,19 @@ impl State {
         let names = self.sessions.forgotten_names() * size_of::<u64>();
         let items = self.store.bytes() + self.store.len() * ITEM_BYTES;
         (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
+    }
+
+    /// Returns true if `request` would grow the memory of the store beyond `limit`. The retry of an applied request never does.
+    #[doc(hidden)]
+    pub fn would_exceed(&self, request: &EncodedRequest, limit: u64) -> bool {
+        let (bytes, room) = (request.as_bytes(), limit.saturating_sub(self.store.memory()));
+        if (bytes.len() + KEY_MEMORY) as u64 <= room {
+            return false;
+        }
+        let Ok(SessionRequest { session, operation }) = SessionRequest::decode(bytes.clone()) else { return false };
+        let Operation::Set { key, value, .. } = &operation else { return false };
+        let is_new = |id| self.sessions.look_up(&id, operation.checksum(), self.store.version()) == Known::New;
+        self.store.growth(key, value.len()) > room && session.is_none_or(is_new)
     }
 
     /// Returns this state with a new cluster id. The store's version jumps far ahead, so that no new write gets a version number that the

@@ -10,6 +10,9 @@ use super::command::{Condition, Outcome, Versioned};
 use super::key::{Key, Keyed, Probe};
 use crate::defaults::MAX_LIST_BYTES;
 
+/// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
+pub(super) const KEY_MEMORY: usize = 256;
+
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {
     map: BTreeMap<Key, Versioned>,
@@ -29,9 +32,9 @@ pub struct Page {
 
 impl Store {
     /// Builds a store at `version` from `items`, which are sorted by key.
-    pub(super) fn restore(version: u64, items: Vec<(Bytes, Versioned)>) -> Self {
-        let bytes = items.iter().map(|(key, versioned)| key.len() + versioned.value.len()).sum();
-        Self { map: items.into_iter().map(|(key, versioned)| (Key::new(key), versioned)).collect(), version, bytes }
+    pub(super) fn restore(version: u64, items: Vec<(Key, Versioned)>) -> Self {
+        let bytes = items.iter().map(|(key, versioned)| key.get().len() + versioned.value.len()).sum();
+        Self { map: items.into_iter().collect(), version, bytes }
     }
 
     /// Sets a key if the condition holds. Returns the outcome and the change, if any.
@@ -155,6 +158,17 @@ impl Store {
         self.bytes
     }
 
+    /// Returns the memory that the keys and values take.
+    #[doc(hidden)]
+    pub fn memory(&self) -> u64 {
+        (self.bytes + self.map.len() * KEY_MEMORY) as u64
+    }
+
+    /// Returns by how much [`Self::memory`] grows if `key` is set to a value of `len` bytes.
+    pub(super) fn growth(&self, key: &[u8], len: usize) -> u64 {
+        self.get(key).map_or(KEY_MEMORY + key.len() + len, |old| len.saturating_sub(old.value.len())) as u64
+    }
+
     pub const fn version(&self) -> u64 {
         self.version
     }
@@ -225,7 +239,7 @@ mod tests {
         set(&mut store, "bc", "1", None);
         set(&mut store, "a", "123", None);
         assert_eq!(store.bytes(), 4 + 3);
-        let items = store.after(None).map(|(key, versioned)| (key.clone(), versioned.clone())).collect();
+        let items = store.after(None).map(|(key, versioned)| (Key::new(key.clone()), versioned.clone())).collect();
         assert_eq!(Store::restore(3, items), store);
         delete(&mut store, "a");
         delete(&mut store, "a");

@@ -59,7 +59,7 @@ impl Raft {
             out.emit(Event::Committed(self.log.between(self.last_applied, through)));
             self.last_applied = through;
         }
-        self.trim();
+        self.trim(out);
         if self.last_applied < self.commit_index {
             out.set_timer(Timer::Apply, APPLY_PAUSE..=APPLY_PAUSE);
         }

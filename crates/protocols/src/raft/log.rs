@@ -7,7 +7,10 @@ use std::collections::VecDeque;
 
 use super::configuration::Configuration;
 use super::types::{Entry, Index, Payload, Position, Term};
-use crate::mutant;
+use crate::{memory, mutant};
+
+/// Memory of an entry beyond its size: its slot in the queue, and the allocation of its command.
+pub(crate) const ENTRY_MEMORY: usize = 128;
 
 /// A log of entries with consecutive indices and terms that never decrease.
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
@@ -47,6 +50,15 @@ impl Log {
 
     pub const fn bytes(&self) -> usize {
         self.bytes
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.bytes + self.entries.len() * ENTRY_MEMORY
+    }
+
+    /// Returns the size of the entries after `index`, in a time proportional to their number.
+    pub(super) fn bytes_after(&self, index: Index) -> usize {
+        self.entries.iter().rev().take_while(|entry| entry.position.index > index).map(Entry::size).sum()
     }
 
     pub fn is_empty(&self) -> bool {
@@ -112,6 +124,7 @@ impl Log {
         let Some(base) = self.position(through) else { return };
         let removed = self.entries.drain(..(through.0 - self.base.index.0) as usize);
         self.bytes -= removed.map(|entry| entry.size()).sum::<usize>();
+        memory::shrink(&mut self.entries);
         self.base = base;
         let passed = self.configurations.partition_point(|(position, _)| position.index <= through);
         self.configurations.drain(..passed - 1);

@@ -58,6 +58,7 @@ pub mod wire;
 
 pub use config::{Config, ConfigError};
 pub use configuration::{Change, Configuration, Member, Refusal};
+pub(crate) use log::ENTRY_MEMORY;
 pub use message::{
     Append, AppendOutcome, Ballot, Body, Command, Event, InstallSnapshot, Message, RoleName, Round, Ticket, Timer,
 };

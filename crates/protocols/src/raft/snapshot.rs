@@ -13,7 +13,7 @@ use bytes::Bytes;
 
 use super::commit::APPLY_PAUSE;
 use super::configuration::Configuration;
-use super::log::Log;
+use super::log::{ENTRY_MEMORY, Log};
 use super::message::{AppendOutcome, Body, Event, InstallSnapshot, Message, Round, Timer};
 use super::progress::{Flow, Install, Unanswered};
 use super::record::{Checkpoint, Record};
@@ -104,31 +104,47 @@ impl Raft {
         }
     }
 
-    /// Frees the oldest applied entries from memory if the log uses more than `memory_bytes`. This is safe even if no snapshot covers these
+    /// Frees the oldest applied entries if the log exceeds `memory_bytes` or its `LogMemory`. This is safe even if no snapshot covers these
     /// entries, because they stay on disk until the next snapshot.
-    pub(super) fn trim(&mut self) {
-        let excess = self.log.bytes().saturating_sub(self.config.memory_bytes);
-        if excess == 0 {
+    pub(super) fn trim(&mut self, out: &mut Effects<Self>) {
+        let (mut bytes, mut memory) = (self.log.bytes(), self.log.memory());
+        let (max_bytes, usual) = (self.config.memory_bytes, self.log_memory.usual);
+        if bytes <= max_bytes && memory <= usual {
             return;
+        }
+        let is_full = memory > self.log_memory.most;
+        if is_full {
+            self.abort_installs_that_hold_the_log(out);
         }
         let catching_up = self
             .progress()
             .into_iter()
             .flat_map(BTreeMap::values)
-            .filter(|progress| progress.reachable && !matches!(progress.flow, Flow::Snapshot(_)));
+            .filter(|progress| !is_full && progress.reachable && !matches!(progress.flow, Flow::Snapshot(_)));
         let needed = catching_up.map(|progress| progress.match_index).fold(self.last_applied, Index::min);
-        let (mut through, mut bytes) = (self.log.base().index, 0);
+        let mut through = self.log.base().index;
         let limit = needed.min(Index(through.0 + self.config.apply_batch));
-        while bytes < excess
+        while (bytes > max_bytes || memory > usual)
             && through < limit
             && let Some(entry) = self.log.get(through.next())
         {
-            bytes += entry.size();
+            (bytes, memory) = (bytes - entry.size(), memory - entry.size() - ENTRY_MEMORY);
             through = through.next();
         }
         let through = self.limit_to_installs(through);
         if through > self.log.base().index {
             self.log.compact(through);
+        }
+    }
+
+    /// Aborts the snapshot transfers that keep the oldest entry in memory.
+    fn abort_installs_that_hold_the_log(&mut self, out: &mut Effects<Self>) {
+        let base = self.log.base().index;
+        let holds =
+            |flow: &Flow| matches!(flow, Flow::Snapshot(Install { last: Some(last), .. }) if last.index <= base);
+        let followers = self.progress().into_iter().flatten().filter(|(_, progress)| holds(&progress.flow));
+        for follower in followers.map(|(id, _)| *id).collect::<Vec<_>>() {
+            self.abort_install(follower, out);
         }
     }
 

@@ -38,7 +38,17 @@ pub struct Raft {
     /// Id for the next `ReadIndex` request. The counter is never reset, even when the leader changes.
     pub(super) next_read_request_id: u64,
     pub(super) timeouts: AdaptiveTimeouts,
+    pub(crate) log_memory: LogMemory,
     pub(super) counters: Counters,
+}
+
+/// Limits on the memory of the log, which the application can change at any time.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
+pub(crate) struct LogMemory {
+    /// Above this, applied entries are freed unless a reachable follower needs them.
+    pub(crate) usual: usize,
+    /// Above this, they are freed in any case, and snapshot transfers start again.
+    pub(crate) most: usize,
 }
 
 /// The commit index as stored on disk, which may lag behind the commit index in memory.
@@ -110,6 +120,7 @@ impl Raft {
             pending_reads: Vec::new(),
             next_read_request_id,
             timeouts: AdaptiveTimeouts::default(),
+            log_memory: LogMemory { usual: usize::MAX, most: usize::MAX },
             counters,
         })
     }
@@ -173,11 +184,9 @@ impl Raft {
         self.counters
     }
 
-    /// Estimates the total size of the uncommitted entries, from the average entry size.
+    /// Returns the total size of the uncommitted entries.
     pub fn uncommitted_bytes(&self) -> u64 {
-        let entries = self.log.len() as u64;
-        let uncommitted = self.log.last().index.0 - self.commit_index.0;
-        (self.log.bytes() as u64 * uncommitted.min(entries)).checked_div(entries).unwrap_or(0)
+        self.log.bytes_after(self.commit_index) as u64
     }
 
     /// Returns true if the disk has stalled: a write has been pending for much longer than is usual for this disk.

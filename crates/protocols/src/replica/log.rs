@@ -4,6 +4,7 @@ use std::collections::{BTreeSet, VecDeque};
 
 use super::message::Base;
 use super::types::{Entry, Epoch, Offset, Payload, Position};
+use crate::memory;
 use crate::node_id::NodeId;
 
 /// Number of past epochs (periods of leadership) that the log records. A follower that has missed more epochs needs a full copy.
@@ -14,6 +15,8 @@ pub(super) const REPLICA_HISTORIES: usize = 1024;
 pub struct Log {
     base: Base,
     entries: VecDeque<Entry>,
+    /// For each of `entries`, the size of the log before it.
+    starts: VecDeque<u64>,
     /// The first offset of each known epoch (period of leadership), oldest first. Includes the epochs of compacted entries.
     histories: Vec<(Epoch, Offset)>,
     /// Size of the log up to its last entry, including compacted entries.
@@ -29,6 +32,7 @@ impl Log {
             bytes: base.bytes,
             base,
             entries: VecDeque::new(),
+            starts: VecDeque::new(),
             in_sync: VecDeque::new(),
         }
     }
@@ -79,7 +83,7 @@ impl Log {
 
     /// Returns the size of the entries after `offset`.
     pub fn bytes_after(&self, offset: Offset) -> u64 {
-        self.after(offset).map(|entry| entry.size() as u64).sum()
+        self.starts.get(self.index_of(offset.next()).unwrap_or(0)).map_or(0, |start| self.bytes - start)
     }
 
     pub fn get(&self, offset: Offset) -> Option<&Entry> {
@@ -129,6 +133,7 @@ impl Log {
 
     pub fn push(&mut self, entry: Entry) {
         assert_eq!(entry.position.offset, self.last().offset.next(), "entries are consecutive");
+        self.starts.push_back(self.bytes);
         self.bytes += entry.size() as u64;
         if self.histories.last().is_none_or(|(epoch, _)| *epoch != entry.position.epoch) {
             self.histories.push((entry.position.epoch, entry.position.offset));
@@ -145,6 +150,7 @@ impl Log {
             && let Some(entry) = self.entries.pop_back()
         {
             self.bytes -= entry.size() as u64;
+            self.starts.pop_back();
         }
         while self.histories.len() > self.base.histories.len()
             && self.histories.last().is_some_and(|(_, first)| *first > offset)
@@ -161,7 +167,10 @@ impl Log {
         while let Some(entry) = self.entries.pop_front_if(|entry| entry.position.offset <= through) {
             self.base.bytes += entry.size() as u64;
             self.base.at = entry.position;
+            self.starts.pop_front();
         }
+        memory::shrink(&mut self.entries);
+        memory::shrink(&mut self.starts);
         while let Some((_, nodes)) = self.in_sync.pop_front_if(|(at, _)| *at <= through) {
             self.base.in_sync = nodes;
         }

@@ -17,6 +17,7 @@ use super::types::{Offset, Position, Replication, Rule, Term};
 use crate::deadlines::Deadlines;
 use crate::kv::state::State;
 use crate::kv::store::Store;
+use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::one_way::OneWay;
 use crate::protocol::Time;
@@ -54,6 +55,7 @@ pub struct Replica {
     pub(super) has_hash_mismatch: bool,
     pub(super) rng: ChaCha8Rng,
     pub(super) counters: Counters,
+    pub(super) limits: Limits,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -157,6 +159,7 @@ impl Replica {
             has_hash_mismatch: false,
             rng: ChaCha8Rng::seed_from_u64(config.seed),
             counters: Counters::default(),
+            limits: Limits::default(),
             log: stored.log,
             config,
         };
@@ -310,6 +313,11 @@ impl Replica {
     /// Returns the latest in-sync set in the log (`sync` mode only).
     pub fn in_sync(&self) -> &BTreeSet<NodeId> {
         self.log.in_sync().1
+    }
+
+    #[doc(hidden)]
+    pub const fn set_limits(&mut self, limits: Limits) {
+        self.limits = limits;
     }
 
     /// Returns the size of the uncommitted entries.

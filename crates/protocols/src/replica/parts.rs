@@ -10,6 +10,7 @@ use super::types::{Offset, Position, StateHash};
 use crate::kv::command::Versioned;
 use crate::kv::state::State;
 use crate::kv::view::ViewId;
+use crate::memory;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
@@ -85,6 +86,7 @@ impl UndoList {
     pub(super) fn forget_oldest(&mut self) -> u64 {
         let bytes = self.entries.pop_front().map_or(0, |undo| undo.bytes());
         self.bytes -= bytes;
+        memory::shrink(&mut self.entries);
         bytes
     }
 }
@@ -117,6 +119,8 @@ pub(super) struct OwnSnapshot {
 pub(super) struct SnapshotInProgress {
     pub(super) view: ViewId,
     pub(super) base: Base,
+    /// Bytes written so far.
+    pub(super) bytes: u64,
 }
 
 impl OwnSnapshot {

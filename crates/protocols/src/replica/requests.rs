@@ -10,7 +10,7 @@ use super::node::Replica;
 use super::parts::{Pending, Work};
 use super::role::{Role, Transfer};
 use super::types::{Offset, Replication, Rule, Term};
-use crate::defaults::{MAX_REQUESTS, MAX_UNCOMMITTED_BYTES};
+use crate::defaults::MAX_REQUESTS;
 use crate::kv::command::EncodedRequest;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
@@ -77,7 +77,7 @@ impl Replica {
         if self.has_lost_its_majority(now) {
             self.step_down(now, Reason::LostMajority, out);
         }
-        if let Err(error) = self.check_write_allowed(now, term) {
+        if let Err(error) = self.check_write_allowed(now, &request, term) {
             return out.emit(Event::Answered { id, answer: Err(error) });
         }
         let Role::Leader(leader) = &mut self.role else { return };
@@ -86,7 +86,7 @@ impl Replica {
         out.set_timer(Timer::Flush, Duration::ZERO..=Duration::ZERO);
     }
 
-    fn check_write_allowed(&self, now: Time, term: Option<Term>) -> Result<(), RequestError> {
+    fn check_write_allowed(&self, now: Time, request: &EncodedRequest, term: Option<Term>) -> Result<(), RequestError> {
         let current = self.term_if_leader();
         if let (Some(required), true) = (term, current.is_some() || term < Some(self.term()))
             && required != self.term()
@@ -96,7 +96,9 @@ impl Replica {
         if current.is_none() {
             return Err(RequestError::NotLeader { role: self.role(), leader: self.leader() });
         }
-        if self.has_too_many_uncommitted_bytes() {
+        if self.memory_after(self.commit) > self.limits.uncommitted
+            || self.state.would_exceed(request, self.limits.data)
+        {
             return Err(RequestError::Overloaded);
         }
         if self.config.replication == Replication::Async && self.config.lag_timeout.is_some() {
@@ -106,10 +108,6 @@ impl Replica {
             }
         }
         Ok(())
-    }
-
-    fn has_too_many_uncommitted_bytes(&self) -> bool {
-        self.commit < self.log.last().offset && self.unacknowledged_bytes() > MAX_UNCOMMITTED_BYTES
     }
 
     fn read(

@@ -45,17 +45,25 @@ impl Replica {
         for part in split_by_size(&tail, self.config.max_append_bytes) {
             out.persist(Record::SnapshotTail(part));
         }
-        self.snapshot.in_progress = Some(SnapshotInProgress { view: self.state.open_view(), base });
+        self.snapshot.in_progress = Some(SnapshotInProgress { view: self.state.open_view(), base, bytes: 0 });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
     pub(super) fn continue_snapshot(&mut self, out: &mut Effects<Self>) {
         let Some(taking) = &self.snapshot.in_progress else { return };
-        if let Some(chunk) = self.state.next_chunk(taking.view) {
+        // Each entry can also keep an old value of its size for a rollback.
+        let grown = 2 * self.memory_after(taking.base.at.offset).saturating_sub(self.memory_after(self.applied));
+        let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), grown);
+        while let Some(taking) = &mut self.snapshot.in_progress
+            && let Some(chunk) = self.state.next_chunk(taking.view)
+        {
+            taking.bytes += chunk.len() as u64;
             out.persist(Record::SnapshotChunk(chunk));
-            return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            if taking.bytes >= due {
+                return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            }
         }
-        let Some(SnapshotInProgress { view, base }) = self.snapshot.in_progress.take() else { return };
+        let Some(SnapshotInProgress { view, base, .. }) = self.snapshot.in_progress.take() else { return };
         out.persist(Record::SnapshotEnd);
         // Persist the commit offset again, because the records before the snapshot will be deleted.
         self.persisted_commit = self.commit;

@@ -32,6 +32,9 @@ pub trait Application:
     /// Returns the key-value store, if this is one. Only the store has clusters from earlier releases, and keys in its status.
     fn as_store(&self) -> Option<&State>;
 
+    /// Limits the memory of the changes that the state keeps for watchers, if it keeps any.
+    fn limit_history(&mut self, _bytes: u64) {}
+
     /// Freezes the state for a snapshot. Returns `None` if the state cannot be stored, so that the node must keep its log.
     fn open_view(&mut self) -> Option<ViewId>;
 

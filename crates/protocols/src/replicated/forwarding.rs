@@ -36,7 +36,7 @@ impl<A: Application> Replicated<A> {
         } else {
             // Record the request id even if the leader is overloaded. Otherwise it could reject the request, but apply a duplicate later.
             self.forwards.insert(term, node, id);
-            if self.accepts_writes(now) {
+            if self.accepts_writes(now) && self.has_room_for(&request) {
                 return self.propose(now, Origin::Peer { node, id, term }, request, out);
             }
             Forwarding::Overloaded

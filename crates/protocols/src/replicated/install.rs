@@ -89,7 +89,8 @@ impl<A: Application> Replicated<A> {
     pub(super) fn restore(&mut self, last: Position, out: &mut Effects<Self>) {
         let Incoming { bytes, state, .. } = self.snapshots.incoming.take().expect("its parts have come");
         self.state.restore(state.expect("its last part has come"));
-        (self.snapshots.applied_bytes, self.snapshots.latest_bytes) = (0, bytes);
+        self.snapshots.reset_applied();
+        self.snapshots.latest_bytes = bytes;
         // Abort all outgoing snapshots and backups, because they were reading the replaced state.
         self.snapshots.installs.clear();
         self.snapshots.backups.clear();

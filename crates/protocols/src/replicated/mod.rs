@@ -16,7 +16,8 @@
 //! | local requests and forwarded requests | [`requests`](self), [`forwarding`](self) |
 //! | Raft events, applying entries, cluster initialisation | [`raft_events`](self), [`cluster_init`](self) |
 //! | local snapshots, snapshot installs, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
-//! | recovery after a restart | [`recovery`](self) |
+//! | recovery after a restart, and readiness | [`recovery`](self), [`catch_up`](self) |
+//! | memory | [`limits`](self) |
 
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Protocol, Time};
@@ -24,12 +25,14 @@ use crate::raft::{self, Raft};
 
 mod application;
 mod backups;
+mod catch_up;
 mod cluster_init;
 mod forwarding;
 mod forwards;
 mod install;
 #[doc(hidden)]
 pub mod json;
+mod limits;
 mod message;
 mod node;
 mod own_snapshot;
@@ -67,6 +70,7 @@ impl<A: Application> Protocol for Replicated<A> {
                 self.step_raft(now, Input::Started, out);
             }
             Input::Received { from, message: Message::Raft(message) } => {
+                self.note_leader_commit(&message);
                 if self.validate_chunk(now, from, &message, out) {
                     self.step_raft(now, Input::Received { from, message }, out);
                 }
@@ -86,6 +90,7 @@ impl<A: Application> Protocol for Replicated<A> {
             Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(now, out),
             Input::Requested(command) => self.on_request(now, command, out),
         }
+        self.check_catch_up();
         self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);
     }

@@ -8,6 +8,7 @@ use super::message::{Administration, Query, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;
 use crate::kv::command::EncodedRequest;
+use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{Index, Position, Raft, Term, Ticket};
@@ -40,6 +41,16 @@ pub struct Replicated<A: Application> {
     pub(super) raft_effects: Effects<Raft>,
     pub(super) counters: Counters,
     pub(super) ready: UpgradeReadiness,
+    pub(super) limits: Limits,
+    pub(super) catch_up: CatchUp,
+}
+
+/// How far a node must apply the log before it is ready for clients.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum CatchUp {
+    Unknown,
+    To(Index),
+    Done,
 }
 
 #[derive(Debug)]
@@ -123,6 +134,8 @@ impl<A: Application> Replicated<A> {
             raft_effects: Effects::new(),
             counters: Counters::default(),
             ready: UpgradeReadiness::default(),
+            limits: Limits::default(),
+            catch_up: CatchUp::Unknown,
         }
     }
 

@@ -10,13 +10,13 @@ use crate::raft;
 
 impl<A: Application> Replicated<A> {
     pub(super) fn begin_snapshot_if_due(&mut self, now: Time, out: &mut Effects<Self>) {
-        if self.snapshots.is_due() && !self.raft.is_taking_snapshot() {
+        if self.snapshots.is_due(&self.limits) && !self.raft.is_taking_snapshot() {
             self.begin_snapshot(now, Vec::new(), out);
         }
     }
 
     fn begin_snapshot(&mut self, now: Time, waiting: Vec<RequestId>, out: &mut Effects<Self>) {
-        self.snapshots.applied_bytes = 0;
+        self.snapshots.reset_applied();
         let Some(view) = self.state.open_view() else { return Self::refuse_snapshot(waiting, out) };
         self.step_raft(now, Input::Requested(raft::Command::BeginSnapshot), out);
         self.snapshots.own = Some(OwnSnapshot { view, bytes: 0, waiting });
@@ -35,11 +35,16 @@ impl<A: Application> Replicated<A> {
     }
 
     pub(super) fn continue_snapshot(&mut self, now: Time, out: &mut Effects<Self>) {
-        let Some(own) = &mut self.snapshots.own else { return };
-        if let Some(chunk) = self.state.next_chunk(own.view) {
+        let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), self.snapshots.applied_memory);
+        loop {
+            let Some(own) = &mut self.snapshots.own else { return };
+            let Some(chunk) = self.state.next_chunk(own.view) else { break };
             own.bytes += chunk.len() as u64;
+            let is_ahead = own.bytes >= due;
             self.step_raft(now, Input::Requested(raft::Command::SnapshotChunk(chunk)), out);
-            return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            if is_ahead {
+                return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            }
         }
         self.step_raft(now, Input::Requested(raft::Command::EndSnapshot), out);
         if let Some(OwnSnapshot { view, bytes, waiting }) = self.snapshots.own.take() {

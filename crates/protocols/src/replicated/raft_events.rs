@@ -127,6 +127,7 @@ impl<A: Application> Replicated<A> {
                 (_, _, origin) => self.on_lost(origin, out),
             }
         }
+        self.limit_log();
         let through = self.state.version();
         if through > before {
             out.emit(Event::Changed { through });

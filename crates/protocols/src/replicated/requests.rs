@@ -3,7 +3,7 @@
 use super::application::Application;
 use super::message::{Administration, Answer, Ask, Command, Event, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Request, Stage, Work};
-use crate::defaults::{MAX_REQUESTS, MAX_UNCOMMITTED_BYTES};
+use crate::defaults::MAX_REQUESTS;
 use crate::kv::command::{EncodedRequest, Outcome};
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
@@ -56,9 +56,7 @@ impl<A: Application> Replicated<A> {
     /// Returns false if the node is overloaded, its disk has stalled, or too many bytes are uncommitted. A stalled disk would make writes
     /// pile up, because a client sends a new write whenever its previous write times out.
     pub(super) fn accepts_writes(&self, now: Time) -> bool {
-        !self.is_overloaded()
-            && !self.raft.disk_stands_still(now)
-            && self.raft.uncommitted_bytes() <= MAX_UNCOMMITTED_BYTES
+        !self.is_overloaded() && !self.raft.disk_stands_still(now) && !self.has_too_much_uncommitted()
     }
 
     pub(super) fn submit_waiting(&mut self, now: Time, out: &mut Effects<Self>) {
@@ -85,6 +83,9 @@ impl<A: Application> Replicated<A> {
             Work::Write(write) => {
                 request.stage = Stage::InRaft;
                 let write = write.clone();
+                if !self.has_room_for(&write) {
+                    return self.fail_request(id, RequestError::Overloaded, out);
+                }
                 self.propose(now, Origin::Local(id), write, out);
             }
             Work::Administer(Administration::Transfer(Some(to))) if *to == leader => {

@@ -3,7 +3,8 @@
 //! Snapshots are read from [views](crate::kv::view) of the state, one chunk at a time, so that writes can continue in between.
 //!
 //! A node writes a local snapshot after it has applied a configured number of bytes. The threshold is at least half the size of the
-//! previous snapshot, so that a large state is not rewritten for only a few changes.
+//! previous snapshot, so that a large state is not rewritten for only a few changes. A node with little memory writes it earlier, because a
+//! restart reads the log after the snapshot into memory.
 
 use std::collections::BTreeMap;
 
@@ -13,9 +14,10 @@ use super::application::Application;
 use super::message::RequestId;
 use crate::kv::snapshot::SnapshotError;
 use crate::kv::view::ViewId;
+use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::Time;
-use crate::raft::{InstallSnapshot, Term};
+use crate::raft::{ENTRY_MEMORY, InstallSnapshot, Term};
 
 /// The snapshots in progress, and the counters that trigger the next local snapshot.
 #[derive(Debug)]
@@ -23,6 +25,8 @@ pub(super) struct Snapshots<A: Application> {
     /// Minimum number of bytes to apply between two local snapshots.
     pub(super) interval_bytes: u64,
     pub(super) applied_bytes: u64,
+    /// Memory that the entries behind `applied_bytes` take when a restart reads them.
+    pub(super) applied_memory: u64,
     pub(super) latest_bytes: u64,
     pub(super) own: Option<OwnSnapshot>,
     /// Snapshots that are being sent to followers.
@@ -83,6 +87,7 @@ impl<A: Application> Snapshots<A> {
         Self {
             interval_bytes,
             applied_bytes: 0,
+            applied_memory: 0,
             latest_bytes,
             own: None,
             installs: BTreeMap::new(),
@@ -95,9 +100,14 @@ impl<A: Application> Snapshots<A> {
     /// Adds `size` to the number of applied bytes. The next snapshot starts when that number reaches a threshold.
     pub(super) const fn count_applied(&mut self, size: usize) {
         self.applied_bytes += size as u64;
+        self.applied_memory += (size + ENTRY_MEMORY) as u64;
     }
 
-    pub(super) fn is_due(&self) -> bool {
-        self.applied_bytes >= self.interval_bytes.max(self.latest_bytes / 2)
+    pub(super) const fn reset_applied(&mut self) {
+        (self.applied_bytes, self.applied_memory) = (0, 0);
+    }
+
+    pub(super) fn is_due(&self, limits: &Limits) -> bool {
+        self.applied_bytes >= self.interval_bytes.max(self.latest_bytes / 2) || self.applied_memory >= limits.log / 2
     }
 }

@@ -10,6 +10,7 @@ use crate::kv::command::DecodeError;
 use crate::kv::{
     Changes, EncodedRequest, Operation, Outcome, Restorer, SessionRequest, SnapshotError, State, Store, ViewId,
 };
+use crate::memory::MAX_HISTORY_BYTES;
 use crate::raft::{Index, Payload};
 use crate::state_machine::StateMachine;
 
@@ -18,10 +19,17 @@ pub type RaftKv = Replicated<KeyValue>;
 pub type Recovery = Replay<KeyValue>;
 
 /// The store, and its latest changes for watchers.
-#[derive(Debug, Default)]
+#[derive(Debug)]
 pub struct KeyValue {
     state: State,
     changes: Changes,
+    history_limit: u64,
+}
+
+impl Default for KeyValue {
+    fn default() -> Self {
+        Self { state: State::default(), changes: Changes::default(), history_limit: MAX_HISTORY_BYTES }
+    }
 }
 
 impl StateMachine for KeyValue {
@@ -33,7 +41,7 @@ impl StateMachine for KeyValue {
 
     fn apply(&mut self, request: SessionRequest) -> Outcome {
         let (outcome, change) = self.state.apply(request);
-        change.into_iter().for_each(|change| self.changes.push(change));
+        change.into_iter().for_each(|change| self.changes.push_within(change, self.history_limit));
         if self.changes.latest() < self.version() {
             self.changes = Changes::starting_after(self.version()); // a skip of versions is a gap for every watcher
         }
@@ -85,6 +93,10 @@ impl Application for KeyValue {
 
     fn as_store(&self) -> Option<&State> {
         Some(&self.state)
+    }
+
+    fn limit_history(&mut self, bytes: u64) {
+        self.history_limit = bytes;
     }
 
     /// Copies keys only when they change, unlike `snapshot`.

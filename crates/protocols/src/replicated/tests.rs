@@ -7,6 +7,7 @@ use super::*;
 use crate::defaults::MAX_REQUESTS;
 use crate::kv::command::{EncodedRequest, Operation, Outcome, SessionId, SessionRequest};
 use crate::kv::state::State;
+use crate::memory::Limits;
 use crate::protocol::Effect;
 use crate::protocol::testing::StepEffects;
 use crate::raft::{Ballot, Body, Config, Entry, HardState, Index, Payload, Position, Record, RoleName, Term};
@@ -401,4 +402,39 @@ fn follower_rejects_damaged_snapshot_chunk() {
             LaggingFollower { node: restarted, records: follower.records[..before].to_vec(), rejections: Vec::new() };
         install_all_chunks(&mut follower, 3);
     }
+}
+
+/// A follower that lags, or that runs an older version, does not know that the store is full.
+#[test]
+fn leader_rejects_forwarded_write_that_exceeds_the_limit() {
+    let mut node = leader();
+    node.set_limits(Limits { data: 257, ..Limits::default() });
+    let overloaded = Message::Forwarded { id: RequestId(7), term: Term(2), result: Forwarding::Overloaded };
+    assert_eq!(receive(&mut node, forward(7, 2)), [overloaded]);
+    node.set_limits(Limits { data: 258, ..Limits::default() });
+    assert_eq!(receive(&mut node, forward(8, 2)), []);
+    assert_eq!(flush_and_count_entries(&mut node), 2);
+}
+
+#[test]
+fn retry_of_applied_write_needs_no_room() {
+    let (mut state, id) = (State::default(), |sequence| Some(SessionId { client: "c".into(), sequence }));
+    state.apply(SessionRequest::decode(write(id(1)).into_bytes()).unwrap());
+    state.apply(SessionRequest::once(Operation::Delete { key: "k".into(), condition: None }));
+    assert_eq!([1, 2].map(|sequence| state.would_exceed(&write(id(sequence)), 0)), [false, true]);
+}
+
+#[test]
+fn follower_has_caught_up_once_it_has_applied_the_first_commit_index_of_its_leader() {
+    let config = Config::new(NodeId::numbered(1), 0, (1..=3).map(NodeId::numbered));
+    let mut node = RaftKv::recover(config, u64::MAX, []).unwrap();
+    step(&mut node, Input::Started);
+    let at = |index: u64| Position { term: Term(index.min(1)), index: Index(index) };
+    let caught_up = [1, 2, 3, 4].map(|index| {
+        let entries = vec![Entry { position: at(index), payload: Payload::Noop }];
+        let append = raft::Append { prev: at(index - 1), entries, commit: Index(index + 2), round: raft::Round(0) };
+        receive(&mut node, Message::Raft(raft::Message { term: Term(1), body: Body::Append(append) }));
+        node.has_caught_up()
+    });
+    assert_eq!(caught_up, [false, false, true, true]);
 }

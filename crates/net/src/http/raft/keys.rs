@@ -9,7 +9,7 @@ use crate::http::kv::keys::{condition_of, key_in_path, limit_of, parse_set_body,
 use crate::http::reply::{Refusal, Reply};
 use crate::http::request::Parameters;
 use netbelt_protocols::kv::command::{Operation, Outcome, SessionId, SessionRequest, Versioned};
-use netbelt_protocols::replicated::{Ask, Query};
+use netbelt_protocols::replicated::{Ask, Query, RequestError};
 
 pub(super) async fn set(node: &StoreApi, request: Request<Incoming>) -> Result<Reply, Refusal> {
     let (head, body) = request.into_parts();
@@ -59,6 +59,9 @@ async fn write(
     operation: Operation,
     parameters: &Parameters<'_>,
 ) -> Result<Outcome, Refusal> {
-    let request = SessionRequest { session, operation };
-    Ok(node.request(Ask::Write(request.encode()), parameters.timeout()?).await??)
+    let request = SessionRequest { session, operation }.encode();
+    match node.request(Ask::Write(request.clone()), parameters.timeout()?).await? {
+        Err(RequestError::Overloaded) => Err(Box::pin(node.explain_rejection(request)).await),
+        result => Ok(result?),
+    }
 }

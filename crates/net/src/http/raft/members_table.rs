@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 
+use crate::http::quota::Quota;
 use crate::http::upgrade::Version;
 use crate::net::identity::known_peers::{KnownPeers, PeerRejected};
 use crate::net::identity::random_id::MemberAddr;
@@ -31,6 +32,8 @@ pub struct Members {
     /// The name of a user's service, or `None` for the key-value store.
     pub(crate) service: Option<&'static str>,
     pub(crate) keyring: Option<Arc<Keyring>>,
+    /// `None` for a user's service.
+    pub(crate) quota: Option<Arc<Quota>>,
 }
 
 #[derive(Clone, Debug)]
@@ -69,7 +72,8 @@ impl Members {
             has_skip: false,
         });
         let (service, keyring) = (None, Keyring::share_installed());
-        let members = Self { id, known_peers, links, advertised_addr: Mutex::default(), view, service, keyring };
+        let members =
+            Self { id, known_peers, links, advertised_addr: Mutex::default(), view, service, keyring, quota: None };
         members.set_configuration(configuration)?;
         Ok(members)
     }

@@ -50,4 +50,5 @@ pub use peers::{Dialler, dial};
 pub use routes::Api;
 pub(crate) use service::ServiceApi;
 pub use status::NodeInfo;
+pub(crate) use status::usage;
 pub use subscribers::Subscribers;

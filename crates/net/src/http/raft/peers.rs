@@ -12,6 +12,7 @@ use super::members_table::Members;
 use crate::http::handshake::{self, Handshake};
 use crate::http::hello::{SKIPS, hello_in};
 use crate::http::peers::{self, Call, Verdict};
+use crate::http::quota::Quota;
 use crate::http::reply::{Reply, error};
 use crate::http::upgrade::{Admission, DialError, PeerProtocol, Version};
 use crate::net::advertise::ServerAddress;
@@ -53,6 +54,7 @@ struct RaftCall<'a> {
 impl Call for RaftCall<'_> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.handshake.introduce(headers);
+        self.from.members.quota().inspect(|quota| quota.introduce(headers));
     }
 
     fn judge(&mut self, status: StatusCode, headers: &HeaderMap) -> Verdict {
@@ -124,6 +126,10 @@ impl Admission for Members {
             self.record_addr(from, addr);
         }
         handshake::accept(known, id, from, hello)
+    }
+
+    fn quota(&self) -> Option<&Quota> {
+        self.quota.as_deref()
     }
 
     async fn wait_until_revoked(&self, from: NodeId) {

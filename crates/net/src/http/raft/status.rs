@@ -12,6 +12,7 @@ use super::members_table::Members;
 use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored};
+use crate::http::quota::{Quota, Usage};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
@@ -73,6 +74,8 @@ pub struct Status {
     /// Problems that need an operator's attention, but do not stop the node from serving requests.
     warnings: Vec<String>,
     keys: usize,
+    #[serde(flatten)]
+    usage: Option<Usage>,
     /// The version of the key-value store.
     version: u64,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -90,6 +93,10 @@ impl<A: Application> Monitored<Replicated<A>> for NodeInfo {
 
     fn health_of(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         self.health(machine, halted)
+    }
+
+    fn has_caught_up(&self, machine: &Replicated<A>) -> bool {
+        machine.has_caught_up()
     }
 
     fn metrics_of(&self, machine: &Replicated<A>) -> String {
@@ -135,6 +142,7 @@ impl NodeInfo {
             health,
             warnings: self.warnings(machine),
             keys: store.map_or(0, |state| state.store().len()),
+            usage: self.usage(machine),
             version: machine.application().version(),
             state_machine,
             state_machine_truncated,
@@ -153,7 +161,13 @@ impl NodeInfo {
             disk.snapshots,
         );
         registry.register("fsync_entries", "Log entries made durable by one fdatasync", disk.batch_entries);
-        metrics::text(registry, collect_metrics(self, machine))
+        let mut numbers = collect_metrics(self, machine);
+        numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
+        metrics::text(registry, numbers)
+    }
+
+    pub(super) fn usage<A: Application>(&self, machine: &Replicated<A>) -> Option<Usage> {
+        Some(usage(machine, self.members.quota.as_ref()?))
     }
 
     /// Returns the reason why this node is not in a cluster, or `None` if it is a member or knows a leader.
@@ -184,7 +198,7 @@ impl NodeInfo {
         }
     }
 
-    /// Returns warnings if members are disconnected, if connections are rejected, or if no emergency disk space is reserved.
+    /// Returns warnings if members are disconnected, if connections are rejected, or if disk space or memory is short.
     fn warnings<A: Application>(&self, machine: &Replicated<A>) -> Vec<String> {
         let known = self.members.known_peers();
         let (refusals, turned_away) = (known.refusals(), known.turned_away());
@@ -203,6 +217,7 @@ impl NodeInfo {
         if self.reserve.bytes() == 0 {
             warnings.push("no space is reserved for a full disk: free some space".to_owned());
         }
+        warnings.extend(self.usage(machine).and_then(|usage| usage.warning()));
         warnings
     }
 
@@ -226,6 +241,11 @@ impl NodeInfo {
             },
         }
     }
+}
+
+pub(crate) fn usage<A: Application>(machine: &Replicated<A>, quota: &Quota) -> Usage {
+    let bytes = machine.application().as_store().map_or(0, |state| state.store().memory());
+    quota.usage(bytes, |id| machine.raft().configuration().contains(id))
 }
 
 /// Returns the first keys of the store with their values, and a flag that is true if the store has further keys.

@@ -3,8 +3,10 @@
 use std::ops::Deref;
 use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
+use std::time::Duration;
 
 use netbelt_protocols::defaults::MAX_BACKUPS;
+use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
 use tokio::sync::Semaphore;
 
@@ -14,6 +16,9 @@ use super::subscribers::Subscribers;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
 use crate::http::request::Parameters;
+
+/// How long the response to a rejected write can wait for the exact reason.
+const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
 
 /// Returns the error for reading the local store of a node that has never joined a cluster. An empty result would be misleading.
 pub(super) fn no_data_error() -> Refusal {
@@ -42,6 +47,24 @@ impl StoreApi {
         let (published, shutdown) = (subscribers.published_version.subscribe(), subscribers.shutdown.clone());
         let watchers = Watchers::new(node.machine.handle.clone(), RaftKv::changes, published, shutdown);
         Self { node, watchers, is_cut_off: AtomicBool::new(false), backups: Arc::new(Semaphore::new(MAX_BACKUPS)) }
+    }
+
+    /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.
+    pub(super) async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
+        let if_full = async || {
+            let (info, write) = (self.info.clone(), write.clone());
+            let check = self.machine.inspect(move |machine| {
+                info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.max_data_bytes))
+            });
+            check.await.ok().flatten()
+        };
+        let mut usage = if_full().await;
+        if usage.is_none() && self.info.disk.stall_reason().is_none() {
+            // A follower may not have applied the writes that filled the store.
+            drop(self.request::<u64>(Ask::Read(Query::Version), CATCH_UP_TIMEOUT).await);
+            usage = if_full().await;
+        }
+        usage.map_or_else(Refusal::overloaded, |usage| usage.refusal())
     }
 
     /// Runs `query` with the `consistency` and `timeout` from `parameters`.

@@ -11,7 +11,8 @@ use crate::http::machine::{Machine, SideEffect};
 use crate::http::memory::Memory;
 use crate::http::peers::Streams;
 use crate::http::reply::Refusal;
-use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestId};
+use netbelt_protocols::kv::EncodedRequest;
+use netbelt_protocols::replica::{Answer, Ask, Command, Replica, RequestError, RequestId};
 
 pub(super) struct ReplicaApi {
     pub(super) machine: Machine<Replica, RequestResult>,
@@ -31,7 +32,20 @@ impl ReplicaApi {
             Ask::Snapshot => SideEffect::DiskWrite,
             Ask::Read { .. } | Ask::Verify => SideEffect::ReadOnly,
         };
+        let write = if let Ask::Write { request, .. } = &ask { Some(request.clone()) } else { None };
         let command = |id| Command::Ask { id: RequestId(id), ask, timeout };
-        self.machine.request(command, side_effect, timeout).await?.map_err(|error| self.refusal(&error))
+        match (self.machine.request(command, side_effect, timeout).await?, write) {
+            (Err(RequestError::Overloaded), Some(write)) => Err(Box::pin(self.explain_rejection(write)).await),
+            (result, _) => result.map_err(|error| self.refusal(&error)),
+        }
+    }
+
+    /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how it reports a full store.
+    async fn explain_rejection(&self, write: EncodedRequest) -> Refusal {
+        let info = self.info.clone();
+        let if_full = self.machine.inspect(move |machine| {
+            info.usage(machine).filter(|usage| machine.state().would_exceed(&write, usage.max_data_bytes))
+        });
+        if_full.await.ok().flatten().map_or_else(Refusal::overloaded, |usage| usage.refusal())
     }
 }

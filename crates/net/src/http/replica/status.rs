@@ -13,6 +13,7 @@ use super::values::text;
 use crate::http::leadership::{NO_LEADER, health_code};
 use crate::http::metrics::{self, Metric, NodeMetrics, gauge};
 use crate::http::monitor::{HEALTHY, Monitored, ms};
+use crate::http::quota::{Quota, Usage};
 use crate::http::roster::Roster;
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
@@ -69,6 +70,8 @@ pub(in crate::http) struct Status {
     leader_id: Option<String>,
     leader_addr: Option<String>,
     total_keys: usize,
+    #[serde(flatten)]
+    usage: Option<Usage>,
     keys: Vec<String>,
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     keys_truncated: bool,
@@ -142,6 +145,10 @@ struct PeerStatus {
     connected: bool,
 }
 
+pub(crate) fn usage(machine: &Replica, quota: &Quota) -> Usage {
+    quota.usage(machine.store().memory(), |id| machine.peers().any(|(peer, _)| peer == id))
+}
+
 fn name(id: NodeId) -> String {
     id.as_str().to_owned()
 }
@@ -194,6 +201,7 @@ impl Monitored<Replica> for NodeInfo {
             leader_id: leader.map(name),
             leader_addr: leader.and_then(|leader| self.addr_of(leader)),
             total_keys: machine.store().len(),
+            usage: self.usage(machine),
             keys_truncated: keys.len() < machine.store().len(),
             keys,
             offset: machine.applied().0,
@@ -238,6 +246,10 @@ impl Monitored<Replica> for NodeInfo {
         }
     }
 
+    fn has_caught_up(&self, machine: &Replica) -> bool {
+        machine.lag(self.clock().read()).is_some() && !machine.is_resyncing()
+    }
+
     fn metrics_of(&self, machine: &Replica) -> String {
         let mut registry = Registry::with_prefix("netbelt_replica");
         let disk = self.disk.clone();
@@ -245,7 +257,9 @@ impl Monitored<Replica> for NodeInfo {
         registry.register("fsync_entries", "Log entries that one fdatasync made durable", disk.batch_entries);
         registry.register("log_segments", "Segment files of the log", disk.segments);
         registry.register("snapshots", "Snapshots that this node has made durable", disk.snapshots);
-        metrics::text(registry, collect_metrics(self, machine))
+        let mut numbers = collect_metrics(self, machine);
+        numbers.gauges.extend(self.usage(machine).into_iter().flat_map(Usage::gauges));
+        metrics::text(registry, numbers)
     }
 
     fn disk(&self) -> Option<&DiskMetrics> {
@@ -256,6 +270,10 @@ impl Monitored<Replica> for NodeInfo {
 impl NodeInfo {
     pub(super) const fn clock(&self) -> Clock {
         Clock(self.epoch)
+    }
+
+    pub(super) fn usage(&self, machine: &Replica) -> Option<Usage> {
+        Some(usage(machine, self.roster.quota.as_ref()?))
     }
 
     pub(super) fn addr_of(&self, node: NodeId) -> Option<String> {
@@ -304,6 +322,7 @@ impl NodeInfo {
         if self.reserve.bytes() == 0 {
             warnings.push("this node has no disk space in reserve for a full disk: free some space".to_owned());
         }
+        warnings.extend(self.usage(machine).and_then(|usage| usage.warning()));
         warnings
     }
 }

@@ -41,6 +41,7 @@ use super::dial_outcome::{DUPLICATE, DialOutcome, OTHER_SETTINGS, UNKNOWN_NODE, 
 use super::handshake::{self, Handshake};
 use super::hello::hello_in;
 use super::peers::{self, Call, Verdict};
+use super::quota::Quota;
 use super::reply::{Reply, error, json};
 use super::upgrade::{self, Admission, DialError, PeerProtocol, Version, parse_header};
 use crate::net::advertise::ServerAddress;
@@ -81,6 +82,7 @@ pub struct Roster<S: RosterProtocol> {
     as_ping: fn(Bytes) -> Option<Bytes>,
     /// True if the machine is the leader, and has two-way links with a majority.
     leads_majority: AtomicBool,
+    pub(crate) quota: Option<Arc<Quota>>,
     protocol: PhantomData<S>,
 }
 
@@ -152,6 +154,7 @@ impl<S: RosterProtocol> Roster<S> {
             keyring: Keyring::share_installed(),
             as_ping: |_| None,
             leads_majority: AtomicBool::new(false),
+            quota: None,
             protocol: PhantomData,
         }
     }
@@ -496,6 +499,7 @@ struct Caller<'a, S: RosterProtocol> {
 impl<S: RosterProtocol> Call for Caller<'_, S> {
     fn introduce(&self, headers: &mut HeaderMap) {
         self.roster.introduce(headers);
+        self.roster.quota().inspect(|quota| quota.introduce(headers));
         if let Some(meeting) = &self.handshake {
             meeting.introduce(headers);
         }
@@ -549,6 +553,10 @@ impl<S: RosterProtocol> Admission for Roster<S> {
 
     fn protocol(&self) -> PeerProtocol {
         S::PROTOCOL
+    }
+
+    fn quota(&self) -> Option<&Quota> {
+        self.quota.as_deref()
     }
 
     fn hello_in(headers: &HeaderMap) -> Result<Introduction, &'static str> {

@@ -62,11 +62,11 @@ pub struct Recovery {
     numbers: vec::IntoIter<u64>,
     /// The `crc` of the last frame that has been read.
     chain: u32,
-    /// Content of the current segment. Batches are copied out of this buffer, so that returned records do not keep it in memory.
+    /// Content of the current segment. Records are copied out of this buffer, so that returned records do not keep it in memory.
     buffer: Vec<u8>,
     bodies: vec::IntoIter<std::ops::Range<usize>>,
-    /// The unread part of the current batch.
-    batch: Bytes,
+    /// The unread part of the current batch in `buffer`.
+    batch: std::ops::Range<usize>,
     segment: Option<ScannedSegment>,
     access: Access,
     failed: bool,
@@ -118,7 +118,7 @@ impl Recovery {
             chain: 0,
             buffer: Vec::new(),
             bodies: Vec::new().into_iter(),
-            batch: Bytes::new(),
+            batch: 0..0,
             segment: None,
             access,
             failed: false,
@@ -172,13 +172,15 @@ impl Recovery {
     fn next_record(&mut self) -> Result<Option<Bytes>, Error> {
         while self.batch.is_empty() {
             match self.bodies.next() {
-                Some(body) => self.batch = Bytes::copy_from_slice(&self.buffer[body]),
+                Some(body) => self.batch = body,
                 None if self.numbers.as_slice().is_empty() => return Ok(None),
                 None => self.read_segment()?,
             }
         }
-        let len = self.batch.get_u32_le() as usize; // validated by `has_valid_lengths`
-        Ok(Some(self.batch.split_to(len)))
+        let mut rest = &self.buffer[self.batch.clone()];
+        let len = rest.get_u32_le() as usize; // validated by `has_valid_lengths`
+        self.batch.start = self.batch.end - rest.len() + len;
+        Ok(Some(Bytes::copy_from_slice(&rest[..len])))
     }
 
     fn read_segment(&mut self) -> Result<(), Error> {

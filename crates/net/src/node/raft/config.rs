@@ -27,6 +27,8 @@ pub struct Config {
     pub join: Option<String>,
     pub place: ServerAddress,
     pub snapshot_every: u64,
+    /// The limit of the store, instead of the one that follows from the memory.
+    pub max_data: Option<u64>,
 }
 
 #[derive(Clone, Copy, Debug)]

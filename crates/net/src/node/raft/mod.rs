@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 pub use config::{Config, Notice, timing};
 use netbelt_protocols::raft::Record;
-use netbelt_protocols::replicated::{Application, Event, PROTOCOL};
+use netbelt_protocols::replicated::{Application, Event, PROTOCOL, Replicated};
 pub use recovery::{LogContents, read, write_snapshot};
 use tokio_util::sync::DropGuard;
 
@@ -16,9 +16,12 @@ use super::error::{Error, entropy};
 use super::reach::{guess_advertised_addr, warn_if_unreachable};
 use super::site::{Node, Site};
 use super::storage::{first_request, reserve, start_writer};
+use super::{loading, upkeep};
 use crate::http::machine::Halted;
-use crate::http::raft::{Api, Dialler, Members, NodeInfo, RaftApi, Subscribers};
+use crate::http::quota::Quota;
+use crate::http::raft::{Api, Dialler, Members, NodeInfo, RaftApi, Subscribers, usage};
 use crate::http::server::AsyncHandler;
+use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::links::Links;
 use crate::net::writer::RecordKind;
@@ -50,7 +53,10 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
 ) -> Result<(Node, H), Error> {
     let service = released.is_some().then_some(site.program);
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
-    let (mut log, machine, known) = recovery::recover::<A>(&site, &config, &mut dir)?;
+    let (mut log, mut machine, known) =
+        loading::serve_during(&site, || recovery::recover::<A>(&site, &config, &mut dir))?;
+    machine.set_limits(Budget::of_process().limits(u64::MAX));
+    let quota = service.is_none().then(|| Arc::new(Quota::open(site.id, config.max_data, dir.path())));
     let reserve = reserve(&mut log, machine.application().snapshot_bytes());
     let (writer, disk) = start_writer(log, Some(&known), RECORDS, (dir, released))?;
     let (links, subscribers, halted, tasks) =
@@ -62,7 +68,7 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
         Arc::new(known),
         links.clone(),
     )?;
-    (members.service, members.keyring) = (service, site.keyring.clone());
+    (members.service, members.keyring, members.quota) = (service, site.keyring.clone(), quota.clone());
     let members = Arc::new(members);
     let on_event = {
         let (subscribers, notify, members) = (subscribers.clone(), Arc::clone(&notify), Arc::clone(&members));
@@ -96,6 +102,11 @@ pub(crate) fn start<A: Application, H: AsyncHandler>(
     let (machine, compacting) = (handle.clone(), Arc::clone(&api));
     let snapshot_bytes = async move || machine.inspect(|machine| machine.application().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
+    if let Some(quota) = quota {
+        let compacting = Arc::clone(&api);
+        let compact = async move || compacting.compact().await;
+        tasks.spawn(upkeep::run(handle.clone(), quota, usage, Replicated::set_limits, compact));
+    }
     let (ended, connected) = (tasks.until_end(std::future::pending::<()>()), Arc::clone(&api));
     tokio::spawn(async move {
         ended.await;

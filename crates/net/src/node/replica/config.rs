@@ -7,6 +7,7 @@ use netbelt_protocols::node_id::NodeId;
 use netbelt_protocols::replica;
 
 use crate::http::roster::{CHANGES, Settings};
+use crate::net::budget::Budget;
 
 #[derive(Clone, Debug)]
 pub struct Config {
@@ -22,6 +23,13 @@ pub struct Config {
     pub delay: Duration,
     /// The web origins that may write.
     pub allow_origin: Vec<String>,
+    /// The limit of the store, instead of the one that follows from the memory.
+    pub max_data: Option<u64>,
+}
+
+/// Returns the backlog that fits the memory of this process, and the limit of the store if one is given.
+pub fn default_backlog(max_data: Option<u64>) -> u64 {
+    Budget::of_process().backlog(max_data.unwrap_or(u64::MAX))
 }
 
 impl Config {

@@ -11,7 +11,7 @@ use std::collections::BTreeMap;
 use std::sync::{Arc, Mutex};
 
 use cluster_id::ClusterIdTask;
-pub use config::Config;
+pub use config::{Config, default_backlog};
 use names::NameDiscovery;
 use netbelt_protocols::defaults::DRAIN;
 use netbelt_protocols::replica::{Event, Record, Replica};
@@ -25,8 +25,10 @@ use super::error::{Error, entropy};
 use super::reach::{guess_advertised_addr, warn_if_unreachable};
 use super::site::{Node, Site};
 use super::storage::{first_request, reserve, start_writer};
+use super::{loading, upkeep};
 use crate::http::machine::Halted;
-use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers};
+use crate::http::quota::Quota;
+use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers, usage};
 use crate::net::advertise::ServerAddress;
 use crate::net::driver::Driver;
 use crate::net::fault_injection::FaultyTransport;
@@ -42,12 +44,14 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
     let own = config.advertise.clone().unwrap_or_else(|| guess_advertised_addr(site.addr).to_string());
     let place = config.advertise.clone().map_or(ServerAddress::Listening(site.addr), ServerAddress::Said);
     let RecoveredNode { dir, mut log, machine, known, cluster, stored_names, has_begun, rejected } =
-        recovery::recover(&site, &config, &own)?;
+        loading::serve_during(&site, || recovery::recover(&site, &config, &own))?;
+    let quota = Arc::new(Quota::open(site.id, config.max_data, dir.path()));
     let (dir, known, cluster) = (Arc::new(Mutex::new(dir)), known.map(Arc::new), Arc::new(cluster));
     let reserve = reserve(&mut log, machine.state().snapshot_bytes());
     let (writer, disk) = start_writer(log, known.as_deref(), RECORDS, Arc::clone(&dir))?;
     let (links, first, halted, tasks) = (Links::default(), first_request(), Halted::default(), site.tasks());
-    let roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
+    let mut roster = site.roster::<ReplicaProtocol>(config.settings(), config.named.clone(), known, links.clone())?;
+    roster.quota = Some(Arc::clone(&quota));
     let roster = Arc::new(roster.and_unnamed(config.unnamed.clone()).of(Arc::clone(&cluster)).with_pings::<Replica>());
 
     let subscribers = Subscribers::new(first / 1000); // keeps event ids small enough for JavaScript numbers
@@ -95,6 +99,9 @@ pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
     let (machine, compacting) = (handle.clone(), api.clone());
     let snapshot_bytes = async move || machine.inspect(|machine| machine.state().snapshot_bytes()).await;
     tasks.spawn(full_disk::compact(reserve, snapshot_bytes, async move || compacting.compact().await));
+    let compacting = api.clone();
+    let compact = async move || compacting.compact().await;
+    tasks.spawn(upkeep::run(handle.clone(), quota, usage, Replica::set_limits, compact));
 
     let handover_timeout = DRAIN.min(*config.machine.election_timeout.end());
     let (names, names_by_addr) = (site.names, BTreeMap::new());

@@ -7,6 +7,7 @@ mod configuration;
 mod elections;
 mod hostile_peers;
 mod members;
+mod memory;
 mod reads;
 mod replication;
 mod snapshots;

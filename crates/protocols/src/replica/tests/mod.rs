@@ -4,6 +4,7 @@
 
 mod copies;
 mod leaders;
+mod memory;
 mod node;
 mod rollback;
 mod rules;

@@ -1,0 +1,87 @@
+//! Divides the memory of the process among the parts of a node. `docs/design/memory.md` has the reasons for the shares.
+
+use std::sync::LazyLock;
+
+use netbelt_protocols::defaults::{MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
+use netbelt_protocols::memory::{Limits, MAX_HISTORY_BYTES};
+
+use super::system_memory;
+
+/// Memory of a node without data, with the buffers of its disk and its links.
+const BASE: u64 = 32 << 20;
+/// A small `max_data` does not reduce the log and the history below this.
+const MIN_RECENT: u64 = 8 << 20;
+/// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
+const PER_CONNECTION: u64 = 256 << 10;
+
+/// The memory that remains for data and requests.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Budget(u64);
+
+impl Budget {
+    pub(crate) fn of_process() -> Self {
+        static BUDGET: LazyLock<Budget> = LazyLock::new(|| Budget::of(system_memory::limit().unwrap_or(u64::MAX)));
+        *BUDGET
+    }
+
+    fn of(memory: u64) -> Self {
+        Self(memory.saturating_sub(BASE).max(memory / 2))
+    }
+
+    /// The default limit of the store. A follower holds two copies while it receives a snapshot.
+    pub(crate) const fn data(self) -> u64 {
+        self.0 / 4
+    }
+
+    /// Returns the limits of a machine whose store may take `data`.
+    pub(crate) fn limits(self, data: u64) -> Limits {
+        Limits {
+            data,
+            uncommitted: MAX_UNCOMMITTED_BYTES.min(self.0 / 16),
+            log: self.0 / 4,
+            history: MAX_HISTORY_BYTES.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
+        }
+    }
+
+    /// The default backlog of a replica-node whose store may take `data`.
+    pub(crate) fn backlog(self, data: u64) -> u64 {
+        REPLICA_BACKLOG.min(self.0 / 8).min(MIN_RECENT.max(data / 2))
+    }
+
+    /// The memory for large request bodies. A write is copied about four times on its way.
+    pub(crate) fn bodies(self) -> usize {
+        saturated(self.0 / 32)
+    }
+
+    pub(crate) fn responses(self) -> usize {
+        saturated(self.0 / 16)
+    }
+
+    pub(crate) fn connections(self) -> usize {
+        saturated(self.0 / PER_CONNECTION)
+    }
+}
+
+fn saturated(number: u64) -> usize {
+    usize::try_from(number).unwrap_or(usize::MAX)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn default_limit_is_a_quarter_of_what_remains_after_the_base() {
+        assert_eq!([48, 256, 4096].map(|mib| Budget::of(mib << 20).data() >> 20), [6, 56, 1016]);
+    }
+
+    #[test]
+    fn large_machine_has_the_documented_limits() {
+        let budget = Budget::of(8 << 30);
+        let limits = budget.limits(budget.data());
+        assert_eq!(
+            [limits.uncommitted, limits.history, budget.backlog(budget.data())],
+            [256 << 20, 32 << 20, 128 << 20]
+        );
+    }
+}

@@ -1,0 +1,76 @@
+//! Passes the cluster's limit to the machine, and returns memory and disk space to the system after deletes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use netbelt_protocols::memory::Limits;
+use netbelt_protocols::protocol::Protocol;
+
+use crate::http::quota::{Quota, Usage};
+use crate::net::budget::Budget;
+use crate::net::driver::{Handle, Stopped};
+use crate::net::system_memory;
+
+const INTERVAL: Duration = Duration::from_secs(1);
+/// Less than this is not worth a snapshot, or a walk through the heap.
+const WORTH_FREEING: u64 = 4 << 20;
+
+/// Runs until the node stops. `usage` measures the machine's store, and `compact` writes a snapshot.
+pub(super) async fn run<P: Protocol + 'static>(
+    handle: Handle<P>,
+    quota: Arc<Quota>,
+    usage: fn(&P, &Quota) -> Usage,
+    set_limits: fn(&mut P, Limits),
+    compact: impl AsyncFn() -> Result<bool, Stopped>,
+) -> Result<(), Stopped> {
+    let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
+    loop {
+        let (changed, quota) = (quota.changed(), Arc::clone(&quota));
+        let update = handle.configure(move |machine| {
+            let usage = usage(machine, &quota);
+            set_limits(machine, Budget::of_process().limits(usage.max_data_bytes));
+            usage.data_bytes
+        });
+        let bytes = update.await?;
+        let has_settled = bytes == data.latest;
+        if data.has_halved(bytes) && compact().await? {
+            (data.peak, heap.trimmed_at) = (bytes, 0);
+        } else if has_settled {
+            heap.trim();
+        }
+        drop(tokio::time::timeout(INTERVAL, changed).await);
+    }
+}
+
+/// The size of the data, and its maximum since the last snapshot that freed space.
+#[derive(Default)]
+struct Shrinkage {
+    peak: u64,
+    latest: u64,
+}
+
+impl Shrinkage {
+    /// Returns true if the deletes have paused, and have removed half of the data.
+    fn has_halved(&mut self, bytes: u64) -> bool {
+        let is_falling = bytes < std::mem::replace(&mut self.latest, bytes);
+        self.peak = self.peak.max(bytes);
+        !is_falling && self.peak - bytes >= WORTH_FREEING.max(bytes)
+    }
+}
+
+#[derive(Default)]
+struct Heap {
+    /// The resident memory after the last trim.
+    trimmed_at: u64,
+}
+
+impl Heap {
+    /// Releases free pages if the process has grown by a quarter. A trim of a large heap takes milliseconds, so it must be rare.
+    fn trim(&mut self) {
+        let resident = || system_memory::resident().unwrap_or(0);
+        if resident() >= self.trimmed_at + WORTH_FREEING.max(self.trimmed_at / 4) {
+            netbelt_heap::trim();
+            self.trimmed_at = resident();
+        }
+    }
+}

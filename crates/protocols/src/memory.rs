@@ -1,0 +1,42 @@
+//! How much memory a replicated node may use. The sizes include the overhead of each entry, which is most of the cost of small ones.
+
+use crate::defaults::MAX_UNCOMMITTED_BYTES;
+
+/// Default limit of the changes that are kept for watchers.
+pub const MAX_HISTORY_BYTES: u64 = 32 << 20;
+
+/// The limits of one node, in bytes. They do not affect the replicated state, so the nodes of a cluster can have different ones.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct Limits {
+    /// A leader rejects a write that would grow the store beyond this. Writes in flight are not counted.
+    pub data: u64,
+    /// A leader rejects all writes while the uncommitted entries exceed this.
+    pub uncommitted: u64,
+    /// The most that the log may take, also while a follower or a snapshot still needs its entries.
+    pub log: u64,
+    /// The changes that are kept for watchers.
+    pub history: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self { data: u64::MAX, uncommitted: MAX_UNCOMMITTED_BYTES, log: u64::MAX, history: MAX_HISTORY_BYTES }
+    }
+}
+
+impl Limits {
+    /// Returns how many bytes of a snapshot of `size` must be written once the log has `grown` since the start of that snapshot.
+    ///
+    /// A restart reads this part of the log into memory. At this pace it stays below a quarter of the limit, however fast clients write.
+    pub(crate) fn snapshot_pace(&self, size: u64, grown: u64) -> u64 {
+        let due = u128::from(size) * u128::from(grown) * 4 / u128::from(self.log.max(1));
+        u64::try_from(due).unwrap_or(u64::MAX)
+    }
+}
+
+/// Frees the unused capacity of a queue that has lost most of its items.
+pub(crate) fn shrink<T>(queue: &mut std::collections::VecDeque<T>) {
+    if queue.capacity() > 4 * queue.len().max(1024) {
+        queue.shrink_to(2 * queue.len());
+    }
+}

@@ -1,0 +1,31 @@
+//! The limits on the memory of a node.
+
+use super::node::{answers, config, leader, request};
+use crate::memory::Limits;
+use crate::replica::{Ask, Config, Record, Replication, RequestError, Timer};
+
+#[test]
+fn uncommitted_writes_count_with_their_overhead() {
+    let mut node = leader(Config { replication: Replication::Sync, ..config(1) });
+    node.machine.set_limits(Limits { uncommitted: 40_000, ..Limits::default() });
+    let accepted = (0..2000).position(|id| {
+        let effects = node.ask(id, Ask::Write { request: request("k", "1"), term: None });
+        node.fire(Timer::Flush);
+        answers(&effects) == [Err(RequestError::Overloaded)]
+    });
+    assert!(accepted.is_some_and(|writes| (90..110).contains(&writes)), "{accepted:?} writes of about 400 bytes");
+}
+
+#[test]
+fn snapshot_is_written_faster_if_the_log_grows_fast() {
+    let value = "x".repeat(300_000); // one chunk for each key
+    let chunks_after = |writes| {
+        let mut node = leader(config(1));
+        node.machine.set_limits(Limits { log: 8 << 20, ..Limits::default() });
+        (0..10).for_each(|id| drop(node.write(id, &format!("k{id}"), &value)));
+        node.ask(10, Ask::Snapshot);
+        (0..writes).for_each(|id| drop(node.write(11 + id, "k0", &value)));
+        node.fire(Timer::Snapshot).persisted.iter().filter(|record| matches!(record, Record::SnapshotChunk(_))).count()
+    };
+    assert_eq!([0, 1, 4].map(chunks_after), [1, 4, 11]);
+}

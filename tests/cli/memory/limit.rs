@@ -1,0 +1,99 @@
+//! `--max-data`, and how the nodes of a cluster agree on it.
+
+use std::net::SocketAddr;
+
+use super::{Store, metric};
+use crate::common::cluster::Cluster;
+use crate::common::replicas::Replicas;
+use crate::common::{eventually, http, raft_ctl, raft_node, run};
+
+const LIMIT: u64 = 100 << 10;
+/// A key of two bytes with such a value counts 10,258 bytes, so nine fit.
+const VALUE: usize = 10_000;
+
+fn wait_for_limit(addr: SocketAddr, limit: u64) {
+    eventually("the limit", || Some(metric(addr, "max_data_bytes")).filter(|shown| *shown == limit).ok_or("another"));
+}
+
+fn data_warnings(addr: SocketAddr) -> Vec<String> {
+    let status = http::get(addr, "/status").unwrap().json();
+    let warnings = status["warnings"].as_array().unwrap().iter().map(|warning| warning.as_str().unwrap().to_owned());
+    warnings.filter(|warning| warning.starts_with("the data takes")).collect()
+}
+
+/// `addr` accepts writes. Only the node `small` has `--max-data`.
+fn check_full_store(store: Store, addr: SocketAddr, small: &str) {
+    assert_eq!(data_warnings(addr), [""; 0]);
+    let (stored, refusal) = store.fill(addr, VALUE);
+    let why = format!("the data takes 90.2 KiB of the 100.0 KiB that --max-data of {small} allows");
+    assert_eq!((stored, &refusal.json()["code"]), (9, &"full".into()));
+    assert!(refusal.error().contains(&why), "{refusal:?}");
+    assert!(data_warnings(addr)[0].starts_with(&why));
+    assert_eq!(metric(addr, "data_bytes"), 9 * 10_258);
+    assert!(metric(addr, "resident_memory_bytes") > 1 << 20);
+
+    store.request(addr, "GET", "k9").expect(404);
+    store.request(addr, "GET", "k0").expect(200);
+    store.put(addr, "k0", 3 * VALUE).expect(507);
+    store.put(addr, "k0", VALUE).expect(200);
+    store.request(addr, "DELETE", "k0").expect(200);
+    store.put(addr, "k9", VALUE).expect(200);
+}
+
+#[test]
+fn raft_follower_rejects_growth_beyond_the_limit_of_another_member() {
+    let mut cluster = Cluster::of_three();
+    let leader = cluster.leader();
+    let (follower, small) = ((leader + 1) % 3, (leader + 2) % 3);
+    cluster.kill(small);
+    cluster.restart_with(small, &["--max-data", "100KiB"]);
+    cluster.addrs().into_iter().for_each(|addr| wait_for_limit(addr, LIMIT));
+    check_full_store(Store::Raft, cluster.addr(follower), &Cluster::id(small));
+
+    let mut set = raft_ctl();
+    set.args(["--nodes", &cluster.addr(leader).to_string(), "set", "large", &"x".repeat(2 * VALUE)]);
+    run(set).expect(5).expect_stderr(&["507", "Delete keys"]);
+
+    // The others keep the limit of a member that is down, until it is removed.
+    cluster.kill(small);
+    cluster.kill(follower);
+    cluster.restart(follower);
+    assert_eq!(metric(cluster.addr(follower), "max_data_bytes"), LIMIT);
+    let (addr, path) = (cluster.addr(follower), format!("/members/{}", Cluster::id(small)));
+    eventually("room after the removal", || {
+        http::send_request(addr, "DELETE", &path, "").unwrap();
+        Some(Store::Raft.put(addr, "large", 2 * VALUE)).filter(|response| response.status == 200).ok_or("rejected")
+    });
+}
+
+#[test]
+fn replica_leader_rejects_growth_beyond_the_limit_of_a_follower() {
+    let mut replicas = Replicas::of_three(&[]);
+    replicas.kill(2);
+    replicas.set_flags(&["--max-data", "100KiB"]);
+    replicas.start(2);
+    wait_for_limit(replicas.addr(0), LIMIT);
+    check_full_store(Store::Replica, replicas.addr(0), "node-3");
+}
+
+#[test]
+fn directory_above_the_limit_opens_whole_and_can_shrink() {
+    let mut cluster = Cluster::of_three();
+    let addr = cluster.addr(0);
+    (0..20).for_each(|number| drop(Store::Raft.put(addr, &format!("k{number}"), VALUE).expect(200)));
+    for number in 0..3 {
+        cluster.kill(number);
+        cluster.restart_with(number, &["--max-data", "100KiB"]);
+    }
+    assert_eq!(cluster.converged().len(), 20);
+    cluster.leader();
+    Store::Raft.put(addr, "new", 1).expect(507);
+    Store::Raft.put(addr, "k0", VALUE - 1).expect(200);
+}
+
+#[test]
+fn limit_of_zero_is_a_usage_error() {
+    let mut node = raft_node();
+    node.args(["--id", "n1", "--listen", "127.0.0.1:0", "--max-data", "0"]);
+    run(node).expect(2).expect_stderr(&["--max-data", "at least 64KiB"]);
+}

@@ -1,0 +1,69 @@
+//! Nodes whose process has little memory.
+
+use std::path::Path;
+use std::process::Command;
+
+use super::{MIB, Store, metric};
+use crate::common::cluster::Cluster;
+use crate::common::replicas::Replicas;
+use crate::common::{Server, eventually, http, inside};
+
+/// The default limit under `ulimit -d` of 96 MiB.
+const LIMIT: u64 = 16 * MIB;
+const VALUE: usize = 500_000;
+
+fn start_limited(command: &Command) -> Server {
+    let mut shell = Command::new("sh");
+    shell.args(["-c", "ulimit -c 0 && ulimit -d 98304 && exec \"$@\"", "sh"]);
+    Server::start(inside(shell, command))
+}
+
+fn wait_until_ready(node: &Server) {
+    eventually("readiness", || {
+        http::get(node.addr, "/readyz").ok().filter(|ready| ready.status == 200).ok_or("not ready")
+    });
+}
+
+fn bytes_in(dir: &Path) -> u64 {
+    std::fs::read_dir(dir).unwrap().filter_map(|entry| entry.ok()?.metadata().ok()).map(|file| file.len()).sum()
+}
+
+/// Fills the store, and overwrites more than a node's memory while a follower is down. That follower then needs a snapshot.
+fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(usize) -> std::path::PathBuf) {
+    let mut nodes = commands.each_ref().map(start_limited);
+    nodes.iter().for_each(wait_until_ready);
+    let leads = |node: &Server| metric(node.addr, "is_leader") == 1;
+    let leader = eventually("a leader", || nodes.iter().position(leads).ok_or("none"));
+    let (addr, follower) = (nodes[leader].addr, (leader + 1) % 3);
+    let (keys, refusal) = store.fill(addr, VALUE);
+    assert_eq!((keys, metric(addr, "max_data_bytes")), (33, LIMIT), "{refusal:?}");
+
+    nodes[follower].kill();
+    (0..6 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
+    nodes[follower] = start_limited(&commands[follower]);
+    wait_until_ready(&nodes[follower]);
+    assert_eq!(metric(nodes[follower].addr, "keys"), 33);
+
+    let (full, log) = (metric(addr, "resident_memory_bytes"), dir_of(leader).join("log"));
+    let (snapshots, disk) = (metric(addr, "snapshots_total"), bytes_in(&log));
+    (0..keys).for_each(|number| drop(store.request(addr, "DELETE", &format!("k{number}")).expect(200)));
+    eventually("memory and disk space", || {
+        let (resident, used) = (metric(addr, "resident_memory_bytes"), bytes_in(&log));
+        let has_shrunk = resident < full - LIMIT / 2 && used < disk && metric(addr, "snapshots_total") > snapshots;
+        has_shrunk.then_some(()).ok_or(format!("memory {full} -> {resident}, disk {disk} -> {used}"))
+    });
+}
+
+#[test]
+fn raft_nodes_survive_endless_writes_and_free_deleted_data() {
+    let cluster = Cluster::of_three_not_started().with_timeout("3s..5s");
+    let commands = [0, 1, 2].map(|number| cluster.command(number));
+    check_endless_writes(Store::Raft, &commands, |number| cluster.dir().join(Cluster::id(number)));
+}
+
+#[test]
+fn replica_nodes_survive_endless_writes_and_free_deleted_data() {
+    let replicas = Replicas::not_started(3, &[], false);
+    let commands = [0, 1, 2].map(|number| replicas.command(number));
+    check_endless_writes(Store::Replica, &commands, |number| replicas.data_dir(number));
+}
