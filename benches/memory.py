@@ -151,7 +151,8 @@ async def flood() -> None:
         leader, _, follower = nodes = await leader_first(nodes)
         numbers = itertools.count()
         report("new keys", await leader.load(map(put, numbers), last=507), nodes)
-        keys = next(numbers)
+        status = await leader.get("/status")
+        keys = status["keys" if IS_RAFT else "totalKeys"]
 
         def overwrite(seconds: float) -> Iterator[Request]:
             end = time.monotonic() + seconds
@@ -168,7 +169,7 @@ async def flood() -> None:
             node.start()
         leader, *_ = nodes = await leader_first(nodes)
         report("restart", (await leader.get("/status"))["warnings"], nodes)
-        counts = await leader.load(map(delete, range(keys)))
+        counts = await leader.load(map(delete, range(next(numbers))))
         await asyncio.sleep(6)
         report("deletes", counts, nodes)
 

@@ -20,7 +20,7 @@ use crate::protocol::{Effect, Effects, Input, Protocol, Time};
 
 /// Size at which a batch of records is full. A modest disk writes this much in a few tens of milliseconds. So even if clients write large
 /// values, one batch does not delay responses for long.
-const MAX_BATCH_BYTES: usize = 4 << 20;
+pub(crate) const MAX_BATCH_BYTES: usize = 4 << 20;
 
 /// A state machine with its running timers and the outputs that wait for a disk write.
 pub struct Host<P: Protocol> {

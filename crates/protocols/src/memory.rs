@@ -1,6 +1,7 @@
 //! How much memory a replicated node may use. The sizes include the overhead of each entry, which is most of the cost of small ones.
 
 use crate::defaults::MAX_UNCOMMITTED_BYTES;
+use crate::host::MAX_BATCH_BYTES;
 
 /// Default limit of the changes that are kept for watchers.
 pub const MAX_HISTORY_BYTES: u64 = 32 << 20;
@@ -27,10 +28,33 @@ impl Default for Limits {
 impl Limits {
     /// Returns how many bytes of a snapshot of `size` must be written once the log has `grown` since the start of that snapshot.
     ///
-    /// A restart reads this part of the log into memory. At this pace it stays below a quarter of the limit, however fast clients write.
+    /// A restart reads this part of the log into memory. At this pace it stays near a quarter of the limit, however fast clients write.
     pub(crate) fn snapshot_pace(&self, size: u64, grown: u64) -> u64 {
         let due = u128::from(size) * u128::from(grown) * 4 / u128::from(self.log.max(1));
         u64::try_from(due).unwrap_or(u64::MAX)
+    }
+}
+
+/// The bytes of a snapshot that a node has passed to its disk.
+#[derive(Clone, Copy, Debug, Default)]
+pub(crate) struct Written {
+    pub(crate) bytes: u64,
+    since_sync: u64,
+}
+
+impl Written {
+    pub(crate) const fn add(&mut self, bytes: usize) {
+        self.bytes += bytes as u64;
+        self.since_sync += bytes as u64;
+    }
+
+    pub(crate) const fn on_synced(&mut self) {
+        self.since_sync = 0;
+    }
+
+    /// Returns true if a whole batch waits for the disk. More chunks would only pile up in memory.
+    pub(crate) const fn is_disk_busy(&self) -> bool {
+        self.since_sync >= MAX_BATCH_BYTES as u64
     }
 }
 

@@ -2,11 +2,12 @@
 
 use std::path::Path;
 use std::process::Command;
+use std::sync::Barrier;
 
 use super::{MIB, Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
-use crate::common::{Server, eventually, http, inside};
+use crate::common::{Server, eventually, http, inside, node_in};
 
 /// The default limit under `ulimit -d` of 96 MiB.
 const LIMIT: u64 = 16 * MIB;
@@ -66,4 +67,23 @@ fn replica_nodes_survive_endless_writes_and_free_deleted_data() {
     let replicas = Replicas::not_started(3, &[], false);
     let commands = [0, 1, 2].map(|number| replicas.command(number));
     check_endless_writes(Store::Replica, &commands, |number| replicas.data_dir(number));
+}
+
+#[test]
+fn concurrent_large_writes_take_turns() {
+    let dir = tempfile::tempdir().unwrap();
+    let node = start_limited(&node_in(dir.path(), "n1"));
+    wait_until_ready(&node);
+    let body = http::set_body("k", &"x".repeat(VALUE));
+    let request = http::request("POST", "/kv", &[], body.as_bytes());
+    // Together, the first parts exceed the memory for bodies.
+    let (start, rest) = request.split_at(request.len() - 1);
+    let (addr, all_connected) = (node.addr, Barrier::new(16));
+    let write = || {
+        let mut client = http::Http::connect(addr).unwrap();
+        client.send(start).unwrap();
+        all_connected.wait();
+        client.send(rest).and_then(|()| client.read_response(false)).unwrap().expect(200);
+    };
+    std::thread::scope(|scope| (0..16).for_each(|_| drop(scope.spawn(write))));
 }

@@ -27,6 +27,8 @@ use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
 /// Timeout for the body of a request. This is enough for 1 MiB over a slow link.
 const BODY_TIMEOUT: Duration = Duration::from_secs(20);
+/// How long a large body waits for its turn on a node with little memory.
+const TURN_TIMEOUT: Duration = Duration::from_secs(3);
 /// Maximum size of a request body. It fits a key and a value of `MAX_VALUE_BYTES`, even if JSON escapes every byte as `\u0000`.
 const MAX_BODY_BYTES: usize = 6 * (MAX_VALUE_BYTES + MAX_KEY_BYTES) + 1024;
 /// A request body up to this size counts as small, because it fits into the connection's header buffer.
@@ -53,6 +55,8 @@ pub(super) struct Memory {
 #[derive(Debug)]
 struct Bodies {
     memory: Arc<Semaphore>,
+    /// True if the budget holds so few bodies that they must take turns. Otherwise each would get a part, and none would finish.
+    takes_turns: bool,
     uploads: Mutex<Uploads>,
     next_id: AtomicU64,
 }
@@ -249,7 +253,13 @@ fn evicted() -> Refusal {
 
 impl Bodies {
     fn new(bytes: usize) -> Self {
-        Self { memory: Arc::new(Semaphore::new(bytes)), uploads: Mutex::default(), next_id: AtomicU64::default() }
+        let takes_turns = bytes < MAX_BODY_MEMORY;
+        Self {
+            memory: Arc::new(Semaphore::new(bytes)),
+            takes_turns,
+            uploads: Mutex::default(),
+            next_id: AtomicU64::default(),
+        }
     }
 
     fn uploads(&self) -> std::sync::MutexGuard<'_, Uploads> {
@@ -261,13 +271,19 @@ impl Bodies {
         Upload { bodies: self, id, bytes: Bytes::new(), reservation: None, awaited_bytes: 0, eviction: None }
     }
 
-    /// Reads a complete body within the size and time limits. Memory is reserved only as the data arrives.
+    /// Reads a complete body within the size and time limits. Unless bodies take turns, memory is reserved only as the data arrives.
     async fn collect(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
         let announced = body.size_hint().lower();
         if announced > MAX_BODY_BYTES as u64 {
             return Err(too_large(&announced.to_string()));
         }
         let mut arriving = self.begin(self.next_id.fetch_add(1, Ordering::Relaxed));
+        if self.takes_turns && announced > SMALL_BODY as u64 {
+            let turn = Arc::clone(&self.memory).acquire_many_owned(announced as u32 - SMALL_BODY as u32);
+            if let Ok(Ok(reservation)) = Box::pin(tokio::time::timeout(TURN_TIMEOUT, turn)).await {
+                arriving.add_reservation(reservation);
+            }
+        }
         let read = tokio::time::timeout(BODY_TIMEOUT, arriving.read(body)).await;
         read.unwrap_or_else(|_| {
             let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");

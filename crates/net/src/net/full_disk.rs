@@ -5,8 +5,9 @@ use std::time::Duration;
 use super::disk::Reserve;
 use super::driver::Stopped;
 
-/// How often a node recomputes the disk space to reserve for a snapshot. Between two checks, the log grows by less than one segment.
-const RESERVE_CHECK_INTERVAL: Duration = Duration::from_secs(2);
+/// How often a node recomputes the disk space to reserve for a snapshot. Between two checks, the log grows by less than one segment. The
+/// snapshot after many deletes comes a second later, and shrinks the reserve.
+const RESERVE_CHECK_INTERVAL: Duration = Duration::from_millis(500);
 /// Delay before a node with a full disk retries a snapshot that it could not take.
 const COMPACT_RETRY_INTERVAL: Duration = Duration::from_millis(200);
 

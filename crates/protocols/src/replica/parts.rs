@@ -10,7 +10,7 @@ use super::types::{Offset, Position, StateHash};
 use crate::kv::command::Versioned;
 use crate::kv::state::State;
 use crate::kv::view::ViewId;
-use crate::memory;
+use crate::memory::{self, Written};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 
@@ -119,8 +119,7 @@ pub(super) struct OwnSnapshot {
 pub(super) struct SnapshotInProgress {
     pub(super) view: ViewId,
     pub(super) base: Base,
-    /// Bytes written so far.
-    pub(super) bytes: u64,
+    pub(super) written: Written,
 }
 
 impl OwnSnapshot {

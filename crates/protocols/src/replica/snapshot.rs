@@ -8,6 +8,7 @@ use super::record::Record;
 use super::role::Role;
 use super::types::Offset;
 use crate::defaults::SNAPSHOT_PAUSE;
+use crate::memory::Written;
 use crate::protocol::Effects;
 
 /// Maximum number of log entries to compact in one step. Freeing more memory at once would delay writes for too long.
@@ -45,7 +46,8 @@ impl Replica {
         for part in split_by_size(&tail, self.config.max_append_bytes) {
             out.persist(Record::SnapshotTail(part));
         }
-        self.snapshot.in_progress = Some(SnapshotInProgress { view: self.state.open_view(), base, bytes: 0 });
+        self.snapshot.in_progress =
+            Some(SnapshotInProgress { view: self.state.open_view(), base, written: Written::default() });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
@@ -54,12 +56,14 @@ impl Replica {
         // Each entry can also keep an old value of its size for a rollback.
         let grown = 2 * self.memory_after(taking.base.at.offset).saturating_sub(self.memory_after(self.applied));
         let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), grown);
-        while let Some(taking) = &mut self.snapshot.in_progress
-            && let Some(chunk) = self.state.next_chunk(taking.view)
-        {
-            taking.bytes += chunk.len() as u64;
+        while let Some(taking) = &mut self.snapshot.in_progress {
+            if taking.written.is_disk_busy() {
+                return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            }
+            let Some(chunk) = self.state.next_chunk(taking.view) else { break };
+            taking.written.add(chunk.len());
             out.persist(Record::SnapshotChunk(chunk));
-            if taking.bytes >= due {
+            if taking.written.bytes >= due {
                 return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
             }
         }

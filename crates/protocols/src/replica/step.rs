@@ -37,7 +37,7 @@ impl Protocol for Replica {
                 self.forget_unnamed();
                 self.finish_rejoin(out); // the removed peer may have been the last one that this node was waiting for
             }
-            Input::Synced { .. } => {}
+            Input::Synced { .. } => self.snapshot.in_progress.iter_mut().for_each(|taking| taking.written.on_synced()),
         }
         self.begin_snapshot_if_due(out);
         self.trim();

@@ -85,7 +85,10 @@ impl<A: Application> Protocol for Replicated<A> {
                 self.on_forwarded(now, id, term, result, out);
             }
             Input::Elapsed(Timer::Raft(timer)) => self.step_raft(now, Input::Elapsed(timer), out),
-            Input::Synced { took, more } => self.step_raft(now, Input::Synced { took, more }, out),
+            Input::Synced { took, more } => {
+                self.snapshots.own.iter_mut().for_each(|own| own.written.on_synced());
+                self.step_raft(now, Input::Synced { took, more }, out);
+            }
             Input::Elapsed(Timer::Deadline) => self.on_deadline(now, out),
             Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(now, out),
             Input::Requested(command) => self.on_request(now, command, out),

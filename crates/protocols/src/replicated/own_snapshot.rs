@@ -5,6 +5,7 @@ use super::message::{Answer, Event, RequestError, RequestId, Timer};
 use super::node::Replicated;
 use super::snapshots::OwnSnapshot;
 use crate::defaults::SNAPSHOT_PAUSE;
+use crate::memory::Written;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft;
 
@@ -19,7 +20,7 @@ impl<A: Application> Replicated<A> {
         self.snapshots.reset_applied();
         let Some(view) = self.state.open_view() else { return Self::refuse_snapshot(waiting, out) };
         self.step_raft(now, Input::Requested(raft::Command::BeginSnapshot), out);
-        self.snapshots.own = Some(OwnSnapshot { view, bytes: 0, waiting });
+        self.snapshots.own = Some(OwnSnapshot { view, written: Written::default(), waiting });
         out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
     }
 
@@ -38,18 +39,21 @@ impl<A: Application> Replicated<A> {
         let due = self.limits.snapshot_pace(self.state.snapshot_bytes(), self.snapshots.applied_memory);
         loop {
             let Some(own) = &mut self.snapshots.own else { return };
+            if own.written.is_disk_busy() {
+                return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
+            }
             let Some(chunk) = self.state.next_chunk(own.view) else { break };
-            own.bytes += chunk.len() as u64;
-            let is_ahead = own.bytes >= due;
+            own.written.add(chunk.len());
+            let is_ahead = own.written.bytes >= due;
             self.step_raft(now, Input::Requested(raft::Command::SnapshotChunk(chunk)), out);
             if is_ahead {
                 return out.set_timer(Timer::Snapshot, SNAPSHOT_PAUSE..=SNAPSHOT_PAUSE);
             }
         }
         self.step_raft(now, Input::Requested(raft::Command::EndSnapshot), out);
-        if let Some(OwnSnapshot { view, bytes, waiting }) = self.snapshots.own.take() {
+        if let Some(OwnSnapshot { view, written, waiting }) = self.snapshots.own.take() {
             self.state.close_view(view);
-            self.snapshots.latest_bytes = bytes;
+            self.snapshots.latest_bytes = written.bytes;
             waiting.into_iter().for_each(|id| out.emit(Event::Answered { id, answer: Ok(Answer::Done) }));
         }
     }

@@ -14,7 +14,7 @@ use super::application::Application;
 use super::message::RequestId;
 use crate::kv::snapshot::SnapshotError;
 use crate::kv::view::ViewId;
-use crate::memory::Limits;
+use crate::memory::{Limits, Written};
 use crate::node_id::NodeId;
 use crate::protocol::Time;
 use crate::raft::{ENTRY_MEMORY, InstallSnapshot, Term};
@@ -43,7 +43,7 @@ pub(super) struct Snapshots<A: Application> {
 #[derive(Debug)]
 pub(super) struct OwnSnapshot {
     pub(super) view: ViewId,
-    pub(super) bytes: u64,
+    pub(super) written: Written,
     /// Requests that wait for this snapshot to complete.
     pub(super) waiting: Vec<RequestId>,
 }

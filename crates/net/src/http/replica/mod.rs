@@ -35,9 +35,9 @@ mod values;
 
 pub use super::feed;
 pub use routes::Api;
+#[expect(deprecated, reason = "exports the old name")]
 pub use status::goes_on_alone;
 pub(crate) use status::usage;
-#[expect(deprecated, reason = "exports the old name")]
 pub use status::{NodeInfo, SEMI_SYNC_WITHOUT_VOTE, minority_leader_warning};
 pub use subscribers::Subscribers;
 

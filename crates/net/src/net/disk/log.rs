@@ -151,6 +151,9 @@ impl Log {
                     self.removing.finish();
                 }
                 keeper.on_compaction();
+                if keeper.is_too_large() {
+                    keeper.resize_if_needed(); // an idle node has no next write that would do it
+                }
             }
         }
         Ok(())

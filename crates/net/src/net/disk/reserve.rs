@@ -83,6 +83,10 @@ impl ReserveFile {
         (self.needs_size_check, self.is_released) = (true, false);
     }
 
+    pub(super) fn is_too_large(&self) -> bool {
+        self.reserve.bytes() > self.target_bytes()
+    }
+
     /// Resizes the reserve file in the background if its size is wrong. The size is checked only after a new segment or a compaction, so a
     /// failed resize is not retried until then.
     pub(super) fn resize_if_needed(&mut self) {

@@ -2,6 +2,7 @@
 
 use super::node::{answers, config, leader, request};
 use crate::memory::Limits;
+use crate::protocol::Input;
 use crate::replica::{Ask, Config, Record, Replication, RequestError, Timer};
 
 #[test]
@@ -28,4 +29,14 @@ fn snapshot_is_written_faster_if_the_log_grows_fast() {
         node.fire(Timer::Snapshot).persisted.iter().filter(|record| matches!(record, Record::SnapshotChunk(_))).count()
     };
     assert_eq!([0, 1, 4].map(chunks_after), [1, 4, 11]);
+}
+
+#[test]
+fn snapshot_waits_for_a_slow_disk() {
+    let mut node = leader(config(1));
+    (0..8).for_each(|id| drop(node.write(id, &format!("k{id}"), &"x".repeat(1 << 20))));
+    node.ask(10, Ask::Snapshot);
+    let bytes = (0..20).flat_map(|_| node.step_with_busy_disk(Input::Elapsed(Timer::Snapshot)).persisted);
+    assert_eq!(bytes.map(|record| record.bytes()).sum::<usize>() >> 20, 4);
+    assert!((0..20).any(|_| node.fire(Timer::Snapshot).persisted.contains(&Record::SnapshotEnd)));
 }
