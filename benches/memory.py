@@ -141,9 +141,9 @@ async def leader_first(nodes: list[Node]) -> list[Node]:
 
 
 def report(step: str, result: object, nodes: list[Node]) -> None:
-    memory = {field: [node.mebibytes(field) for node in nodes] for field in ("VmRSS", "VmHWM")}
+    memory = {field: [node.mebibytes(field) for node in nodes] for field in ("RssAnon", "VmHWM")}
     disk = sum(file.stat().st_size for file in nodes[0].data.rglob("*") if file.is_file()) >> 20
-    print(f"{step}: {result}; resident {memory['VmRSS']} MiB, peak {memory['VmHWM']} MiB, disk {disk} MiB", flush=True)
+    print(f"{step}: {result}; heap {memory['RssAnon']} MiB, peak {memory['VmHWM']} MiB, disk {disk} MiB", flush=True)
 
 
 async def flood() -> None:

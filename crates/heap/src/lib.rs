@@ -1,14 +1,28 @@
-//! Returns free memory to the system. This is a crate of its own, because all others forbid `unsafe`.
+//! Makes glibc's allocator return free memory to the system. This is a crate of its own, because all others forbid `unsafe`.
 
-/// Releases the free pages in the middle of the heap, which glibc's allocator otherwise keeps. Does nothing with another C library.
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+mod glibc {
+    use std::ffi::c_int;
+
+    pub(super) const M_MMAP_THRESHOLD: c_int = -3;
+
+    // SAFETY: these are the signatures in <malloc.h>. The functions take no pointers, and lock the arenas themselves.
+    unsafe extern "C" {
+        pub(super) safe fn malloc_trim(pad: usize) -> c_int;
+        pub(super) safe fn mallopt(parameter: c_int, value: c_int) -> c_int;
+    }
+}
+
+/// Releases the free pages in the middle of the heap.
 #[doc(hidden)]
 pub fn trim() {
     #[cfg(all(target_os = "linux", target_env = "gnu"))]
-    {
-        // SAFETY: this is the signature in <malloc.h>. The function takes no pointer, and locks each arena itself.
-        unsafe extern "C" {
-            safe fn malloc_trim(pad: usize) -> std::ffi::c_int;
-        }
-        malloc_trim(0);
-    }
+    glibc::malloc_trim(0);
+}
+
+/// Gives each large allocation its own pages. That costs page faults, but leaves no holes in the heap.
+#[doc(hidden)]
+pub fn map_large_allocations() {
+    #[cfg(all(target_os = "linux", target_env = "gnu"))]
+    glibc::mallopt(glibc::M_MMAP_THRESHOLD, 128 << 10);
 }

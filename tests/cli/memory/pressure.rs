@@ -39,7 +39,7 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
     let (keys, refusal) = store.fill(addr, VALUE);
     assert_eq!((keys, metric(addr, "max_data_bytes")), (33, LIMIT), "{refusal:?}");
 
-    nodes[follower].kill();
+    nodes[follower].process.kill();
     (0..6 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
     nodes[follower] = start_limited(&commands[follower]);
     wait_until_ready(&nodes[follower]);

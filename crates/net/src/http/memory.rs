@@ -64,15 +64,13 @@ struct Bodies {
 impl Default for Memory {
     fn default() -> Self {
         let budget = Budget::of_process();
-        Self::new(budget.bodies().clamp(MAX_BODY_BYTES, MAX_BODY_MEMORY), budget.responses().min(MAX_ANSWER_MEMORY))
+        let bodies = Bodies::new(budget.bodies().clamp(MAX_BODY_BYTES, MAX_BODY_MEMORY), budget.is_small());
+        let response_bytes = budget.responses().min(MAX_ANSWER_MEMORY);
+        Self { bodies, responses: Arc::new(Semaphore::new(response_bytes)), response_bytes }
     }
 }
 
 impl Memory {
-    fn new(body_bytes: usize, response_bytes: usize) -> Self {
-        Self { bodies: Bodies::new(body_bytes), responses: Arc::new(Semaphore::new(response_bytes)), response_bytes }
-    }
-
     /// Returns the semaphores of the request body budget and of the response budget.
     #[cfg(test)]
     pub(super) fn budgets(&self) -> (Arc<Semaphore>, Arc<Semaphore>) {
@@ -252,8 +250,7 @@ fn evicted() -> Refusal {
 }
 
 impl Bodies {
-    fn new(bytes: usize) -> Self {
-        let takes_turns = bytes < MAX_BODY_MEMORY;
+    fn new(bytes: usize, takes_turns: bool) -> Self {
         Self {
             memory: Arc::new(Semaphore::new(bytes)),
             takes_turns,
@@ -332,7 +329,7 @@ mod tests {
     async fn upload_is_aborted_only_if_its_memory_is_needed() {
         const LARGE: usize = MAX_BODY_MEMORY / 93;
         const SMALL: usize = 100 << 10;
-        let (bodies, end) = (Arc::new(Bodies::new(MAX_BODY_MEMORY)), CancellationToken::new());
+        let (bodies, end) = (Arc::new(Bodies::new(MAX_BODY_MEMORY, false)), CancellationToken::new());
         let (sender, mut results) = tokio::sync::mpsc::unbounded_channel();
         let begin = |id, size: usize| {
             let (bodies, end, sender) = (Arc::clone(&bodies), end.clone(), sender.clone());

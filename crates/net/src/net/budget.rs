@@ -28,6 +28,11 @@ impl Budget {
         Self(memory.saturating_sub(BASE).max(memory / 2))
     }
 
+    /// Returns true if large values can fill a good part of the memory on their way, so that saving memory matters more than speed.
+    pub(crate) const fn is_small(self) -> bool {
+        self.0 < 4 << 30
+    }
+
     /// The default limit of the store. A follower holds two copies while it receives a snapshot.
     pub(crate) const fn data(self) -> u64 {
         self.0 / 4

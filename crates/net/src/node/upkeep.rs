@@ -23,6 +23,9 @@ pub(super) async fn run<P: Protocol + 'static>(
     set_limits: fn(&mut P, Limits),
     compact: impl AsyncFn() -> Result<bool, Stopped>,
 ) -> Result<(), Stopped> {
+    if Budget::of_process().is_small() {
+        netbelt_heap::map_large_allocations();
+    }
     let (mut data, mut heap) = (Shrinkage::default(), Heap::default());
     loop {
         let (changed, quota) = (quota.changed(), Arc::clone(&quota));

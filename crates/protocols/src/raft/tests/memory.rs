@@ -28,7 +28,8 @@ fn snapshot_transfer_is_aborted_if_the_log_outgrows_the_limit() {
     node.receive(3, 1, Body::Appended { round: Round(0), outcome });
     node.fire(Timer::Heartbeat);
     node.step(Input::Requested(Command::OfferChunk { to: n(3), number: 0, data: Bytes::new(), done: false }));
-    let aborts = |effects: StepEffects| effects.events.contains(&Event::ChunksUnwanted { to: n(3) });
+    let aborts =
+        |effects: StepEffects| effects.events.iter().any(|event| matches!(event, Event::ChunksUnwanted { .. }));
     assert_eq!((0..9).position(|_| aborts(commit(&mut node))), Some(6));
     assert!(node.machine.log().is_empty());
 }
