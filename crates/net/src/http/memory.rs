@@ -203,7 +203,17 @@ impl Upload<'_> {
         }
     }
 
+    /// Waits a while for the memory of a whole body of the `announced` size, or of one large value if that is less.
+    async fn take_turn(&mut self, announced: usize) {
+        let bytes = announced.min(MAX_VALUE_BYTES + SMALL_BODY) - SMALL_BODY;
+        let turn = Arc::clone(&self.bodies.memory).acquire_many_owned(bytes as u32);
+        if let Ok(Ok(reservation)) = tokio::time::timeout(TURN_TIMEOUT, turn).await {
+            self.add_reservation(reservation);
+        }
+    }
+
     async fn read(&mut self, mut body: Incoming) -> Result<(), Refusal> {
+        let announced = body.size_hint().lower() as usize;
         loop {
             let frame = tokio::select! {
                 biased;
@@ -216,6 +226,9 @@ impl Upload<'_> {
             let size = self.bytes.len() + data.len();
             if size > MAX_BODY_BYTES {
                 return Err(too_large(&format!("more than {MAX_BODY_BYTES}")));
+            }
+            if self.bodies.takes_turns && self.reservation.is_none() && size.min(announced) > SMALL_BODY {
+                Box::pin(self.take_turn(announced)).await;
             }
             self.grow(size).await?;
             // Nearly every body arrives in one frame, which is used without copying.
@@ -268,19 +281,13 @@ impl Bodies {
         Upload { bodies: self, id, bytes: Bytes::new(), reservation: None, awaited_bytes: 0, eviction: None }
     }
 
-    /// Reads a complete body within the size and time limits. Unless bodies take turns, memory is reserved only as the data arrives.
+    /// Reads a complete body within the size and time limits. Memory is reserved only once the data arrives.
     async fn collect(&self, body: Incoming) -> Result<(Bytes, Reservation), Refusal> {
         let announced = body.size_hint().lower();
         if announced > MAX_BODY_BYTES as u64 {
             return Err(too_large(&announced.to_string()));
         }
         let mut arriving = self.begin(self.next_id.fetch_add(1, Ordering::Relaxed));
-        if self.takes_turns && announced > SMALL_BODY as u64 {
-            let turn = Arc::clone(&self.memory).acquire_many_owned(announced as u32 - SMALL_BODY as u32);
-            if let Ok(Ok(reservation)) = Box::pin(tokio::time::timeout(TURN_TIMEOUT, turn)).await {
-                arriving.add_reservation(reservation);
-            }
-        }
         let read = tokio::time::timeout(BODY_TIMEOUT, arriving.read(body)).await;
         read.unwrap_or_else(|_| {
             let message = format!("the body did not arrive within {BODY_TIMEOUT:?}");

@@ -2,14 +2,14 @@
 
 use std::sync::LazyLock;
 
-use netbelt_protocols::defaults::{MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
+use netbelt_protocols::defaults::{MAX_BACKUPS, MAX_UNCOMMITTED_BYTES, REPLICA_BACKLOG};
 use netbelt_protocols::memory::{Limits, MAX_HISTORY_BYTES};
 
 use super::system_memory;
 
 /// Memory of a node without data, with the buffers of its disk and its links.
 const BASE: u64 = 32 << 20;
-/// A small `max_data` does not reduce the log and the history below this.
+/// Memory for recent writes that even a small node or a small `max_data` leaves. It holds all request bodies of a small node.
 const MIN_RECENT: u64 = 8 << 20;
 /// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
 const PER_CONNECTION: u64 = 256 << 10;
@@ -42,7 +42,7 @@ impl Budget {
     pub(crate) fn limits(self, data: u64) -> Limits {
         Limits {
             data,
-            uncommitted: MAX_UNCOMMITTED_BYTES.min(self.0 / 16),
+            uncommitted: MAX_UNCOMMITTED_BYTES.min(MIN_RECENT.max(self.0 / 16)),
             log: self.0 / 4,
             history: MAX_HISTORY_BYTES.min(self.0 / 16).min(MIN_RECENT.max(data / 4)),
         }
@@ -60,6 +60,11 @@ impl Budget {
 
     pub(crate) fn responses(self) -> usize {
         saturated(self.0 / 16)
+    }
+
+    /// The number of concurrent backups. Each can keep a copy of the data.
+    pub(crate) const fn backups(self) -> usize {
+        if self.is_small() { 1 } else { MAX_BACKUPS }
     }
 
     pub(crate) fn connections(self) -> usize {

@@ -36,7 +36,8 @@ pub(super) async fn run<P: Protocol + 'static>(
         });
         let bytes = update.await?;
         let has_settled = bytes == data.latest;
-        if data.has_halved(bytes) && compact().await? {
+        if data.has_halved(bytes) {
+            compact().await?; // if this returns early, a long snapshot continues, or one arrives from the leader
             (data.peak, heap.trimmed_at) = (bytes, 0);
         } else if has_settled {
             heap.trim();

@@ -55,12 +55,11 @@ impl State {
             self.store.skip_to(version);
             return (Outcome::Deleted { existed: false }, None);
         }
-        if let Some(key) = operation.key() {
-            self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
-        }
         match operation {
-            Operation::Set { key, value, condition } => self.store.set(&key, &value, condition.as_ref()),
-            Operation::Delete { key, condition } => self.store.delete(&key, condition.as_ref()),
+            Operation::Set { key, value, condition } => {
+                self.change(&key, |store| store.set(&key, &value, condition.as_ref()))
+            }
+            Operation::Delete { key, condition } => self.change(&key, |store| store.delete(&key, condition.as_ref())),
             Operation::InitCluster { cluster, keep_forgotten } => {
                 match self.cluster {
                     _ if keep_forgotten => self.sessions.keep_forgotten(),
@@ -84,8 +83,15 @@ impl State {
 
     /// Undoes the latest change. `before` is the previous value of `key`, and `version` is the previous version of the store.
     pub fn take_back(&mut self, key: &Bytes, before: Option<Versioned>, version: u64) {
+        self.change(key, |store| store.take_back(key, before, version));
+    }
+
+    /// Runs `write`, which may change `key`, without affecting the views.
+    fn change<T>(&mut self, key: &[u8], write: impl FnOnce(&mut Store) -> T) -> T {
         self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
-        self.store.take_back(key, before, version);
+        let result = write(&mut self.store);
+        self.views.values_mut().for_each(|view| view.forget_if_absent(key, &self.store));
+        result
     }
 
     pub const fn store(&self) -> &Store {

@@ -374,3 +374,16 @@ fn snapshot_size_does_not_exceed_estimate() {
     let estimate = state.snapshot_bytes() as usize;
     assert!(actual <= estimate && estimate - actual < 200 * super::snapshot::CLIENT_BYTES, "{actual} of {estimate}");
 }
+
+#[test]
+fn view_keeps_nothing_of_keys_that_came_and_went() {
+    let mut state = State::default();
+    let view = state.open_view();
+    for operation in [set("transient", "1"), Operation::Delete { key: "transient".into(), condition: None }] {
+        state.apply(SessionRequest::once(operation));
+    }
+    state.apply(SessionRequest::once(Operation::Delete { key: "missing".into(), condition: None }));
+    let held = format!("{state:?}");
+    assert!(!held.contains("transient") && !held.contains("missing"), "{held}");
+    assert!(restore(chunks(&mut state, view)).unwrap().store().is_empty());
+}

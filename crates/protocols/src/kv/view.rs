@@ -2,7 +2,7 @@
 //!
 //! Opening a view copies little data: the client sessions, and the names of the most recent batch of evicted clients. Keys are copied on
 //! write. Before a key changes, each view saves the old value, unless its reader has already passed that key. A view therefore never holds
-//! more data than the state had when the view was opened.
+//! more than the data that the state had when the view was opened, and the names of the keys that it has gained since.
 
 use std::borrow::Cow;
 use std::collections::{BTreeMap, VecDeque};
@@ -77,6 +77,13 @@ impl View {
         };
         if is_ahead && !self.old_values.contains_key(key) {
             self.old_values.insert(Bytes::copy_from_slice(key), store.get(key).cloned());
+        }
+    }
+
+    /// Drops the note that `key` did not exist, if it does not exist in `store` either. Otherwise deletes would grow the view for ever.
+    pub(super) fn forget_if_absent(&mut self, key: &[u8], store: &Store) {
+        if self.old_values.get(key) == Some(&None) && store.get(key).is_none() {
+            self.old_values.remove(key);
         }
     }
 

@@ -35,6 +35,7 @@ fn status_endpoint_returns_all_documented_fields() {
         let token = status.as_object_mut().unwrap().remove(random);
         assert!(token.as_ref().and_then(Value::as_str).is_some_and(|token| token.len() == 16), "{random}: {token:?}");
     }
+    assert!(status.as_object_mut().unwrap().remove("maxDataBytes").unwrap().is_u64());
     let term = status.as_object_mut().unwrap().remove("term").and_then(|term| term.as_u64());
     assert!(term.is_some_and(|term| term >= 1));
     assert_eq!(status.as_object_mut().unwrap().remove("lastTerm").and_then(|term| term.as_u64()), term);
@@ -42,7 +43,7 @@ fn status_endpoint_returns_all_documented_fields() {
     let expected = json!({
         "nodeId": "n1", "state": "leader", "leaderId": "n1", "votedFor": "n1", "logLength": 4, "firstIndex": 1,
         "lastIndex": 4, "commitIndex": 4, "lastApplied": 4, "snapshotIndex": 0, "members": members, "health": "ok",
-        "warnings": [], "keys": 2, "version": 2, "electionReason": "start",
+        "warnings": [], "keys": 2, "dataBytes": 516, "version": 2, "electionReason": "start",
     });
     assert_eq!(status, expected);
     for path in ["/health", "/readyz", "/livez"] {

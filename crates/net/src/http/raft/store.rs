@@ -5,7 +5,6 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
-use netbelt_protocols::defaults::MAX_BACKUPS;
 use netbelt_protocols::kv::EncodedRequest;
 use netbelt_protocols::replicated::{Answer, Ask, KeyValue, Query, RaftKv, RequestError};
 use tokio::sync::Semaphore;
@@ -16,6 +15,7 @@ use super::subscribers::Subscribers;
 use crate::http::kv::watchers::Watchers;
 use crate::http::reply::Refusal;
 use crate::http::request::Parameters;
+use crate::net::budget::Budget;
 
 /// How long the response to a rejected write can wait for the exact reason.
 const CATCH_UP_TIMEOUT: Duration = Duration::from_millis(500);
@@ -46,7 +46,12 @@ impl StoreApi {
     pub(super) fn new(node: Arc<RaftApi<KeyValue>>, subscribers: &Subscribers) -> Self {
         let (published, shutdown) = (subscribers.published_version.subscribe(), subscribers.shutdown.clone());
         let watchers = Watchers::new(node.machine.handle.clone(), RaftKv::changes, published, shutdown);
-        Self { node, watchers, is_cut_off: AtomicBool::new(false), backups: Arc::new(Semaphore::new(MAX_BACKUPS)) }
+        Self {
+            node,
+            watchers,
+            is_cut_off: AtomicBool::new(false),
+            backups: Arc::new(Semaphore::new(Budget::of_process().backups())),
+        }
     }
 
     /// Returns the response to a `write` that the machine has rejected as overloaded, which is also how a leader reports a full store.

@@ -21,8 +21,9 @@ use crate::http::reply::{Refusal, Reply};
 use crate::http::roster::RosterProtocol;
 use crate::http::server::{self, AsyncHandler};
 use crate::http::{monitor, origin, partition, peers, replace, upgrade};
+use crate::net::budget::Budget;
 use crate::net::driver::{Handle, Stopped};
-use netbelt_protocols::defaults::{MAX_BACKUPS, REQUEST_TIMEOUT};
+use netbelt_protocols::defaults::REQUEST_TIMEOUT;
 use netbelt_protocols::replica::{Ask, Command, Replica, RequestId, RoleName};
 
 /// The HTTP API of a replica node.
@@ -39,7 +40,7 @@ impl Api {
         halted: Halted,
     ) -> Self {
         let machine = Machine::new(node, Arc::clone(&subscribers.requests), first_request, halted, info.disk.clone());
-        let (memory, dumps) = (Memory::default(), Arc::new(Semaphore::new(MAX_BACKUPS)));
+        let (memory, dumps) = (Memory::default(), Arc::new(Semaphore::new(Budget::of_process().backups())));
         Self(Arc::new(ReplicaApi { machine, info, subscribers, memory, streams: Arc::default(), dumps }))
     }
 
