@@ -1,14 +1,34 @@
 //! Creates the client of a tool, and gives its errors their exit codes.
 
+use std::time::Duration;
+
 use super::key_options::KeyFiles;
 use crate::client::{Client, Error};
+use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind};
+use crate::net::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 
 /// Returns a client of `nodes`, which run the program `server`.
 pub(super) fn new(nodes: &[String], server: &'static str, keys: &KeyFiles) -> Result<Client, Failure> {
     let mut client = Client::new(nodes);
     (client.server, client.keyring) = (server, keys.keyring()?);
     Ok(client)
+}
+
+/// Like [`new`], for a command that tries only once. Looks the names up first, within `timeout`, because the time limit of a connection is
+/// too short for a slow name server.
+pub(super) async fn resolved(
+    nodes: &[String],
+    server: &'static str,
+    keys: &KeyFiles,
+    timeout: Option<Duration>,
+) -> Result<Client, Failure> {
+    let client = new(nodes, server, keys)?;
+    interruptible(async {
+        look_up_ahead(nodes.to_vec(), timeout.unwrap_or(LOOK_UP_TIMEOUT)).await;
+        Ok(client)
+    })
+    .await
 }
 
 /// Converts the error of a request for the status or the health of a node.

@@ -26,7 +26,7 @@ pub(super) fn example(tool: &str, port: u16) -> String {
 /// Prints the health of a node, and fails unless the node is healthy.
 pub(super) async fn run(tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
     let addr = &options.node;
-    let client = client::new(std::slice::from_ref(addr), tool, &options.keys)?;
+    let client = client::resolved(std::slice::from_ref(addr), tool, &options.keys, None).await?;
     let (is_healthy, health) = match interruptible(async { Ok(client.health(addr).await) }).await? {
         Err(error @ Error::Foreign(..)) => return Err(Failure::of(Kind::Peer, error)),
         result => result.map_err(client::status_failure)?,

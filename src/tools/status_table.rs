@@ -40,7 +40,7 @@ const HEALTH_WIDTH: usize = 20;
 impl StatusTable {
     /// Requests the status of all nodes concurrently, and prints a row for each node.
     pub(super) async fn print(&self, tool: &'static str, options: &Options, output: &Output) -> Result<(), Failure> {
-        let client = super::client::new(&options.nodes, tool, &options.keys)?;
+        let client = super::client::resolved(&options.nodes, tool, &options.keys, None).await?;
         let mut requests = JoinSet::new();
         for (place, addr) in client.nodes().iter().cloned().enumerate() {
             let client = client.clone();

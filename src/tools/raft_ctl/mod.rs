@@ -180,7 +180,7 @@ impl Tool for Args {
         if let Command::Keygen(options) = &self.command {
             return keygen::run(options, output);
         }
-        let mut client = client::new(&self.nodes, "raft-node", &self.keys)?;
+        let mut client = client::resolved(&self.nodes, "raft-node", &self.keys, self.timeout).await?;
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
         client.state_dir = user_dir("XDG_STATE_HOME", ".local/state").map(|dir| dir.join("netbelt/raft-ctl"));

@@ -10,6 +10,7 @@ use super::args::Args;
 use crate::command::{Failure, Kind, OrFail, Tool, origin};
 use crate::datagram::socket::own_addresses;
 use crate::defaults::CONNECT_TIMEOUT;
+use crate::net::address::LOOK_UP_TIMEOUT;
 use crate::net::advertise::ServerAddress;
 use crate::tools::node::Listen;
 use crate::tools::resolve;
@@ -52,7 +53,7 @@ impl Args {
         // Advertise the ID as this node's host name if it resolves to this computer.
         if self.peers.iter().flatten().any(|peer| peer.is_bare) {
             let own = format!("{}:{}", self.id, addr.port());
-            let found = tokio::time::timeout(CONNECT_TIMEOUT, resolve(&own)).await;
+            let found = tokio::time::timeout(LOOK_UP_TIMEOUT, resolve(&own)).await;
             let found = found.ok().and_then(Result::ok).unwrap_or_default();
             let here = own_addresses().unwrap_or_default();
             if found.iter().any(|found| !found.ip().is_loopback() && here.contains(&found.ip())) {

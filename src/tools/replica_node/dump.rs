@@ -32,7 +32,7 @@ pub(super) struct Options {
 }
 
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    let client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
+    let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;
     interruptible(async {
         let addr = if options.local { Ok(options.node.clone()) } else { client.replica_leader().await };
         let addr = addr.map_err(|error| match error {

@@ -68,7 +68,6 @@ type Writes = BTreeMap<String, ((u64, u64), Option<Box<RawValue>>)>;
 
 /// Reads all files first, and then writes their keys to the leader.
 pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failure> {
-    let client = client::new(std::slice::from_ref(&options.node), NAME, &options.keys)?;
     let mut writes = Writes::new();
     for file in &options.files {
         if file.as_os_str() == "-" {
@@ -77,6 +76,7 @@ pub(super) async fn run(options: &Options, output: &Output) -> Result<(), Failur
             read(BufReader::new(File::open(file).or_local(|| unreadable(file))?), file, &mut writes)?;
         }
     }
+    let client = client::resolved(std::slice::from_ref(&options.node), NAME, &options.keys, None).await?;
     let (total, is_dump) = (writes.len(), writes.values().any(|(position, _)| *position == (0, 0)));
     let writes = writes.into_iter().map(|(key, (_, value))| (key, value.map(|value| value.get().to_owned())));
     let counts = Arc::new([0, 0, 0].map(AtomicU64::new));
