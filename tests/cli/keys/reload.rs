@@ -103,7 +103,12 @@ fn cluster_changes_its_key_without_a_restart_and_drops_the_node_that_keeps_the_o
     let set = ["set", "secret", "1"];
     eventually("a write with the new key", || succeeded(keys.ctl(&[nodes[0].addr], &["b"], &set)));
     nodes[2].process.err.line_with("Use the same key file on both sides");
+    // The links to n3 are closed too, although n3 still accepts them.
+    for node in &nodes[..2] {
+        node.process.err.line_with(&format!("n3 has the key {}", keys.name("a")));
+    }
     let read = |file| keys.ctl(&[nodes[2].addr], &[file], &["get", "secret", "--stale"]);
+    read("a").expect(1);
     switch(&keys, &nodes[2], files[2], &["b"]);
     eventually("the return of n3", || succeeded(read("b")));
 }

@@ -73,7 +73,9 @@ pub(super) async fn dial(
                 call.on_addr_advertised(own);
             }
             return match call.judge(status, response.headers()) {
-                Verdict::Accept => upgrade::into_stream(addr, response).await.map(Some),
+                Verdict::Accept => upgrade::into_stream(addr, response)
+                    .await
+                    .map(|(stream, session)| Some((stream, session.tied_to(from.2)))),
                 Verdict::Skip => Ok(None),
                 Verdict::RejectedByPeer => Err(upgrade::read_rejection(addr, response).await),
                 Verdict::Reject(why) => {

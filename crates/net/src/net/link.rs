@@ -110,6 +110,12 @@ impl Outbox {
 
     /// Sends the data that [`Outbox::flush`] left in the queue. Runs until the stream fails.
     async fn drain_into(&self, stream: &TcpStream) -> io::Result<Infallible> {
+        let key_removed = self.queue().session.key_removed();
+        let drained = key_removed.run_until_cancelled(self.drain_until_error(stream)).await;
+        drained.unwrap_or_else(|| Err(io::Error::other("its key was removed")))
+    }
+
+    async fn drain_until_error(&self, stream: &TcpStream) -> io::Result<Infallible> {
         loop {
             tokio::select! {
                 () = self.wake_task.notified() => loop {

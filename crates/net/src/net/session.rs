@@ -11,7 +11,9 @@ use bytes::{Buf, BufMut, Bytes, BytesMut};
 use rustls::ClientConnection;
 use snow::StatelessTransportState;
 use thiserror::Error;
+use tokio_util::sync::CancellationToken;
 
+use super::tls::Keyring;
 use netbelt_protocols::defaults::{MAX_APPEND_BYTES, MAX_VALUE_BYTES};
 use netbelt_protocols::wire::Wire;
 use netbelt_protocols::wire::envelope::{self, EnvelopeError};
@@ -37,6 +39,8 @@ pub enum Session {
 
 pub struct Tls {
     connection: Box<ClientConnection>,
+    /// Cancelled when a reload removes the key that has signed the peer's certificate.
+    key_removed: CancellationToken,
     /// Buffer for a framed message before encryption.
     plain: BytesMut,
 }
@@ -80,7 +84,27 @@ impl Session {
     /// Creates an encrypted session from a completed TLS handshake.
     pub(crate) fn tls(mut connection: ClientConnection) -> Self {
         connection.set_buffer_limit(None); // the queue of the link has its own limit
-        Self::Tls(Tls { connection: Box::new(connection), plain: BytesMut::new() })
+        Self::Tls(Tls {
+            connection: Box::new(connection),
+            key_removed: CancellationToken::new(),
+            plain: BytesMut::new(),
+        })
+    }
+
+    /// Ties a TLS session to the key of the peer's certificate.
+    pub(crate) fn tied_to(mut self, keys: Option<&Keyring>) -> Self {
+        if let (Self::Tls(tls), Some(keys)) = (&mut self, keys) {
+            match tls.connection.peer_certificates().and_then(|chain| keys.signer_of(chain.first()?)) {
+                Some(key) => tls.key_removed = key.removed.clone(),
+                None => tls.key_removed.cancel(),
+            }
+        }
+        self
+    }
+
+    /// Returns a token that is cancelled when the connection must end, because its key is removed.
+    pub(crate) fn key_removed(&self) -> CancellationToken {
+        if let Self::Tls(tls) = self { tls.key_removed.clone() } else { CancellationToken::new() }
     }
 
     /// Encodes `message` and appends it to `frames`. Encrypts the message unless this is a plain session.
@@ -100,7 +124,7 @@ impl Session {
                 }
                 plain.clear();
             }
-            Self::Tls(Tls { connection, plain }) => {
+            Self::Tls(Tls { connection, plain, .. }) => {
                 envelope::put(plain, |out| message.encode(out));
                 // An error means that the connection has sent a fatal alert. The peer then closes it, and the link reconnects.
                 let _ = connection.writer().write_all(plain);
