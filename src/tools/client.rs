@@ -4,7 +4,6 @@ use std::time::Duration;
 
 use super::key_options::KeyFiles;
 use crate::client::{Client, Error};
-use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind};
 use crate::net::address::{LOOK_UP_TIMEOUT, look_up_ahead};
 
@@ -24,11 +23,8 @@ pub(super) async fn resolved(
     timeout: Option<Duration>,
 ) -> Result<Client, Failure> {
     let client = new(nodes, server, keys)?;
-    interruptible(async {
-        look_up_ahead(nodes.to_vec(), timeout.unwrap_or(LOOK_UP_TIMEOUT)).await;
-        Ok(client)
-    })
-    .await
+    look_up_ahead(nodes.to_vec(), timeout.unwrap_or(LOOK_UP_TIMEOUT)).await;
+    Ok(client)
 }
 
 /// Converts the error of a request for the status or the health of a node.
