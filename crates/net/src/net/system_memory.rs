@@ -35,11 +35,13 @@ fn cgroup_files(cgroups: &str, mounts: &str) -> Vec<PathBuf> {
     for (mount, filesystem) in mounts.lines().filter_map(|line| line.split_once(" - ")) {
         let (mount, filesystem): (Vec<_>, Vec<_>) = (mount.split(' ').collect(), filesystem.split(' ').collect());
         let ([_, _, _, root, point, ..], [kind, _, options]) = (&mount[..], &filesystem[..]) else { continue };
-        let (is_own, names): (&dyn Fn(&str) -> bool, &[&str]) = match *kind {
-            "cgroup2" => (&str::is_empty, &["memory.max", "memory.high"]),
-            "cgroup" if has_memory(options) => (&has_memory, &["memory.limit_in_bytes"]),
+        let names: &[&str] = match *kind {
+            "cgroup2" => &["memory.max", "memory.high"],
+            "cgroup" if has_memory(options) => &["memory.limit_in_bytes"],
             _ => continue,
         };
+        let is_own =
+            |controllers: &str| if *kind == "cgroup2" { controllers.is_empty() } else { has_memory(controllers) };
         let groups = cgroups.lines().filter_map(|line| line.split_once(':')?.1.split_once(':'));
         for (_, group) in groups.filter(|(controllers, _)| is_own(controllers)) {
             // In a container, the mount can begin below the root of the hierarchy.

@@ -200,6 +200,9 @@ fn take_header(from: &mut Bytes) -> Result<Header, SnapshotError> {
     let version = from.try_get_u64()?;
     let cluster = take_option(from)?;
     let clock = from.try_get_u64()?;
+    if version.max(clock) > u64::MAX / 2 {
+        return Err(SnapshotError::Bad("version or clock")); // later writes would make it wrap around
+    }
     let clients = from.try_get_u32()? as usize;
     if clients > MAX_CLIENTS {
         return Err(SnapshotError::Bad("number of clients"));

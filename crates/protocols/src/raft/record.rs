@@ -130,6 +130,10 @@ impl Recovery {
                 self.snapshot_state.take_if(|snapshot| !snapshot.append(&entries));
                 self.state.take_if(|state| !state.append(&entries));
             }
+            // No log grows that long, and later indices would wrap around.
+            Record::SnapshotBegin(checkpoint) if checkpoint.last.index.0 > u64::MAX / 2 => {
+                (self.state, self.snapshot_state) = (None, None);
+            }
             Record::SnapshotBegin(Checkpoint { hard_state, last, configuration }) => {
                 let hard_state = if mutant!("snapshot_forgets_vote") { HardState::default() } else { hard_state };
                 self.snapshot_state = Some(Stored { hard_state, log: Log::new(last, configuration) });
@@ -163,10 +167,14 @@ impl Recovery {
 }
 
 impl Stored {
-    /// Appends `entries` to the log. Returns false if they would leave a gap or overlap the snapshot.
+    /// Appends `entries` to the log. Returns false if they would leave a gap or overlap the snapshot, or if a term would decrease.
     fn append(&mut self, entries: &[Entry]) -> bool {
         let Some(first) = entries.first().map(|entry| entry.position.index) else { return true };
         if first < self.log.first_index() || first > self.log.last().index.next() {
+            return false;
+        }
+        let positions = self.log.position(first.prev()).into_iter().chain(entries.iter().map(|entry| entry.position));
+        if !positions.is_sorted_by_key(|position| position.term) {
             return false;
         }
         self.log.truncate_from(first);

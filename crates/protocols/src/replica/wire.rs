@@ -371,7 +371,7 @@ fn put_base(out: &mut BytesMut, base: &Base) {
 fn take_base(from: &mut Bytes) -> Result<Base, WireError> {
     Ok(Base {
         at: take_position(from)?,
-        bytes: from.try_get_u64()?,
+        bytes: Some(from.try_get_u64()?).filter(|bytes| *bytes <= u64::MAX / 2).ok_or(WireError::Bad("log size"))?,
         histories: take_histories(from)?,
         in_sync: take_nodes(from)?,
     })
@@ -438,7 +438,7 @@ mod tests {
     }
 
     fn base() -> impl Strategy<Value = Base> {
-        (position(), any::<u64>(), histories(), btree_set(node(), 0..4))
+        (position(), 0..u64::MAX / 2, histories(), btree_set(node(), 0..4))
             .prop_map(|(at, bytes, histories, in_sync)| Base { at, bytes, histories, in_sync })
     }
 
