@@ -8,7 +8,7 @@ use tempfile::TempDir;
 
 use crate::common::cluster::{reserve_port, status};
 use crate::common::fault_injector::Firewall;
-use crate::common::http::{self, set_body, value_in};
+use crate::common::http::{self, Http, set_body, value_in};
 use crate::common::{TestNode, eventually, raft_node};
 
 /// A TCP proxy that simulates a network cable. While the cable is cut, it forwards no data but keeps its connections open.
@@ -147,16 +147,27 @@ fn partitioned_leader_never_returns_stale_value() {
 fn follower_that_cannot_connect_to_its_leader_is_unhealthy() {
     let (mut cluster, firewall) = (CabledCluster::new(), Firewall::open());
     cluster.routes[2] = cluster.addrs.map(|addr| firewall.before(addr));
-    let nodes =
-        [(0, "2s..3s"), (1, "20s..21s"), (2, "20s..21s")].map(|(number, timeout)| cluster.start(number, timeout));
-    let wait_for_health = |status| {
-        eventually("the health of n3", || match nodes[2].get("/health") {
-            response if response.status == status => Ok(response),
-            response => Err(format!("{response:?}")),
-        })
-    };
-    wait_for_health(200);
+    let voters = [(0, "2s..3s"), (1, "20s..21s")].map(|(number, timeout)| cluster.start(number, timeout));
+    // A short election timeout makes n3 end its watches soon. It gets one only when n1 leads.
+    let slow = cluster.start(2, "20s..21s");
+    cluster.wait_for_leader(&[0, 1, 2], &[0]);
+    drop(slow);
+    let follower = cluster.start(2, "500ms..600ms");
+    let mut watch = eventually("a watch", || {
+        let mut watch = Http::connect(follower.addr).unwrap();
+        watch.send("GET /watch HTTP/1.0\r\n\r\n").unwrap();
+        let head = watch.line().unwrap();
+        if head.contains("200 OK") { Ok(watch) } else { Err(head) }
+    });
     firewall.close();
-    assert_eq!(wait_for_health(503).json()["status"], "this node cannot connect to its leader n1");
-    nodes[0].set("k", "v");
+    let why = "this node cannot connect to its leader n1";
+    eventually("that n3 is unhealthy", || match follower.get("/health") {
+        response if response.status == 503 && response.json()["status"] == why => Ok(()),
+        response => Err(format!("{response:?}")),
+    });
+    voters[0].set("k", "v");
+    eventually("the end of the watch", || match watch.line() {
+        Ok(line) if line.contains(why) => Ok(()),
+        other => Err(format!("{other:?}")),
+    });
 }

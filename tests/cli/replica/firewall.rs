@@ -1,4 +1,8 @@
-//! Tests a running cluster without votes in which a firewall blocks the connections to or from one node.
+//! Tests a running cluster without votes in which a firewall blocks the connections to or from nodes.
+
+use std::time::{Duration, Instant};
+
+use serde_json::Value;
 
 use crate::common::eventually;
 use crate::common::fault_injector::Firewall;
@@ -45,4 +49,36 @@ fn leader_that_is_cut_off_in_one_direction_is_replaced() {
         replicas.put(replicas.leader_among(&[1, 2]), "b", "2");
         replicas.request(0, "PUT", "/key/c", "3").expect(503);
     }
+}
+
+#[test]
+fn leader_keeps_serving_if_both_followers_are_behind_firewalls() {
+    let replicas = behind_firewall(|_, to| to != 0);
+    let term = replicas.status(0)["term"].clone();
+    (1..3).for_each(|number| wait_until_unhealthy(&replicas, number));
+    keeps_serving(&replicas, &term);
+}
+
+#[test]
+fn stale_follower_that_cannot_connect_does_not_depose_the_leader() {
+    let (mut replicas, firewall) = (Replicas::not_started(2, &[], false), Firewall::open());
+    replicas.route(1, 0, firewall.before(replicas.addr(0)));
+    (0..2).for_each(|number| replicas.start(number));
+    replicas.make_first_lead();
+    replicas.kill(1);
+    let term = replicas.put(0, "a", "1")["term"].clone();
+    firewall.close();
+    replicas.start(1);
+    keeps_serving(&replicas, &term);
+    replicas.get(1, "/health").expect(503);
+}
+
+/// Checks that node-1 accepts writes in `term` for longer than the longest election timeout.
+#[expect(clippy::disallowed_methods, reason = "the test measures real time")]
+fn keeps_serving(replicas: &Replicas, term: &Value) {
+    let since = Instant::now();
+    eventually("the end of an election timeout", || {
+        assert_eq!(&replicas.put(0, "b", "2")["term"], term);
+        if since.elapsed() > Duration::from_millis(3500) { Ok(()) } else { Err("too early".to_owned()) }
+    });
 }

@@ -82,6 +82,7 @@ fn json(response: Response) -> Value {
 fn unreachable_peer_is_not_accepted_as_leader() {
     let dir = tempfile::tempdir().unwrap();
     let first = Server::start(command_in(dir.path(), &["--rule", "highest", "--peer", "node-2=127.0.0.1:1"]));
+    wait_leader(&first);
     let mut command = replica_node();
     let peer = format!("node-1={}", first.addr);
     command.args(["--id", "node-2", "--listen", "127.0.0.1:0", "--json", "--rule", "highest", "--peer", &peer]);
@@ -93,10 +94,7 @@ fn unreachable_peer_is_not_accepted_as_leader() {
         let log = first.process.err.text();
         if log.contains("so it ignores the messages of node-2") { Ok(()) } else { Err(log) }
     });
-    wait_leader(&first);
-    eventually("that the unreachable node does not lead", || match get(&second, "/health") {
-        response if response.status == 503 => Ok(()),
-        response => Err(format!("{response:?}")),
-    });
+    second.process.err.line_with("node-1 is up, but cannot connect to this node");
+    get(&second, "/health").expect(503);
     put(&first, "/key/a", "1").expect(200);
 }

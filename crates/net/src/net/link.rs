@@ -30,6 +30,9 @@ use netbelt_protocols::wire::{Wire, WireError};
 /// Maximum bytes queued for one slow peer. Further messages to that peer are dropped.
 const LINK_QUEUE_BYTES: usize = 32 << 20;
 
+/// A peer is unreachable once the link to it has been down for this time. A shorter gap is a reconnect.
+pub(crate) const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
+
 /// The queue of outgoing messages for one peer.
 #[derive(Debug, Default)]
 pub struct Outbox {
@@ -42,8 +45,8 @@ pub struct Outbox {
 struct Queue {
     /// The peer's connection, while it is up.
     stream: Option<Arc<TcpStream>>,
-    /// When the last connection ended.
-    lost_at: Option<Instant>,
+    /// The start of the grace period of a link that is down.
+    down_since: Option<Instant>,
     session: Session,
     frames: BytesMut,
 }
@@ -87,10 +90,14 @@ impl Outbox {
         self.queue().stream.is_some()
     }
 
-    /// Returns true if the link is down, and has not been up within `duration`.
-    pub(crate) fn is_down_for(&self, duration: Duration) -> bool {
+    /// Returns true if the link is down, and `grace` has passed since it was created, lost, or given a new grace period.
+    pub(crate) fn is_down_for(&self, grace: Duration) -> bool {
         let queue = self.queue();
-        queue.stream.is_none() && queue.lost_at.is_none_or(|at| at.elapsed() >= duration)
+        queue.stream.is_none() && queue.down_since.is_some_and(|at| at.elapsed() >= grace)
+    }
+
+    pub(crate) fn restart_grace(&self) {
+        self.queue().down_since = Some(Instant::now());
     }
 
     pub fn dropped(&self) -> u64 {
@@ -103,7 +110,7 @@ impl Outbox {
 
     fn connect(&self, stream: Option<Arc<TcpStream>>, session: Session) {
         let mut queue = self.queue();
-        queue.lost_at = stream.is_none().then(Instant::now);
+        queue.down_since = Some(Instant::now());
         (queue.stream, queue.session) = (stream, session);
         queue.frames.clear();
     }
@@ -148,6 +155,7 @@ where
     F: Future<Output = Result<Option<(TcpStream, Session)>, E>>,
     E: std::fmt::Display,
 {
+    outbox.restart_grace();
     let mut backoff = Backoff::new(RECONNECT);
     let mut last_warning = String::new();
     loop {

@@ -55,9 +55,16 @@ impl<P: Copy + Ord> Links<P> {
         self.lock().get(&peer).is_some_and(|link| link.outbox.is_up())
     }
 
-    /// Returns true if the link to `peer` is down, and has not been up within `duration`.
-    pub(crate) fn is_down_for(&self, peer: P, duration: Duration) -> bool {
-        self.lock().get(&peer).is_none_or(|link| link.outbox.is_down_for(duration))
+    /// Returns true if the link to `peer` has been down for `grace`, or `None` if there is no such link.
+    pub(crate) fn is_down_for(&self, peer: P, grace: Duration) -> Option<bool> {
+        self.lock().get(&peer).map(|link| link.outbox.is_down_for(grace))
+    }
+
+    /// Gives the link to `peer` a new grace period. A peer that has just connected may have just started.
+    pub(crate) fn restart_grace(&self, peer: P) {
+        if let Some(link) = self.lock().get(&peer) {
+            link.outbox.restart_grace();
+        }
     }
 
     pub fn states(&self) -> BTreeMap<P, LinkState> {

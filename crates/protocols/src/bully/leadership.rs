@@ -24,6 +24,9 @@ impl Bully {
             self.highest_term = self.highest_term.next();
         }
         let term = if self.config.quorum { self.term() } else { self.highest_term };
+        if !matches!(self.role, Role::Leader { .. }) {
+            self.one_way.on_lead(now);
+        }
         self.role = Role::Leader { term, reason, acks };
         out.emit(Event::Leader { leader: self.config.id, term, reason });
         self.broadcast(self.heartbeat_body(now), out);
@@ -54,7 +57,7 @@ impl Bully {
             }
         }
         for peer in self.peers.keys().filter(|peer| self.one_way.is_silent(**peer)) {
-            out.send(*peer, Self::message_of(self.own_ping()));
+            out.send(*peer, Self::message_of(self.own_ping(now)));
         }
     }
 

@@ -17,12 +17,22 @@ impl Pinging for Bully {
 
     fn ping_in(message: &Message) -> Option<Ping> {
         let Message { term: Term(0), body: Body::Following { sent } } = message else { return None };
-        Ping::from_code(sent.since_epoch().as_nanos().try_into().ok()?)
+        sent.since_epoch().as_nanos().try_into().ok().map(Ping::from_code)
     }
 
-    fn own_ping(&self) -> Ping {
-        let leads_majority = matches!(self.role, Role::Leader { .. }) && self.is_majority(self.own_side() - 1);
-        Ping { leads_majority, is_fetched: false }
+    fn is_from_leader(message: &Message) -> bool {
+        matches!(message.body, Body::Coordinator { .. })
+    }
+
+    fn own_ping(&self, now: Time) -> Ping {
+        let (is_leader, overdue) = (matches!(self.role, Role::Leader { .. }), self.overdue_peers(now));
+        let punctual = self.peers().filter_map(|(id, is_alive)| (is_alive && !overdue.contains(&id)).then_some(id));
+        Ping {
+            tenure: is_leader.then(|| self.one_way.tenure(now)),
+            leads_majority: is_leader && self.is_majority(self.own_side() - 1),
+            has_partner: self.one_way.own_side(punctual) > 1,
+            is_fetched: false,
+        }
     }
 
     fn overdue_peers(&self, now: Time) -> Vec<Id> {

@@ -84,6 +84,12 @@ impl Replica {
         1 + leader.followers.values().filter(|progress| progress.matched >= offset).count()
     }
 
+    /// Returns true if this node leads, and a majority has the first entry of its term. With votes, the log up to there is then final.
+    #[doc(hidden)]
+    pub fn is_established(&self) -> bool {
+        matches!(&self.role, Role::Leader(leader) if self.is_majority(self.copies(leader.first)))
+    }
+
     /// Returns the number of nodes that must have a write before it is acknowledged.
     pub(super) fn needed_copies(&self) -> usize {
         match self.config.replication {

@@ -23,6 +23,7 @@ impl Replica {
         }
         let epoch = Epoch { term: self.term(), history: self.rng.next_u64() };
         let last = self.log.last().offset;
+        self.one_way.on_lead(now);
         self.role = Role::Leader(Leader {
             epoch,
             first: last.next(),

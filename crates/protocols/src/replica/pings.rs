@@ -17,12 +17,21 @@ impl Pinging for Replica {
 
     fn ping_in(message: &Message) -> Option<Ping> {
         let Message { term: Term(0), body: Body::Claim { last, .. } } = message else { return None };
-        Ping::from_code(last.offset.0).filter(|ping| Self::message_of(*ping) == *message)
+        Some(Ping::from_code(last.offset.0)).filter(|ping| Self::message_of(*ping) == *message)
     }
 
-    fn own_ping(&self) -> Ping {
-        let leads_majority = matches!(self.role, Role::Leader(_)) && self.is_majority(self.own_side());
-        Ping { leads_majority, is_fetched: false }
+    fn is_from_leader(message: &Message) -> bool {
+        matches!(message.body, Body::Append(_) | Body::Chunk(_))
+    }
+
+    fn own_ping(&self, now: Time) -> Ping {
+        let (is_leader, overdue) = (matches!(self.role, Role::Leader(_)), self.overdue_peers(now));
+        Ping {
+            tenure: is_leader.then(|| self.one_way.tenure(now)),
+            leads_majority: is_leader && self.is_majority(self.own_side()),
+            has_partner: self.one_way.own_side(self.alive_peers().filter(|peer| !overdue.contains(peer))) > 1,
+            is_fetched: false,
+        }
     }
 
     fn overdue_peers(&self, now: Time) -> Vec<NodeId> {

@@ -168,7 +168,7 @@ impl Replica {
     /// Sends a heartbeat: an empty append from a leader, or `Alive` from any other node. A silent peer gets a ping.
     pub(super) fn send_heartbeat(&self, now: Time, to: NodeId, out: &mut Effects<Self>) {
         match &self.role {
-            _ if self.one_way.is_silent(to) => out.send(to, Self::message_of(self.own_ping())),
+            _ if self.one_way.is_silent(to) => out.send(to, Self::message_of(self.own_ping(now))),
             Role::Leader(_) => self.send_probe(now, to, out),
             Role::Follower(_) | Role::Candidate(_) => {
                 // A node whose state hash is wrong reports an empty log, so that no peer expects this node to become the leader.

@@ -16,6 +16,7 @@ use crate::http::quota::{Quota, Usage};
 use crate::net::disk::Reserve;
 use crate::net::identity::data_dir;
 use crate::net::identity::random_id::RandomId;
+use crate::net::link::UNREACHABLE_AFTER;
 use crate::net::writer::DiskMetrics;
 use netbelt_protocols::defaults::MAX_LIST_LIMIT;
 use netbelt_protocols::kv::State;
@@ -221,13 +222,17 @@ impl NodeInfo {
         warnings
     }
 
+    pub(super) fn cannot_connect_to(&self, peer: NodeId) -> bool {
+        self.members.links().is_down_for(peer, UNREACHABLE_AFTER) == Some(true)
+    }
+
     /// Returns `ok`, or the reason why the node cannot serve requests.
     pub fn health<A: Application>(&self, machine: &Replicated<A>, halted: Option<&str>) -> String {
         let configuration = machine.raft().configuration();
         let stands_still = self.disk.stall_reason();
         match (halted.or(stands_still.as_deref()), machine.raft().leader()) {
             (Some(why), _) => why.to_owned(),
-            (None, Some(leader)) if leader != self.id && !self.members.links().is_up(leader) => {
+            (None, Some(leader)) if self.cannot_connect_to(leader) => {
                 format!("this node cannot connect to its leader {leader}")
             }
             (None, Some(_)) => HEALTHY.to_owned(),

@@ -69,17 +69,14 @@ pub(super) async fn supervise(node: Arc<StoreApi>) {
 
 /// Returns the reason why this node can publish no changes, although other nodes may.
 async fn why_cut_off(node: &StoreApi) -> Result<Option<String>, Stopped> {
-    let is_stalled = node.info.disk.stall_reason().is_some();
-    let is_cut_off = node.machine.handle.inspect(move |machine| {
+    let (info, is_stalled) = (node.info.clone(), node.info.disk.stall_reason().is_some());
+    let health = node.machine.handle.inspect(move |machine| {
         let raft = machine.raft();
-        raft.leader().is_none() || is_stalled && raft.configuration().members().len() > 1
+        let is_cut_off = raft.leader().is_none_or(|leader| info.cannot_connect_to(leader))
+            || is_stalled && raft.configuration().members().len() > 1;
+        is_cut_off.then(|| info.health(machine, None))
     });
-    if !is_cut_off.await? {
-        return Ok(None);
-    }
-    let info = node.info.clone();
-    let health = node.machine.handle.inspect(move |machine| info.health(machine, None)).await?;
-    Ok(Some(health).filter(|health| health != HEALTHY))
+    Ok(health.await?.filter(|health| health != HEALTHY))
 }
 
 /// Handles `GET /watch`.

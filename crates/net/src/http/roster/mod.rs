@@ -16,7 +16,7 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::marker::PhantomData;
-use std::sync::atomic::AtomicBool;
+use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
@@ -80,8 +80,8 @@ pub struct Roster<S: RosterProtocol> {
     keyring: Option<Arc<Keyring>>,
     /// Turns the encoded message of an unreachable peer into a ping.
     as_ping: fn(Bytes) -> Option<Bytes>,
-    /// True if the machine is the leader, and has two-way links with a majority.
-    leads_majority: AtomicBool,
+    /// The code of the machine's latest ping.
+    own_ping: AtomicU64,
     pub(crate) quota: Option<Arc<Quota>>,
     protocol: PhantomData<S>,
 }
@@ -153,7 +153,7 @@ impl<S: RosterProtocol> Roster<S> {
             state,
             keyring: Keyring::share_installed(),
             as_ping: |_| None,
-            leads_majority: AtomicBool::new(false),
+            own_ping: AtomicU64::new(0),
             quota: None,
             protocol: PhantomData,
         }

@@ -3,7 +3,7 @@
 //! - The messages of a peer that this node cannot connect to count only as pings. This also covers peers of older releases, which never
 //!   send pings.
 //! - A node that receives nothing from a peer sends it a name query. If the peer cannot connect to this node, the response has the header
-//!   `netbelt-cannot-connect`, with the value `leader` if the peer leads a majority, and `other` if not.
+//!   `netbelt-cannot-connect`, whose value is the code of the peer's ping.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -17,18 +17,18 @@ use netbelt_protocols::one_way::{Ping, Pinging};
 use netbelt_protocols::protocol::Time;
 use netbelt_protocols::wire::Wire;
 use tokio::task::JoinSet;
-use tokio::time::Instant;
+use tokio::time::{Instant, MissedTickBehavior};
 
 use super::{Roster, RosterProtocol};
 use crate::http::upgrade;
 use crate::net::advertise::ServerAddress;
 use crate::net::driver::{Handle, Stopped};
+use crate::net::link::UNREACHABLE_AFTER;
 
 const CANNOT_CONNECT: HeaderName = HeaderName::from_static("netbelt-cannot-connect");
-const LEADER: &str = "leader";
 
-/// A peer is unreachable once the link to it has been down for this time. Until then, the last messages of a peer that has exited count.
-const UNREACHABLE_AFTER: Duration = Duration::from_secs(1);
+/// A link that is down for this time is reported to the peer: later than a redial, but before the default timeout of `bully-elect` ends.
+const REPORT_AFTER: Duration = Duration::from_millis(400);
 /// Interval between checks whether the link to a peer is up.
 const REACH_INTERVAL: Duration = Duration::from_millis(10);
 
@@ -36,7 +36,9 @@ impl<S: RosterProtocol> Roster<S> {
     /// Passes the messages of unreachable peers to the machine `P` as pings. Without this call, they are dropped.
     pub(crate) fn with_pings<P: Pinging<Message: Wire>>(self) -> Self {
         let as_ping = |content| {
-            let ping = P::ping_in(&P::Message::decode(content).ok()?).unwrap_or_default();
+            let message = P::Message::decode(content).ok()?;
+            let tenure = P::is_from_leader(&message).then_some(Duration::ZERO);
+            let ping = P::ping_in(&message).unwrap_or_else(|| Ping { tenure, ..Ping::default() });
             let mut encoded = BytesMut::new();
             P::message_of(ping).encode(&mut encoded);
             Some(encoded.freeze())
@@ -51,47 +53,61 @@ impl<S: RosterProtocol> Roster<S> {
         (epoch, heartbeat): (Instant, Duration),
         own_addr: ServerAddress,
     ) -> Result<(), Stopped> {
-        let mut reported = BTreeSet::new();
+        let (mut reported, mut asked) = (BTreeSet::new(), BTreeSet::new());
+        // A query may hang for longer than a ping is valid, so no round waits for the queries of an earlier one.
+        let mut queries = JoinSet::<(NodeId, Option<Ping>)>::new();
+        let mut rounds = tokio::time::interval(heartbeat / 2);
+        rounds.set_missed_tick_behavior(MissedTickBehavior::Delay);
         loop {
-            tokio::time::sleep(heartbeat / 2).await;
-            let look =
-                move |machine: &P| (machine.own_ping(), machine.overdue_peers(Time::after_epoch(epoch.elapsed())));
+            tokio::select! {
+                Some(Ok((name, ping))) = queries.join_next() => {
+                    asked.remove(&name);
+                    let Some(ping) = ping else { continue };
+                    if reported.insert(name) {
+                        tracing::warn!("{name} is up, but cannot connect to this node. Check the firewall and --peer of {name}");
+                    }
+                    handle.received(S::peer(name), P::message_of(ping)).await?;
+                    continue;
+                }
+                _ = rounds.tick() => {}
+            }
+            let look = move |machine: &P| {
+                let now = Time::after_epoch(epoch.elapsed());
+                (machine.own_ping(now), machine.overdue_peers(now))
+            };
             let (own, overdue) = handle.inspect(look).await?;
-            self.leads_majority.store(own.leads_majority, Ordering::Relaxed);
+            self.own_ping.store(own.code(), Ordering::Relaxed);
             reported.retain(|name| overdue.contains(&S::peer(*name)));
-            let mut queries = JoinSet::new();
             for (name, addr) in self.peers() {
-                if overdue.contains(&S::peer(name)) && self.links.is_up(S::peer(name)) {
+                if overdue.contains(&S::peer(name)) && self.links.is_up(S::peer(name)) && asked.insert(name) {
                     let (id, own_addr, keys) = (self.id, own_addr.clone(), self.keyring.clone());
                     queries.spawn(async move {
                         let answer = upgrade::query_name(&addr, S::PROTOCOL, (id, &own_addr, keys.as_deref())).await;
-                        let (_, headers) = answer.ok().filter(|(stated, _)| *stated == name)?;
-                        Some((name, Ping { leads_majority: headers.get(CANNOT_CONNECT)? == LEADER, is_fetched: true }))
+                        (
+                            name,
+                            answer
+                                .ok()
+                                .filter(|(stated, _)| *stated == name)
+                                .and_then(|(_, headers)| ping_in(&headers)),
+                        )
                     });
                 }
-            }
-            while let Some(answer) = queries.join_next().await {
-                let Ok(Some((name, ping))) = answer else { continue };
-                if reported.insert(name) {
-                    tracing::warn!(
-                        "{name} is up, but cannot connect to this node. Check the firewall and --peer of {name}"
-                    );
-                }
-                handle.received(S::peer(name), P::message_of(ping)).await?;
             }
         }
     }
 
-    /// Adds this node's ping to the response to a name query, if the link to the peer `from` is down.
+    /// Adds this node's ping to the response to a name query, if the link to the peer `from` stays down.
     pub(super) fn put_ping(&self, from: NodeId, headers: &mut HeaderMap) {
-        if self.state().contains_key(&from) && !self.links.is_up(S::peer(from)) {
-            let role = if self.leads_majority.load(Ordering::Relaxed) { LEADER } else { "other" };
-            headers.insert(CANNOT_CONNECT, HeaderValue::from_static(role));
+        if self.links.is_down_for(S::peer(from), REPORT_AFTER) == Some(true) {
+            let mut ping = Ping::from_code(self.own_ping.load(Ordering::Relaxed));
+            ping.has_partner &= self.links.states().values().any(|link| link.is_up); // the machine learns of lost links later
+            headers.insert(CANNOT_CONNECT, HeaderValue::from(ping.code()));
         }
     }
 
     /// Gives the link to a peer that has just connected the time to come up, so that the peer's first messages get their responses.
     pub(super) async fn wait_for_link(&self, from: NodeId) {
+        self.links.restart_grace(S::peer(from));
         let deadline = Instant::now() + UNREACHABLE_AFTER;
         while !self.links.is_up(S::peer(from)) && Instant::now() < deadline {
             tokio::time::sleep(REACH_INTERVAL).await;
@@ -100,11 +116,16 @@ impl<S: RosterProtocol> Roster<S> {
 
     /// Returns the encoded message that the machine receives in place of `content`. `is_ignored` is the state of the peer's connection.
     pub(super) fn screen_message(&self, from: NodeId, content: Bytes, is_ignored: &mut bool) -> Option<Bytes> {
-        let is_unreachable = self.links.is_down_for(S::peer(from), UNREACHABLE_AFTER);
+        let is_unreachable = self.links.is_down_for(S::peer(from), UNREACHABLE_AFTER).unwrap_or(true);
         if !std::mem::replace(is_ignored, is_unreachable) && is_unreachable {
             let addr = self.peers().remove(&from).unwrap_or_default();
             tracing::warn!("this node cannot connect to {addr}, so it ignores the messages of {from}");
         }
         if is_unreachable { (self.as_ping)(content) } else { Some(content) }
     }
+}
+
+fn ping_in(headers: &HeaderMap) -> Option<Ping> {
+    let code = headers.get(CANNOT_CONNECT)?.to_str().ok()?.parse().ok()?;
+    Some(Ping { is_fetched: true, ..Ping::from_code(code) })
 }

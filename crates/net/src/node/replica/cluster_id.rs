@@ -17,7 +17,7 @@ use crate::net::driver::{Handle, Stopped};
 use crate::net::identity::cluster::{Cluster, ClusterInfo};
 use crate::net::identity::random_id::RandomId;
 use netbelt_protocols::node_id::NodeId;
-use netbelt_protocols::replica::{Epoch, Replica, Term};
+use netbelt_protocols::replica::{Epoch, Replica, Rule, Term};
 
 /// Interval between attempts to get a peer's name or the cluster ID.
 pub(super) const NAME_RETRY_INTERVAL: Duration = Duration::from_millis(200);
@@ -37,6 +37,8 @@ struct Seen {
     leader: Option<NodeId>,
     alive_peers: Vec<NodeId>,
     first_epoch: Option<Epoch>,
+    has_votes: bool,
+    is_established: bool,
 }
 
 impl ClusterIdTask {
@@ -82,9 +84,8 @@ impl ClusterIdTask {
             }
             answers += 1;
         }
-        // If the log starts after the first term, an absent peer may have led earlier, and be the only node with its entries and the ID.
         let have_all_answered = answers == self.roster.peers().len() + self.roster.unnamed().len();
-        seen.first_epoch.filter(|first| first.term == Term(1) || have_all_answered).map(|first| RandomId(first.history))
+        seen.own_id(have_all_answered)
     }
 }
 
@@ -93,12 +94,37 @@ fn id_with_data(info: ClusterInfo) -> Option<RandomId> {
 }
 
 impl Seen {
+    /// Returns the ID from the node's own log, unless an absent peer may have led earlier, and be the only node with its entries and ID.
+    fn own_id(&self, have_all_answered: bool) -> Option<RandomId> {
+        let first = self.first_epoch?;
+        let is_final = if self.has_votes { self.is_established } else { first.term == Term(1) || have_all_answered };
+        is_final.then_some(RandomId(first.history))
+    }
+
     fn of(machine: &Replica) -> Self {
         Self {
             id: machine.config().id,
             leader: machine.leader(),
             alive_peers: machine.peers().filter_map(|(peer, is_alive)| is_alive.then_some(peer)).collect(),
             first_epoch: machine.log().histories().iter().map(|(epoch, _)| *epoch).find(|epoch| epoch.term > Term(0)),
+            has_votes: machine.config().rule == Rule::Vote,
+            is_established: machine.is_established(),
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn with_votes_any_first_epoch_on_a_majority_gives_the_id() {
+        let id_of = |term, has_votes, is_established| {
+            let (id, first_epoch) = (NodeId::numbered(1), Some(Epoch { term: Term(term), history: 7 }));
+            Seen { id, leader: Some(id), alive_peers: Vec::new(), first_epoch, has_votes, is_established }.own_id(false)
+        };
+        assert_eq!(id_of(2, true, true), Some(RandomId(7)));
+        assert_eq!(id_of(1, true, false), None, "a successor may lack this epoch");
+        assert_eq!(id_of(2, false, true), None, "the absent peer may have led alone");
     }
 }

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use super::node::{TestNode, leader, n, sent_to};
+use crate::one_way::Pinging;
 use crate::protocol::testing::StepEffects;
 use crate::protocol::{Input, Time};
 use crate::replica::{
@@ -308,4 +309,23 @@ fn leader_stops_sending_snapshot_if_log_grows_too_large() {
         bench.fire(Timer::Snapshot);
         assert!(bench.machine.log().kept_bytes() <= limit + 1000, "memory has an end");
     }
+}
+
+#[test]
+fn leader_is_established_once_a_majority_has_its_first_entry() {
+    let mut bench = leader(Config { rule: Rule::Vote, ..config(3) });
+    assert!(!bench.machine.is_established());
+    bench.appended(2, 1);
+    assert!(bench.machine.is_established());
+}
+
+#[test]
+fn ping_names_a_partner_only_while_its_heartbeats_arrive() {
+    let mut bench = leader(config(3));
+    assert!(bench.machine.own_ping(bench.now).has_partner);
+    let waited = 2 * bench.machine.config().heartbeat;
+    bench.advance_time(waited);
+    let ping = bench.machine.own_ping(bench.now);
+    assert_eq!((ping.has_partner, ping.tenure), (false, Some(waited)));
+    assert_eq!(Replica::ping_in(&Replica::message_of(ping)), Some(ping));
 }
