@@ -23,11 +23,10 @@ use super::metrics::{Metric, gauge};
 use super::reply::Refusal;
 use crate::atomic_file::AtomicFile;
 use crate::net::budget::Budget;
+use crate::net::identity::files::LIMITS;
 use crate::net::system_memory;
 
 const HEADER: HeaderName = HeaderName::from_static("netbelt-max-data");
-/// The file in the data directory. Each line has the name of a peer and its limit.
-const FILE: &str = "limits";
 
 /// The limit of one node. The one that takes precedence compares less.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
@@ -83,7 +82,7 @@ impl Quota {
                 size(default)
             );
         }
-        let file = dir.join(FILE);
+        let file = dir.join(LIMITS);
         let parse = |line: &str| line.split_once(' ').and_then(|(id, limit)| id.parse().ok().zip(limit.parse().ok()));
         let peers = fs::read_to_string(&file).unwrap_or_default().lines().filter_map(parse).collect();
         Self {

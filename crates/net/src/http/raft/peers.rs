@@ -4,6 +4,7 @@
 
 use std::sync::Arc;
 
+use bytes::Bytes;
 use hyper::StatusCode;
 use hyper::header::HeaderMap;
 use tokio::net::TcpStream;
@@ -130,6 +131,11 @@ impl Admission for Members {
 
     fn quota(&self) -> Option<&Quota> {
         self.quota.as_deref()
+    }
+
+    async fn screen(&self, from: NodeId) -> impl FnMut(Bytes) -> Option<Bytes> + Send {
+        self.links().restart_grace(from);
+        Some
     }
 
     async fn wait_until_revoked(&self, from: NodeId) {

@@ -22,6 +22,8 @@ pub(super) const NAMES: &str = "names.json";
 /// File in which `replica-node` stores the cluster id.
 pub(super) const CLUSTER: &str = "cluster.json";
 pub(super) const PEERS: &str = "peers.json";
+/// File in which each line has the name of a peer and its limit of the data.
+pub(crate) const LIMITS: &str = "limits";
 
 #[derive(Debug, Error)]
 pub enum DataDirError {

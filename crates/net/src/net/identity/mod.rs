@@ -3,7 +3,7 @@
 pub mod boot_history;
 pub mod cluster;
 pub mod data_dir;
-mod files;
+pub(crate) mod files;
 pub mod known_peers;
 pub mod peer_names;
 pub mod random_id;

@@ -12,7 +12,7 @@ use std::fs::{self, File};
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
 
-use crate::net::identity::files::{DataDirError, IDENTITY, PEERS, STARTS, io_error, sync};
+use crate::net::identity::files::{DataDirError, IDENTITY, LIMITS, PEERS, STARTS, io_error, sync};
 
 /// Subdirectory in which the replacement content of a data directory is prepared.
 pub(super) const STAGING: &str = "new-cluster.tmp";
@@ -39,7 +39,7 @@ pub(super) fn finish_or_discard(path: &Path, _lock: &File) -> Result<(), DataDir
             move_into(&old, path, LOG)?;
             move_into(path, &ready, LOG)?;
         }
-        for name in [PEERS, STARTS] {
+        for name in [LIMITS, PEERS, STARTS] {
             move_into(&old, path, name)?;
         }
         sync(&old)?;
