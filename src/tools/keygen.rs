@@ -42,7 +42,7 @@ pub(super) fn examples(tool: &str) -> String {
 
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let (text, is_new_key) = match options {
-        Options { client: Some(path), .. } => (read_keys(path)?.iter().map(Key::client_file).collect(), false),
+        Options { client: Some(path), .. } => (client_file(path)?, false),
         Options { read_only: Some(path), .. } => (read_keys(path)?.iter().map(Key::read_only_file).collect(), false),
         Options { token: Some(path), .. } => (format!("{}\n", read_keys(path)?[0].token()), false),
         Options { curl: Some(path), .. } => (curl_settings(path)?, false),
@@ -57,6 +57,14 @@ pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
         tracing::warn!("cannot set the mode of the output to 600: {error}");
     }
     output.bytes(text.as_bytes())
+}
+
+fn client_file(path: &Path) -> Result<String, Failure> {
+    let keys = read_keys(path)?;
+    if keys.iter().any(Key::is_read_only) {
+        return Err(Failure::usage(format!("{} is a read-only key. Pass the key file of the nodes", path.display())));
+    }
+    Ok(keys.iter().map(Key::client_file).collect())
 }
 
 /// curl reads the certificates in the key file, and ignores its other sections.

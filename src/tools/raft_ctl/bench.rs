@@ -96,7 +96,8 @@ fn report(options: &Options, tally: &Tally, seconds: f64, signal: Option<u8>, ou
     match signal {
         Some(signal) => Err(crate::tools::interrupted(signal)),
         None if tally.operations() == 0 => {
-            Err(Failure::new(Kind::NoLeader, format!("no request was answered: {error}")))
+            let kind = if tally.is_full { Kind::Peer } else { Kind::NoLeader };
+            Err(Failure::new(kind, format!("no request was answered: {error}")))
         }
         None => Ok(()),
     }

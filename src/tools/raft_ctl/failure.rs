@@ -32,6 +32,9 @@ impl From<BackupError> for Failure {
             BackupError::Interrupted(_) => Self::of(Kind::Peer, error),
             BackupError::Read(..) => Self::of(Kind::Local, error),
             BackupError::Invalid(..) | BackupError::NotText => Self::of(Kind::No, error),
+            BackupError::TooLarge { .. } => {
+                Self::of(Kind::Peer, error).remedy(". Give the nodes more memory, or raise --max-data")
+            }
             BackupError::NotEmpty(_) => Self::of(Kind::No, error)
                 .remedy(". --force overwrites them and deletes those that are not in the backup"),
         }

@@ -5,7 +5,7 @@ use std::net::SocketAddr;
 use super::{Store, metric};
 use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
-use crate::common::{eventually, http, raft_ctl, raft_node, run};
+use crate::common::{TestNode, eventually, http, node_in, raft_ctl, raft_node, run};
 
 const LIMIT: u64 = 100 << 10;
 /// A key of two bytes with such a value counts 10,258 bytes, so nine fit.
@@ -96,4 +96,33 @@ fn limit_of_zero_is_a_usage_error() {
     let mut node = raft_node();
     node.args(["--id", "n1", "--listen", "127.0.0.1:0", "--max-data", "0"]);
     run(node).expect(2).expect_stderr(&["--max-data", "at least 64KiB"]);
+}
+
+#[test]
+fn restore_replaces_a_full_store_and_rejects_a_backup_that_is_too_large() {
+    let dir = tempfile::tempdir().unwrap();
+    let start = |id, limit| {
+        let mut node = node_in(dir.path(), id);
+        node.args(["--max-data", limit]);
+        let node = TestNode::start(node);
+        node.wait_healthy();
+        node
+    };
+    let ctl = |node: &TestNode, args: &[&str]| {
+        let mut ctl = raft_ctl();
+        ctl.current_dir(dir.path()).args(["--nodes", &node.addr.to_string()]).args(args);
+        run(ctl)
+    };
+    let node = start("n1", "100KiB");
+    Store::Raft.fill(node.addr, VALUE);
+    ctl(&node, &["snapshot", "--out", "full"]).expect(0);
+    Store::Raft.request(node.addr, "DELETE", "k0").expect(200);
+    Store::Raft.put(node.addr, "other", VALUE).expect(200);
+    ctl(&node, &["restore", "--force", "full"]).expect(0);
+    assert_eq!((node.value("other"), node.value("k0").map(|value| value.len())), (None, Some(VALUE)));
+
+    let small = start("m1", "64KiB");
+    small.set("kept", "1");
+    ctl(&small, &["restore", "--force", "full"]).expect(5).expect_stderr(&["needs 92322 bytes", "allows 65536"]);
+    assert_eq!(small.value("kept").as_deref(), Some("1"));
 }

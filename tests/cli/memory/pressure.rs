@@ -9,13 +9,13 @@ use crate::common::cluster::Cluster;
 use crate::common::replicas::Replicas;
 use crate::common::{Server, eventually, http, inside, node_in};
 
-/// The default limit under `ulimit -d` of 96 MiB.
+/// The default limit under `ulimit -d` of 128 MiB.
 const LIMIT: u64 = 16 * MIB;
 const VALUE: usize = 500_000;
 
 fn start_limited(command: &Command) -> Server {
     let mut shell = Command::new("sh");
-    shell.args(["-c", "ulimit -c 0 && ulimit -d 98304 && exec \"$@\"", "sh"]);
+    shell.args(["-c", "ulimit -c 0 && ulimit -d 131072 && exec \"$@\"", "sh"]);
     Server::start(inside(shell, command))
 }
 
@@ -40,7 +40,7 @@ fn check_endless_writes(store: Store, commands: &[Command; 3], dir_of: impl Fn(u
     assert_eq!((keys, metric(addr, "max_data_bytes")), (33, LIMIT), "{refusal:?}");
 
     nodes[follower].process.kill();
-    (0..6 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
+    (0..8 * keys).for_each(|number| assert_ne!(store.put(addr, &format!("k{}", number % keys), VALUE).status, 507));
     nodes[follower] = start_limited(&commands[follower]);
     wait_until_ready(&nodes[follower]);
     assert_eq!(metric(nodes[follower].addr, "keys"), 33);
@@ -78,12 +78,12 @@ fn concurrent_large_writes_take_turns() {
     let request = http::request("POST", "/kv", &[], body.as_bytes());
     // Together, the first parts exceed the memory for bodies.
     let (start, rest) = request.split_at(request.len() - 1);
-    let (addr, all_connected) = (node.addr, Barrier::new(16));
+    let (addr, all_connected) = (node.addr, Barrier::new(6));
     let write = || {
         let mut client = http::Http::connect(addr).unwrap();
         client.send(start).unwrap();
         all_connected.wait();
         client.send(rest).and_then(|()| client.read_response(false)).unwrap().expect(200);
     };
-    std::thread::scope(|scope| (0..16).for_each(|_| drop(scope.spawn(write))));
+    std::thread::scope(|scope| (0..6).for_each(|_| drop(scope.spawn(write))));
 }

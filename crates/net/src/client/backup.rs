@@ -29,6 +29,8 @@ pub enum BackupError {
     NotText,
     #[error("the cluster already has keys, such as {}", serde_json::json!(.0))]
     NotEmpty(String),
+    #[error("the backup needs {needed} bytes, and the cluster allows {limit}, so nothing was restored")]
+    TooLarge { needed: u64, limit: u64 },
 }
 
 /// A backup that arrives from a node, and is verified on the way.

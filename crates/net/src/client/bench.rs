@@ -41,6 +41,8 @@ pub struct Tally {
     pub reads: ResponseStats,
     pub errors: u64,
     pub first_error: Option<String>,
+    /// True if a write was rejected because the store is full.
+    pub is_full: bool,
     measuring: bool,
 }
 
@@ -171,6 +173,7 @@ impl BenchClient {
                 if matches!(answer.status, 503 | 504) {
                     return error;
                 }
+                self.tally.borrow_mut().is_full |= answer.status == 507;
                 self.tally.borrow_mut().error(error);
                 tokio::time::sleep(ERROR_DELAY).await;
                 started = Instant::now();

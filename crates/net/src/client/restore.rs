@@ -25,6 +25,7 @@ use crate::helpers::unix_time;
 use crate::http::client::{Client as Connection, Response};
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
 use netbelt_protocols::kv::backup::Header;
+use netbelt_protocols::kv::store::KEY_MEMORY;
 use netbelt_protocols::kv::versions::skip_target;
 
 /// How long a write to a replica-node is retried. This is longer than a failover, which takes about one election timeout.
@@ -45,20 +46,36 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     if !force && let Some(item) = client.page("", None, 1).await?.items.pop() {
         return Err(BackupError::NotEmpty(item.key));
     }
+    check_items(client, backup).await?;
     let header = backup.header()?;
     if !is_own_backup(client, header).await {
         client.skip_versions(header.version).await?;
     }
+    if force {
+        delete_others(client, backup, on_done).await?; // first, because a full store has no room for both
+    }
     backup.rewind()?;
     let mut writers = Writers::start(client, on_done);
     while let Some((key, value)) = backup.next_item()? {
-        let (Ok(key), Ok(value)) = (str::from_utf8(&key), str::from_utf8(&value)) else {
-            return Err(BackupError::NotText);
-        };
+        let (key, value) = (String::from_utf8_lossy(&key), String::from_utf8_lossy(&value));
         writers.submit(String::new(), Request::post("/kv", &json!({ "key": key, "value": value }))).await?;
     }
-    writers.finish().await?;
-    if force { delete_others(client, backup, on_done).await } else { Ok(()) }
+    Ok(writers.finish().await?)
+}
+
+/// Fails if the backup is not text, or does not fit into the cluster.
+async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), BackupError> {
+    backup.rewind()?;
+    let mut needed = 0;
+    while let Some((key, value)) = backup.next_item()? {
+        str::from_utf8(&key).and(str::from_utf8(&value)).map_err(|_| BackupError::NotText)?;
+        needed += (KEY_MEMORY + key.len() + value.len()) as u64;
+    }
+    let statuses = client.statuses().await;
+    match statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64()).max() {
+        Some(limit) if needed > limit => Err(BackupError::TooLarge { needed, limit }),
+        Some(_) | None => Ok(()),
+    }
 }
 
 /// Returns true if the backup is from this cluster's past. Its versions then continue, and its watchers receive the restored keys.

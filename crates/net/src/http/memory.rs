@@ -55,6 +55,8 @@ pub(super) struct Memory {
 #[derive(Debug)]
 struct Bodies {
     memory: Arc<Semaphore>,
+    /// The size of the budget. A larger body reserves all of it.
+    total: usize,
     /// True if the budget holds so few bodies that they must take turns. Otherwise each would get a part, and none would finish.
     takes_turns: bool,
     uploads: Mutex<Uploads>,
@@ -64,7 +66,7 @@ struct Bodies {
 impl Default for Memory {
     fn default() -> Self {
         let budget = Budget::of_process();
-        let bodies = Bodies::new(budget.bodies().clamp(MAX_BODY_BYTES, MAX_BODY_MEMORY), budget.is_small());
+        let bodies = Bodies::new(budget.bodies().min(MAX_BODY_MEMORY), budget.is_small());
         let response_bytes = budget.responses().min(MAX_ANSWER_MEMORY);
         Self { bodies, responses: Arc::new(Semaphore::new(response_bytes)), response_bytes }
     }
@@ -152,7 +154,7 @@ impl Upload<'_> {
 
     /// Extends the reservation to cover a body of `size` bytes.
     async fn grow(&mut self, size: usize) -> Result<(), Refusal> {
-        let more = size.saturating_sub(SMALL_BODY).saturating_sub(self.size());
+        let more = size.saturating_sub(SMALL_BODY).min(self.bodies.total).saturating_sub(self.size());
         if more == 0 {
             return Ok(());
         }
@@ -205,7 +207,7 @@ impl Upload<'_> {
 
     /// Waits a while for the memory of a whole body of the `announced` size, or of one large value if that is less.
     async fn take_turn(&mut self, announced: usize) {
-        let bytes = announced.min(MAX_VALUE_BYTES + SMALL_BODY) - SMALL_BODY;
+        let bytes = (announced - SMALL_BODY).min(MAX_VALUE_BYTES);
         let turn = Arc::clone(&self.bodies.memory).acquire_many_owned(bytes as u32);
         if let Ok(Ok(reservation)) = tokio::time::timeout(TURN_TIMEOUT, turn).await {
             self.add_reservation(reservation);
@@ -266,6 +268,7 @@ impl Bodies {
     fn new(bytes: usize, takes_turns: bool) -> Self {
         Self {
             memory: Arc::new(Semaphore::new(bytes)),
+            total: bytes,
             takes_turns,
             uploads: Mutex::default(),
             next_id: AtomicU64::default(),

@@ -8,9 +8,11 @@ use netbelt_protocols::memory::{Limits, MAX_HISTORY_BYTES};
 use super::system_memory;
 
 /// Memory of a node without data, with the buffers of its disk and its links.
-const BASE: u64 = 32 << 20;
-/// Memory for recent writes that even a small node or a small `max_data` leaves. It holds all request bodies of a small node.
+const BASE: u64 = 64 << 20;
+/// Memory for recent writes that even a small node or a small `max_data` leaves.
 const MIN_RECENT: u64 = 8 << 20;
+/// Memory for requests in flight that is enough for one large value.
+const MIN_IN_FLIGHT: u64 = 1 << 20;
 /// One connection is allowed for each such amount of memory. A busy connection takes about a quarter of it.
 const PER_CONNECTION: u64 = 256 << 10;
 
@@ -25,7 +27,7 @@ impl Budget {
     }
 
     fn of(memory: u64) -> Self {
-        Self(memory.saturating_sub(BASE).max(memory / 2))
+        Self(memory.saturating_sub(BASE).max(memory / 4))
     }
 
     /// Returns true if large values can fill a good part of the memory on their way, so that saving memory matters more than speed.
@@ -55,7 +57,12 @@ impl Budget {
 
     /// The memory for large request bodies. A write is copied about four times on its way.
     pub(crate) fn bodies(self) -> usize {
-        saturated(self.0 / 32)
+        saturated(MIN_IN_FLIGHT.max(self.0 / 32))
+    }
+
+    /// Limits the unacknowledged bytes to one follower, which wait in the queue of its link.
+    pub(crate) fn window(self, default: usize) -> usize {
+        default.min(self.bodies())
     }
 
     pub(crate) fn responses(self) -> usize {
@@ -82,7 +89,7 @@ mod tests {
 
     #[test]
     fn default_limit_is_a_quarter_of_what_remains_after_the_base() {
-        assert_eq!([48, 256, 4096].map(|mib| Budget::of(mib << 20).data() >> 20), [6, 56, 1016]);
+        assert_eq!([48, 256, 4096].map(|mib| Budget::of(mib << 20).data() >> 20), [3, 48, 1008]);
     }
 
     #[test]

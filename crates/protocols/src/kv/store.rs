@@ -11,7 +11,8 @@ use super::key::{Key, Keyed, Probe};
 use crate::defaults::MAX_LIST_BYTES;
 
 /// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
-pub(super) const KEY_MEMORY: usize = 256;
+#[doc(hidden)]
+pub const KEY_MEMORY: usize = 256;
 
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Store {

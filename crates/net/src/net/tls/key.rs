@@ -87,11 +87,12 @@ impl Key {
 
     /// Returns the text of a key file for clients.
     pub fn client_file(&self) -> String {
-        if self.token.starts_with(READ_ONLY) {
-            self.read_only_file()
-        } else {
-            self.file("for clients only", None, &self.token)
-        }
+        if self.is_read_only() { self.read_only_file() } else { self.file("for clients only", None, &self.token) }
+    }
+
+    #[doc(hidden)]
+    pub fn is_read_only(&self) -> bool {
+        self.token.starts_with(READ_ONLY)
     }
 
     /// Returns the text of a key file for clients that can only read.
@@ -102,7 +103,7 @@ impl Key {
 
     /// Returns a hash of the token, so the file of a node need not contain it, and its holder cannot compute the token.
     pub(super) fn read_only_token(&self) -> String {
-        if self.token.starts_with(READ_ONLY) {
+        if self.is_read_only() {
             return self.token.clone();
         }
         let hash = blake3::Hash::from(blake3::derive_key("netbelt read-only token 1", self.token.as_bytes()));

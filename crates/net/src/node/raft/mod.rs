@@ -46,12 +46,13 @@ pub fn start_store(site: Site, config: Config, notify: Notify) -> Result<Node, E
 /// program, and ends if its disk is full.
 pub(crate) fn start<A: Application, H: AsyncHandler>(
     site: Site,
-    config: Config,
+    mut config: Config,
     released: Option<DropGuard>,
     notify: Notify,
     routes: impl FnOnce(Arc<RaftApi<A>>, &Subscribers) -> H,
 ) -> Result<(Node, H), Error> {
     let service = released.is_some().then_some(site.program);
+    config.raft.window.bytes = Budget::of_process().window(config.raft.window.bytes);
     let mut dir = site.open_data_dir(PROTOCOL, &config.first_members())?;
     let (mut log, mut machine, known) =
         loading::serve_during(&site, || recovery::recover::<A>(&site, &config, &mut dir))?;

@@ -30,6 +30,7 @@ use crate::http::machine::Halted;
 use crate::http::quota::Quota;
 use crate::http::replica::{Api, NodeInfo, ReplicaProtocol, Subscribers, usage};
 use crate::net::advertise::ServerAddress;
+use crate::net::budget::Budget;
 use crate::net::driver::Driver;
 use crate::net::fault_injection::FaultyTransport;
 use crate::net::links::Links;
@@ -40,7 +41,8 @@ use crate::net::{disk, full_disk};
 const RECORDS: RecordKind<Record> =
     RecordKind { entries: Record::entries, begins: Record::begins, completes: Record::completes };
 
-pub fn start(site: Site, config: Config, print: Print) -> Result<Node, Error> {
+pub fn start(site: Site, mut config: Config, print: Print) -> Result<Node, Error> {
+    config.machine.window = Budget::of_process().window(config.machine.window);
     let own = config.advertise.clone().unwrap_or_else(|| guess_advertised_addr(site.addr).to_string());
     let place = config.advertise.clone().map_or(ServerAddress::Listening(site.addr), ServerAddress::Said);
     let RecoveredNode { dir, mut log, machine, known, cluster, stored_names, has_begun, rejected } =
