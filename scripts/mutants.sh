@@ -50,7 +50,7 @@ finding() {
     seed=$(sed -n -e 's/.*(netsim [a-z]* --seed \([0-9]*\) .*/\1/p' -e 's/.*(wipes, seed \([0-9]*\))$/\1/p' "$1" | head -n 1)
     broken=$(sed -n 's/.*Unexpected "\([^"]*\)".*/\1/p' "$1" | head -n 1)
     missing=$(sed -n 's/.*Discovery for "\([^"]*\)" not found.*/\1/p' "$1" | head -n 1)
-    failed=$(sed -n XX|everything_that_can_happen\|a_term_never_has_two/d' -e 's/^test \(.*\) \.\.\. FAILED$/\1/p' "$1")
+    failed=$(sed -n -e '/every_seed_of\|everything_that_can_happen\|a_term_never_has_two/d' -e 's/^test \(.*\) \.\.\. FAILED$/\1/p' "$1")
     if [ -n "$failed" ]; then
         case $(echo "$failed" | wc -l) in
             1) echo "\`$failed\`" ;;
