@@ -28,6 +28,7 @@ pub mod bully;
 pub mod client;
 mod dial;
 mod dial_outcome;
+pub(crate) mod etcd;
 mod events;
 pub mod feed;
 mod gate;

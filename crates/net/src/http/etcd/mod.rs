@@ -1,0 +1,4 @@
+//! etcd's v3 API over the keys of a Raft node, as gRPC and as etcd's JSON gateway. A revision of etcd is our version + 1.
+
+pub(crate) mod messages;
+pub(crate) mod wire;
