@@ -51,4 +51,5 @@ pub use routes::Api;
 pub(crate) use service::ServiceApi;
 pub use status::NodeInfo;
 pub(crate) use status::usage;
+pub(super) use store::StoreApi;
 pub use subscribers::Subscribers;

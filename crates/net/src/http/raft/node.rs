@@ -25,10 +25,10 @@ use netbelt_protocols::replicated::{
 };
 
 pub(crate) struct RaftApi<A: Application> {
-    pub(super) machine: Machine<Replicated<A>, RequestResult>,
-    pub(super) info: NodeInfo,
+    pub(in crate::http) machine: Machine<Replicated<A>, RequestResult>,
+    pub(in crate::http) info: NodeInfo,
     pub(super) feed: Feed,
-    pub(super) memory: Memory,
+    pub(in crate::http) memory: Memory,
     pub(super) peer_streams: Arc<Streams>,
 }
 

@@ -26,11 +26,11 @@ pub(super) fn no_data_error() -> Refusal {
     Refusal::unavailable(why).retry_after(1)
 }
 
-pub(super) struct StoreApi {
+pub(in crate::http) struct StoreApi {
     node: Arc<RaftApi<KeyValue>>,
-    pub(super) watchers: Watchers,
+    pub(in crate::http) watchers: Watchers,
     /// True while the node ends its watches, because it receives no changes.
-    pub(super) is_cut_off: AtomicBool,
+    pub(in crate::http) is_cut_off: AtomicBool,
     pub(super) backups: Arc<Semaphore>,
 }
 

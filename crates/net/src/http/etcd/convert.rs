@@ -1,0 +1,32 @@
+//! Converts between etcd's messages and the types of the store.
+
+use bytes::Bytes;
+use netbelt_protocols::kv::leases::LeaseId;
+use netbelt_protocols::kv::record::Record;
+use netbelt_protocols::kv::txn::Span;
+
+use super::messages::KeyValue;
+
+pub(crate) const fn revision(version: u64) -> i64 {
+    version as i64 + 1
+}
+
+/// An empty `range_end` selects one key, and a zero byte selects all keys from `key` on.
+pub(crate) fn span(key: Bytes, range_end: Bytes) -> Span {
+    match range_end[..] {
+        [] => Span::Key(key),
+        [0] => Span::From(key),
+        _ => Span::Between(key, range_end),
+    }
+}
+
+pub(crate) fn key_value(key: Bytes, record: &Record) -> KeyValue {
+    KeyValue {
+        key,
+        create_revision: revision(record.created),
+        mod_revision: revision(record.current.version),
+        version: record.writes as i64,
+        value: record.current.value.clone(),
+        lease: record.lease.map_or(0, LeaseId::get),
+    }
+}

@@ -1,0 +1,60 @@
+//! The state that all services share.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicU64};
+
+use netbelt_protocols::node_id::NodeId;
+use netbelt_protocols::replicated::RaftKv;
+
+use super::messages::ResponseHeader;
+use crate::http::raft::StoreApi;
+
+pub(in crate::http) struct Etcd {
+    pub(super) node: Arc<StoreApi>,
+    member_id: u64,
+    raft: Arc<RaftState>,
+}
+
+/// A copy of the machine's state, so that a response needs no further trip to the machine.
+#[derive(Default)]
+struct RaftState {
+    cluster_id: AtomicU64,
+    term: AtomicU64,
+    has_leader: AtomicBool,
+}
+
+impl Etcd {
+    pub(in crate::http) fn new(node: Arc<StoreApi>) -> Arc<Self> {
+        let raft = Arc::new(RaftState::default());
+        let (handle, copy) = (node.machine.handle.clone(), Arc::clone(&raft));
+        let update = move |machine: &RaftKv| {
+            copy.cluster_id.store(machine.state().cluster().unwrap_or(0), Relaxed);
+            copy.term.store(machine.raft().hard_state().current_term.0, Relaxed);
+            copy.has_leader.store(machine.raft().leader().is_some(), Relaxed);
+            None::<()>
+        };
+        tokio::spawn(async move { handle.until(update).await }); // ends when the driver stops
+        Arc::new(Self { member_id: member_id(node.info.id), node, raft })
+    }
+
+    /// Returns the header of a response from the store at `version`.
+    pub(super) fn header(&self, version: u64) -> ResponseHeader {
+        ResponseHeader {
+            cluster_id: self.raft.cluster_id.load(Relaxed),
+            member_id: self.member_id,
+            revision: version as i64 + 1,
+            raft_term: self.raft.term.load(Relaxed),
+        }
+    }
+
+    pub(super) fn has_leader(&self) -> bool {
+        self.raft.has_leader.load(Relaxed)
+    }
+}
+
+/// Returns a hash of the name. It is never 0, which means "no member".
+pub(super) fn member_id(name: NodeId) -> u64 {
+    let hash = blake3::hash(name.as_str().as_bytes());
+    u64::from_be_bytes(*hash.as_bytes().first_chunk().expect("a hash has 32 bytes")).max(1)
+}
