@@ -49,6 +49,26 @@ pub fn harmless(text: &str) -> Cow<'_, str> {
     Cow::Owned(out)
 }
 
+/// Like [`escaped`], and writes each byte that is not UTF-8 as `\xff`.
+#[doc(hidden)]
+pub fn escaped_bytes(bytes: &[u8]) -> String {
+    map_text(bytes, escaped)
+}
+
+/// Like [`harmless`], and writes each byte that is not UTF-8 as `\xff`.
+#[doc(hidden)]
+pub fn harmless_bytes(bytes: &[u8]) -> String {
+    map_text(bytes, harmless)
+}
+
+fn map_text(bytes: &[u8], escape: fn(&str) -> Cow<'_, str>) -> String {
+    let mut out = String::with_capacity(bytes.len());
+    for chunk in bytes.utf8_chunks() {
+        write!(out, "{}{}", escape(chunk.valid()), chunk.invalid().escape_ascii()).expect("a String takes all");
+    }
+    out
+}
+
 fn push_hidden(character: char, out: &mut String) {
     let code = u32::from(character);
     let written = if character.is_ascii() { write!(out, "\\x{code:02x}") } else { write!(out, "\\u{{{code:x}}}") };

@@ -3,8 +3,8 @@
 use hyper::{Method, StatusCode};
 use serde_json::{Value, json};
 
-use super::request::{Request, encoded};
-use super::{Client, Error, Member, store};
+use super::request::{Request, encoded, parse};
+use super::{Client, Error, Member};
 use crate::escape::escaped;
 use crate::helpers::unix_time;
 use crate::http::client::Stream;
@@ -62,7 +62,7 @@ impl Client {
 
     /// Makes a node write a snapshot and shorten its log.
     pub async fn compact(&self) -> Result<Value, Error> {
-        store::parse(&self.send(&Request::new(Method::POST, "/snapshot")).await?, "the snapshot")
+        parse(&self.send(&Request::new(Method::POST, "/snapshot")).await?, "the snapshot")
     }
 
     /// Returns whether the node is healthy, and its description of its health.

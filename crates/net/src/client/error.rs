@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use hyper::StatusCode;
 
-use crate::escape::escaped;
+use super::binary::optional_bytes;
+use crate::escape::{escaped, escaped_bytes};
 use crate::http::client::{ClientError, Response};
 
 pub(super) type Cause = Box<dyn std::error::Error + Send + Sync>;
@@ -38,6 +39,18 @@ pub enum Error {
     /// The node rejected the request with this HTTP status.
     #[error("{1}")]
     Rejected(u16, String),
+    /// The lease has ended, or has never existed.
+    #[error("{0}")]
+    NoLease(String),
+    /// The history no longer has the requested version. This is the oldest version that can be read.
+    #[error("the version is compacted; the oldest that can be read is {0}")]
+    Compacted(u64),
+    /// The requested version does not exist yet. This is the latest version.
+    #[error("the version does not exist yet; the latest is {0}")]
+    Future(u64),
+    /// The node, or another member of its cluster, needs a newer netbelt for this request.
+    #[error("{0}")]
+    TooOld(String),
     /// The cluster no longer has the changes that a watch needs. Start a new watch, and then list the keys.
     #[error("{0}")]
     Gone(String),
@@ -82,9 +95,22 @@ impl Error {
         if matches!(error, ClientError::Connect { .. }) { Self::Connection(error) } else { Self::Unanswered(error) }
     }
 
-    /// Classifies an error response by its status. `describe` turns the node's escaped reason into the message.
+    pub(super) fn too_old(node: &str) -> Self {
+        Self::TooOld(format!("{node} is too old for leases, transactions, history and binary data. Upgrade all nodes"))
+    }
+
+    /// Classifies an error response by its code or its status. `describe` turns the node's escaped reason into the message.
     pub(super) fn of(response: &Response, describe: impl FnOnce(&str) -> String) -> Self {
-        let message = describe(&escaped(response.json()["error"].as_str().unwrap_or("no reason given")));
+        let body = response.json();
+        let why = escaped(body["error"].as_str().unwrap_or("no reason given"));
+        match (body["code"].as_str(), body["oldest"].as_u64(), body["version"].as_u64()) {
+            (Some("no_lease"), ..) => return Self::NoLease(why.into_owned()),
+            (Some("old_member"), ..) => return Self::TooOld(why.into_owned()),
+            (Some("compacted"), Some(oldest), _) => return Self::Compacted(oldest),
+            (Some("future"), _, Some(latest)) => return Self::Future(latest),
+            _ => {}
+        }
+        let message = describe(&why);
         match response.status {
             StatusCode::SERVICE_UNAVAILABLE => Self::Unavailable(message),
             StatusCode::GATEWAY_TIMEOUT => Self::Undecided(message),
@@ -94,10 +120,10 @@ impl Error {
     }
 
     /// Converts an error response of the store to a request for `key`.
-    pub(super) fn of_store(response: &Response, key: &str) -> Self {
-        let (key, body) = (escaped(key), response.json());
-        let state = match (body["value"].as_str(), body["version"].as_u64()) {
-            (Some(value), Some(version)) => format!("is '{}' at version {version}", escaped(value)),
+    pub(super) fn of_store(response: &Response, key: impl AsRef<[u8]>) -> Self {
+        let (key, body) = (escaped_bytes(key.as_ref()), response.json());
+        let state = match (optional_bytes(&body, "value").unwrap_or_default(), body["version"].as_u64()) {
+            (Some(value), Some(version)) => format!("is '{}' at version {version}", escaped_bytes(&value)),
             (None, Some(version)) => format!("is at version {version}"),
             _ if body["earlier"] == true => "had another value when the request first arrived".to_owned(),
             _ => "does not exist".to_owned(),

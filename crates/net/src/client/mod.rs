@@ -9,8 +9,11 @@ mod admin;
 pub mod backup;
 #[doc(hidden)]
 pub mod bench;
+#[doc(hidden)]
+pub mod binary;
 pub mod dht;
 mod error;
+mod lease;
 mod name;
 mod request;
 #[doc(hidden)]
@@ -28,6 +31,7 @@ use std::time::Duration;
 
 use crate::net::tls::Keyring;
 pub use error::Error;
+pub use lease::{Lease, LeaseId, Renewals};
 use netbelt_protocols::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 #[doc(hidden)]
 pub use request::Request;

@@ -5,7 +5,8 @@ use std::time::Duration;
 
 use hyper::body::Bytes;
 use hyper::{Method, StatusCode};
-use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, utf8_percent_encode};
+use percent_encoding::{NON_ALPHANUMERIC, PercentEncode, percent_encode};
+use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tokio::time::Instant;
 
@@ -26,6 +27,8 @@ pub struct Request {
     pub(super) idempotency_key: Option<String>,
     /// The header of a conditional write.
     pub(super) condition: Option<(&'static str, String)>,
+    /// True if the request changes nothing, although its method is not GET.
+    pub(super) only_reads: bool,
 }
 
 impl Request {
@@ -42,8 +45,8 @@ impl Request {
         Self { body: body.to_string().into(), ..Self::new(Method::POST, path) }
     }
 
-    pub(super) fn on_key(method: Method, key: &str) -> Self {
-        Self::new(method, format!("/kv/{}", encoded(key)))
+    pub(super) fn on_key(method: Method, key: impl AsRef<[u8]>) -> Self {
+        Self::new(method, format!("/kv/{}", encoded(&key)))
     }
 
     pub(super) fn with_parameter(mut self, parameter: &str) -> Self {
@@ -102,7 +105,7 @@ impl Client {
     /// no leader, or cannot tell if a write succeeded. The idempotency key ensures that a retried write is applied only once.
     pub(super) async fn send(&self, request: &Request) -> Result<Response, Error> {
         let (mut last, mut unknown) = (None, None);
-        let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET);
+        let (end, is_write) = (Instant::now() + self.timeout, request.method != Method::GET && !request.only_reads);
         let in_turn = self.nodes.iter().enumerate().cycle().skip(self.preferred.load(Ordering::Relaxed));
         for (place, (index, node)) in in_turn.take(self.nodes.len()).enumerate() {
             let left = end.saturating_duration_since(Instant::now());
@@ -110,7 +113,11 @@ impl Client {
                 break;
             }
             // Split the remaining time among the remaining nodes, so that a partitioned node cannot use all of it.
-            match self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await {
+            let result = self.attempt(node, request.clone(), left / (self.nodes.len() - place) as u32).await;
+            // If the time ends here, the next request must not wait for the same node again.
+            self.preferred.store((index + 1) % self.nodes.len(), Ordering::Relaxed);
+            match result {
+                Ok(answer) if is_too_old(&request.path, &answer) => last = Some(Err(Error::too_old(node))),
                 Ok(answer) if answer.status == StatusCode::SERVICE_UNAVAILABLE => last = Some(Ok(answer)),
                 Ok(answer) if answer.status == StatusCode::GATEWAY_TIMEOUT => unknown = unknown.or(Some(Ok(answer))),
                 // This node rejected the request or its idempotency key, but an earlier attempt may have applied the write.
@@ -138,10 +145,30 @@ impl Client {
     }
 
     async fn attempt(&self, node: &str, mut request: Request, timeout: Duration) -> Result<Response, ClientError> {
-        if ["/kv", "/members", "/leader", "/version"].iter().any(|path| request.path.starts_with(path)) {
+        if ["/kv", "/txn", "/leases", "/members", "/leader", "/version"]
+            .iter()
+            .any(|path| request.path.starts_with(path))
+        {
             request = request.with_parameter(&timeout_parameter(timeout));
         }
         request.send(&mut self.connect(node).await?, timeout + ANSWER_MARGIN).await
+    }
+}
+
+/// Returns true if the node does not know a route, a parameter or a field of the request. Such a node has no error codes, so its words decide.
+pub(super) fn is_too_old(path: &str, answer: &Response) -> bool {
+    let says = |words: &[&str]| {
+        let body = answer.json();
+        body["code"].is_null() && body["error"].as_str().is_some_and(|why| words.iter().any(|word| why.contains(word)))
+    };
+    let is_on = |routes: [&str; 2]| routes.iter().any(|route| path.starts_with(route));
+    match answer.status {
+        StatusCode::NOT_FOUND => is_on(["/txn", "/leases"]) && says(&["not found"]),
+        StatusCode::METHOD_NOT_ALLOWED => path.starts_with("/kv?"),
+        StatusCode::BAD_REQUEST => {
+            is_on(["/kv", "/watch"]) && says(&["unknown parameter", "unknown field", "is not UTF-8"])
+        }
+        _ => false,
     }
 }
 
@@ -159,7 +186,16 @@ pub(super) fn timeout_parameter(timeout: Duration) -> String {
     format!("timeout={}ms", timeout.as_millis().max(1))
 }
 
-/// Percent-encodes a text for a path or a query.
-pub(super) fn encoded(text: &str) -> PercentEncode<'_> {
-    utf8_percent_encode(text, NON_ALPHANUMERIC)
+/// Percent-encodes bytes for a path or a query.
+pub(super) fn encoded(bytes: &(impl AsRef<[u8]> + ?Sized)) -> PercentEncode<'_> {
+    percent_encode(bytes.as_ref(), NON_ALPHANUMERIC)
+}
+
+/// Returns the body of a successful response to a request for `key`.
+pub(super) fn parse<T: DeserializeOwned>(response: &Response, key: impl AsRef<[u8]>) -> Result<T, Error> {
+    if response.status != StatusCode::OK {
+        return Err(Error::of_store(response, key));
+    }
+    serde_json::from_slice(&response.body)
+        .map_err(|error| Error::Foreign("this is not the response of a raft-node".to_owned(), Some(error.into())))
 }

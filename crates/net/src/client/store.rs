@@ -1,13 +1,11 @@
 //! Reads and writes the keys of the store.
 
 use hyper::{Method, StatusCode};
-use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 
-use super::request::{Request, encoded};
+use super::request::{Request, encoded, parse};
 use super::{Client, Error};
-use crate::http::client::Response;
 use netbelt_protocols::defaults::MAX_LIST_LIMIT;
 
 /// A key with its value.
@@ -100,13 +98,4 @@ impl Client {
 
 fn if_match(version: u64) -> (&'static str, String) {
     ("if-match", format!("\"{version}\""))
-}
-
-/// Returns the body of a successful response to a request for `key`.
-pub(super) fn parse<T: DeserializeOwned>(response: &Response, key: &str) -> Result<T, Error> {
-    if response.status != StatusCode::OK {
-        return Err(Error::of_store(response, key));
-    }
-    serde_json::from_slice(&response.body)
-        .map_err(|error| Error::Foreign("this is not the response of a raft-node".to_owned(), Some(error.into())))
 }
