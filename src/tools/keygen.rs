@@ -1,16 +1,16 @@
 //! The subcommand `keygen`, which creates a key file, or derives a file for clients from one.
 
-use std::fs::OpenOptions;
+use std::fs::{DirBuilder, OpenOptions};
 use std::io::{self, ErrorKind, Write};
 use std::os::fd::AsFd;
-use std::os::unix::fs::OpenOptionsExt;
+use std::os::unix::fs::{DirBuilderExt, OpenOptionsExt};
 use std::path::{Path, PathBuf};
 
 use rustix::fs::{FileType, Mode, fchmod, fstat};
 
 use super::key_options::read_keys;
 use crate::command::{Failure, Kind, OrFail, Output};
-use crate::net::tls::Key;
+use crate::net::tls::{ClientFiles, Key};
 
 /// Print a new key file, which encrypts a cluster and admits only holders of the key
 #[derive(Clone, Debug, clap::Args)]
@@ -27,6 +27,9 @@ pub struct Options {
     /// Print settings for curl -K, which refer to KEY_FILE
     #[arg(long, value_name = "KEY_FILE", group = "derived")]
     curl: Option<PathBuf>,
+    /// Write ca.crt, client.crt and client.key for clients of etcd into the directory --out; they can read, write and administer
+    #[arg(long, value_name = "KEY_FILE", group = "derived", requires = "out")]
+    etcd: Option<PathBuf>,
     /// Write to this file instead of stdout; an existing file is never overwritten
     #[arg(long, value_name = "FILE")]
     out: Option<PathBuf>,
@@ -36,12 +39,14 @@ pub(super) fn examples(tool: &str) -> String {
     format!(
         "Examples:\n  {tool} keygen > belt.key\n  {tool} keygen --client belt.key > client.key\n  \
          {tool} keygen --read-only belt.key > monitor.key\n  {tool} keygen --token monitor.key > monitor.token\n  \
-         {tool} keygen --curl belt.key > belt.curl\n\nAll cluster tools accept the same file with --key-file. See docs/keys.md."
+         {tool} keygen --curl belt.key > belt.curl\n  {tool} keygen --etcd belt.key --out certs\n\n\
+         All cluster tools accept the same file with --key-file. See docs/keys.md."
     )
 }
 
 pub(super) fn run(options: &Options, output: &Output) -> Result<(), Failure> {
     let (text, is_new_key) = match options {
+        Options { etcd: Some(path), out: Some(dir), .. } => return write_etcd_files(path, dir),
         Options { client: Some(path), .. } => (client_file(path)?, false),
         Options { read_only: Some(path), .. } => (read_keys(path)?.iter().map(Key::read_only_file).collect(), false),
         Options { token: Some(path), .. } => (format!("{}\n", read_keys(path)?[0].token()), false),
@@ -67,6 +72,32 @@ fn client_file(path: &Path) -> Result<String, Failure> {
     Ok(keys.iter().map(Key::client_file).collect())
 }
 
+/// The client trusts all keys of the file. The first key signs its certificate.
+fn write_etcd_files(path: &Path, dir: &Path) -> Result<(), Failure> {
+    if dir == "-" {
+        return Err(Failure::usage("--etcd writes three files. Pass a directory to --out"));
+    }
+    let keys = read_keys(path)?;
+    let client = ClientFiles::new(&keys[0]).or_fail(Kind::Local)?.ok_or_else(|| {
+        Failure::usage(format!("{} is a key file for clients. Pass the key file of the nodes", path.display()))
+    })?;
+    let authorities = keys.iter().map(Key::authority_file).collect();
+    let files = [("ca.crt", authorities), ("client.crt", client.certificate), ("client.key", client.private_key)];
+    if let Some(path) = files.iter().map(|(name, _)| dir.join(name)).find(|path| path.symlink_metadata().is_ok()) {
+        return Err(already_exists(&path));
+    }
+    DirBuilder::new()
+        .recursive(true)
+        .mode(0o700)
+        .create(dir)
+        .or_local(|| format!("cannot create {}", dir.display()))?;
+    files.iter().try_for_each(|(name, text)| create(&dir.join(name), text, false))
+}
+
+fn already_exists(path: &Path) -> Failure {
+    Failure::usage(format!("{} already exists. Remove it, or choose another --out", path.display()))
+}
+
 /// curl reads the certificates in the key file, and ignores its other sections.
 fn curl_settings(path: &Path) -> Result<String, Failure> {
     let keys = read_keys(path)?;
@@ -90,9 +121,7 @@ fn create(path: &Path, text: &str, is_new_key: bool) -> Result<(), Failure> {
     let mut file = match OpenOptions::new().write(true).create_new(true).mode(0o600).open(path) {
         Err(error) if error.kind() == ErrorKind::AlreadyExists => {
             let keys = read_keys(path).ok().filter(|keys| is_new_key && keys[0].can_sign());
-            let keys = keys.ok_or_else(|| {
-                Failure::usage(format!("{} already exists. Remove it, or choose another --out", path.display()))
-            })?;
+            let keys = keys.ok_or_else(|| already_exists(path))?;
             tracing::info!("{} already has the key {}, which is kept", path.display(), keys[0].name());
             return Ok(());
         }

@@ -24,6 +24,8 @@ use super::tether::Tether;
 const WATCH_SEND_BUFFER: usize = 64 << 10;
 /// Responses up to this size are copied into one buffer, because the copy plus `send` is faster than `writev`.
 const SMALL_RESPONSE: usize = 1024;
+/// The pause between two looks at an incomplete start. A socket with unread data stays ready, so there is no event to wait for.
+const PEEK_PAUSE: Duration = Duration::from_millis(20);
 
 /// A shared counter of the time spent on sending events.
 #[derive(Clone, Debug, Default)]
@@ -91,6 +93,26 @@ impl EventStream {
     }
 }
 
+/// Makes a connection fail when its client leaves, for the time of one response. It is an extension of the request.
+#[derive(Clone, Debug, Default)]
+pub(super) struct Vigil(Arc<AtomicBool>);
+
+impl Vigil {
+    /// Starts the vigil, which lasts until the result is dropped. The request must have arrived completely.
+    pub(super) fn begin(self) -> VigilGuard {
+        self.0.store(true, Ordering::Relaxed);
+        VigilGuard(self)
+    }
+}
+
+pub(super) struct VigilGuard(Vigil);
+
+impl Drop for VigilGuard {
+    fn drop(&mut self) {
+        self.0.0.store(false, Ordering::Relaxed);
+    }
+}
+
 /// A TCP connection that detects when the client of an event stream disconnects. After the client has half-closed the connection, `flush`
 /// fails. hyper notices this at once, because it calls `flush` whenever the socket wakes hyper's task.
 #[derive(Debug)]
@@ -101,6 +123,7 @@ pub(super) struct HangupAware {
     /// True if the connection carries TLS. The client then sends a closing message before the end of the stream.
     is_encrypted: bool,
     pub(super) tether: Tether,
+    pub(super) vigil: Vigil,
     /// Set for a streamed body in HTTP/1.0, which nginx uses by default. Only a reset shows that such a body is incomplete.
     pub(super) resets_unless_complete: Arc<AtomicBool>,
     /// True if closing the socket resets the connection, even if the process is killed.
@@ -109,22 +132,29 @@ pub(super) struct HangupAware {
 
 impl HangupAware {
     pub(super) fn new(stream: TcpStream, events: EventStream) -> Self {
-        let (tether, resets_unless_complete) = Default::default();
+        let (tether, vigil, resets_unless_complete) = Default::default();
         Self {
             stream,
             events,
             is_buffer_limited: false,
             is_encrypted: false,
             tether,
+            vigil,
             resets_unless_complete,
             is_reset_armed: false,
         }
     }
 
-    /// Waits for the first byte without consuming it. Returns `None` if the client has closed the connection.
-    pub(super) async fn first_byte(&self) -> io::Result<Option<u8>> {
-        let mut byte = [0];
-        Ok((self.stream.peek(&mut byte).await? > 0).then_some(byte[0]))
+    /// Returns true if the client's first bytes are `start`, without consuming them.
+    pub(super) async fn starts_with<const N: usize>(&self, start: &[u8; N]) -> io::Result<bool> {
+        let mut head = [0; N];
+        loop {
+            let length = self.stream.peek(&mut head).await?;
+            if length == 0 || length == N || head[..length] != start[..length] {
+                return Ok(length == N && head == *start);
+            }
+            tokio::time::sleep(PEEK_PAUSE).await;
+        }
     }
 
     pub(super) const fn set_encrypted(&mut self) {
@@ -200,7 +230,7 @@ impl AsyncWrite for HangupAware {
     fn poll_flush(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<io::Result<()>> {
         self.check_key(context)?;
         ready!(Pin::new(&mut self.stream).poll_flush(context))?;
-        if self.events.slot().is_some()
+        if (self.events.slot().is_some() || self.vigil.0.load(Ordering::Relaxed))
             && let Poll::Ready(length) = self.stream.poll_peek(context, &mut ReadBuf::new(&mut [0]))?
             && (length == 0 || self.is_encrypted)
         {

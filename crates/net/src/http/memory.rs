@@ -22,6 +22,7 @@ use tokio_util::sync::CancellationToken;
 
 use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
+use super::share::Pools;
 use crate::net::budget::Budget;
 use netbelt_protocols::defaults::{MAX_KEY_BYTES, MAX_VALUE_BYTES};
 
@@ -38,7 +39,7 @@ pub(crate) const MAX_BODY_MEMORY: usize = 128 << 20;
 /// Maximum total memory for all large responses that are being sent. A node with little memory allows less.
 pub(crate) const MAX_ANSWER_MEMORY: usize = 128 << 20;
 /// A response above this size counts against the memory limit for large responses.
-const LARGE_ANSWER: usize = 64 << 10;
+pub(super) const LARGE_ANSWER: usize = 64 << 10;
 
 /// Memory reserved for a body. `None` if the body is too small to need a reservation.
 pub(super) type Reservation = Option<OwnedSemaphorePermit>;
@@ -49,6 +50,7 @@ pub(super) struct Memory {
     bodies: Bodies,
     responses: Arc<Semaphore>,
     response_bytes: usize,
+    pub(super) pools: Arc<Pools>,
 }
 
 /// The memory budget that all request bodies share.
@@ -68,7 +70,7 @@ impl Default for Memory {
         let budget = Budget::of_process();
         let bodies = Bodies::new(budget.bodies().min(MAX_BODY_MEMORY), budget.is_small());
         let response_bytes = budget.responses().min(MAX_ANSWER_MEMORY);
-        Self { bodies, responses: Arc::new(Semaphore::new(response_bytes)), response_bytes }
+        Self { bodies, responses: Arc::new(Semaphore::new(response_bytes)), response_bytes, pools: Arc::default() }
     }
 }
 

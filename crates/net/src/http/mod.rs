@@ -3,6 +3,7 @@
 //! These modules are independent of any protocol:
 //!
 //! - [`server`]: accepts connections and limits their number, duration and header size.
+//! - `http2`, `paced`, `share`: serve HTTP/2, and limit the time and the memory that one connection takes.
 //! - `events`, `hangup`: send server-sent events, and detect when the client disconnects.
 //! - [`feed`], `leadership`: serve the events of a node, and add the age of its leadership to its status.
 //! - [`page`]: serves one HTML page with a feed.
@@ -35,6 +36,7 @@ mod gate;
 mod handshake;
 mod hangup;
 mod hello;
+mod http2;
 pub mod kv;
 mod leadership;
 pub mod loader;
@@ -44,6 +46,7 @@ mod memory;
 mod metrics;
 mod monitor;
 mod origin;
+mod paced;
 pub mod page;
 mod partition;
 mod peers;
@@ -58,6 +61,7 @@ pub mod reply;
 mod request;
 pub mod roster;
 pub mod server;
+mod share;
 mod socket;
 mod tether;
 pub mod upgrade;

@@ -11,9 +11,10 @@
 
 use std::net::{Ipv4Addr, Ipv6Addr};
 
-use hyper::header::{HOST, HeaderName, HeaderValue, ORIGIN};
+use hyper::header::{HOST, HeaderName, HeaderValue, ORIGIN, TE};
 use hyper::{Request, StatusCode, Version};
 
+use super::etcd::status::is_grpc;
 use super::reply::Refusal;
 use super::upgrade::{self, PeerProtocol};
 
@@ -37,6 +38,11 @@ pub(super) fn check<B>(
 /// Like [`check`], but for a server that has no peers.
 pub(super) fn check_client<B>(request: &Request<B>, on_loopback: bool, names: &[String]) -> Result<(), Refusal> {
     let headers = request.headers();
+    // Browsers mark their requests, or cannot send gRPC at all. Its clients name anything as the host, such as a list of endpoints.
+    let is_marked = headers.contains_key(ORIGIN) || headers.contains_key(SEC_FETCH_SITE);
+    if request.version() == Version::HTTP_2 && headers.contains_key(TE) && is_grpc(headers) && !is_marked {
+        return Ok(());
+    }
     let host = host_of(request)?;
     let site = headers.get_all(SEC_FETCH_SITE).iter().find(|site| *site != "same-origin" && *site != "none");
     if let Some(site) = site {
@@ -133,6 +139,7 @@ fn host_of<B>(request: &Request<B>) -> Result<Option<Authority<'_>>, Refusal> {
     let mut hosts = request.headers().get_all(HOST).iter();
     let named = match (hosts.next(), hosts.next()) {
         (None, _) if request.version() == Version::HTTP_10 => return Ok(None),
+        (None, _) if request.version() == Version::HTTP_2 => None,
         (None, _) => return refuse("the header Host is missing"),
         (Some(_), Some(_)) => return refuse("the header Host is there twice"),
         (Some(host), None) => host.to_str().ok(),

@@ -21,14 +21,15 @@ use tokio::sync::{Semaphore, mpsc};
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 
-use super::accept::{TLS_HANDSHAKE, accept};
+use super::accept::{Accepted, TLS_HANDSHAKE, accept};
 use super::gate::{self, Caller};
 use super::hangup::{EventStream, HangupAware, StreamSlot};
 use super::reply::{Body, Refusal, Reply};
 use super::request::MAX_HEADER_BYTES;
+use super::share::Pools;
 use super::socket::prepare;
 use super::tether::Tether;
-use super::{probe, upgrade};
+use super::{http2, probe, upgrade};
 use crate::net::budget::Budget;
 use crate::net::tcp::{Acceptor, most_connections};
 use crate::net::tls::Keyring;
@@ -50,7 +51,8 @@ pub async fn serve<H>(listener: TcpListener, handle: H, stop: CancellationToken)
 where
     H: AsyncHandler,
 {
-    run(listener, handle, Policy::new(Keyring::share_installed(), false), stop).await;
+    let policy = Policy::new(Keyring::share_installed(), false, handle.etcd_pools());
+    run(listener, handle, policy, stop).await;
 }
 
 /// Like [`serve`], for the routes of a cluster node.
@@ -60,7 +62,8 @@ pub(crate) async fn serve_with(
     keys: Option<Arc<Keyring>>,
     stop: CancellationToken,
 ) {
-    run(listener, handle, Policy::new(keys, true), stop).await;
+    let policy = Policy::new(keys, true, handle.etcd_pools());
+    run(listener, handle, policy, stop).await;
 }
 
 /// How the server treats a request before the handler gets it.
@@ -69,11 +72,13 @@ struct Policy {
     keys: Option<Arc<Keyring>>,
     /// Whether the handler has the routes of [`probe`].
     has_probes: bool,
+    /// Present if the handler has etcd's API. Only then does the server speak HTTP/2.
+    pools: Option<Arc<Pools>>,
 }
 
 impl Policy {
-    fn new(keys: Option<Arc<Keyring>>, has_probes: bool) -> Self {
-        Self { keys: keys.filter(|keys| keys.is_node()), has_probes }
+    fn new(keys: Option<Arc<Keyring>>, has_probes: bool, pools: Option<Arc<Pools>>) -> Self {
+        Self { keys: keys.filter(|keys| keys.is_node()), has_probes, pools }
     }
 
     /// Returns the error response if the handler must not get the request.
@@ -81,7 +86,8 @@ impl Policy {
         if self.has_probes {
             probe::options_to_get(request);
         }
-        gate::admit(request, caller, self.keys.as_ref()?).map(|key| key.map(|key| tether.tie_to(key))).err()
+        let admitted = gate::admit(request, caller, self.keys.as_ref()?, self.pools.is_some());
+        admitted.map(|key| key.map(|key| tether.tie_to(key, request.version() == Version::HTTP_2))).err()
     }
 }
 
@@ -111,6 +117,7 @@ async fn run(listener: TcpListener, handle: impl AsyncHandler, policy: Policy, s
             }));
         }
     }
+    policy.pools.inspect(|pools| pools.stopping.cancel());
     drop(connection);
     connections.recv().await;
 }
@@ -188,6 +195,12 @@ impl ConnectionLimits {
 pub trait AsyncHandler: Clone + Send + 'static {
     /// Handles one request. `on_loopback` is true if the request arrived on a loopback address.
     fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> impl Future<Output = Reply> + Send;
+
+    /// Returns the memory for the calls of etcd's API, if the handler has that API.
+    #[doc(hidden)]
+    fn etcd_pools(&self) -> Option<Arc<Pools>> {
+        None
+    }
 }
 
 async fn serve_connection<H: AsyncHandler>(
@@ -202,16 +215,29 @@ async fn serve_connection<H: AsyncHandler>(
     let events = EventStream::default();
     let Ok(remote) = stream.peer_addr() else { return };
     let stream = HangupAware::new(stream, events.clone());
-    let (tether, reset) = (stream.tether.clone(), Arc::clone(&stream.resets_unless_complete));
-    let accepted = accept(stream, remote.ip().to_canonical(), policy.keys.as_deref());
+    let (tether, vigil, reset) =
+        (stream.tether.clone(), stream.vigil.clone(), Arc::clone(&stream.resets_unless_complete));
+    let pools = policy.pools.clone().filter(|_| !limits.is_priority_only);
+    let accepted = accept(stream, remote.ip().to_canonical(), policy.keys.as_deref(), pools.is_some());
     let accepted = stop.run_until_cancelled(tokio::time::timeout(limits.header_timeout, accepted)).await;
-    let Some(Ok(Some((stream, caller)))) = accepted else { return };
+    let Some(Ok(Some(Accepted { stream, caller, is_http2 }))) = accepted else { return };
+    if let Some(pools) = pools.filter(|_| is_http2) {
+        let answer = move |mut request| {
+            policy.apply(&mut request, &caller, &tether).map_or(Ok(()), Err)?;
+            let handle = handle.clone();
+            Ok(async move { handle.answer(request, on_loopback).await })
+        };
+        return Box::pin(http2::serve(stream, pools, answer)).await;
+    }
     let service_events = events.clone();
     let service = service_fn(move |mut request: Request<Incoming>| {
         let (handle, events) = (handle.clone(), service_events.clone());
         // Check before the future is created, and box the refusal, because hyper copies the future for each request.
         let refusal = policy.apply(&mut request, &caller, &tether);
         let refusal = refusal.or_else(|| limits.refusal(request.uri().path()).map(Box::new));
+        if gate::is_etcd_path(request.uri().path()) {
+            request.extensions_mut().insert(vigil.clone());
+        }
         let reset = (request.version() == Version::HTTP_10).then(|| Arc::clone(&reset));
         async move {
             if let Some(refusal) = refusal {

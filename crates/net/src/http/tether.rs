@@ -11,7 +11,7 @@ use crate::net::tls::TrustedKey;
 
 /// Shared between the socket of a connection and the handler of its requests.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Tether(Arc<Mutex<Option<Tied>>>);
+pub(super) struct Tether(Arc<Mutex<Vec<Tied>>>);
 
 #[derive(Debug)]
 struct Tied {
@@ -20,18 +20,20 @@ struct Tied {
 }
 
 impl Tether {
-    /// Replaces the key, because the requests on the connection of a proxy can have different tokens.
-    pub(super) fn tie_to(&self, key: Arc<TrustedKey>) {
+    /// The requests on the connection of a proxy can have different tokens. So this replaces the earlier keys, unless their requests
+    /// may still be running.
+    pub(super) fn tie_to(&self, key: Arc<TrustedKey>, is_multiplexed: bool) {
         let mut tied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if !tied.as_ref().is_some_and(|tied| Arc::ptr_eq(&tied.key, &key)) {
-            *tied = Some(Tied { removed: Box::pin(key.removed.clone().cancelled_owned()), key });
+        if !tied.iter().any(|tied| Arc::ptr_eq(&tied.key, &key)) {
+            tied.retain(|_| is_multiplexed);
+            tied.push(Tied { removed: Box::pin(key.removed.clone().cancelled_owned()), key });
         }
     }
 
-    /// Fails if the key is removed. Otherwise its removal wakes the task.
+    /// Fails if a key is removed. Otherwise its removal wakes the task.
     pub(super) fn check(&self, context: &mut Context<'_>) -> io::Result<()> {
         let mut tied = self.0.lock().unwrap_or_else(PoisonError::into_inner);
-        if tied.as_mut().is_some_and(|tied| tied.removed.as_mut().poll(context).is_ready()) {
+        if tied.iter_mut().any(|tied| tied.removed.as_mut().poll(context).is_ready()) {
             return Err(io::Error::new(ErrorKind::ConnectionAborted, "its key was removed"));
         }
         Ok(())

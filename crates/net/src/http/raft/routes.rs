@@ -18,6 +18,7 @@ use crate::http::machine::Halted;
 use crate::http::reply::{Refusal, Reply, json};
 use crate::http::request::Parameters;
 use crate::http::server::{self, AsyncHandler};
+use crate::http::share::Pools;
 use crate::http::upgrade;
 use crate::http::{monitor, partition, peers};
 use crate::net::driver::{Handle, Stopped};
@@ -70,6 +71,10 @@ impl Api {
 }
 
 impl AsyncHandler for Api {
+    fn etcd_pools(&self) -> Option<Arc<Pools>> {
+        Some(Arc::clone(&self.0.memory.pools))
+    }
+
     async fn answer(&self, request: Request<Incoming>, on_loopback: bool) -> Reply {
         let Self(node) = self;
         if let Err(refusal) = node.check_origin(&request, on_loopback) {

@@ -16,8 +16,8 @@ use thiserror::Error;
 use super::ciphers::{new_key_pair, provider};
 use super::names::{KEY_PREFIX, key_name};
 
-const CERTIFICATE: &str = "CERTIFICATE";
-const PRIVATE_KEY: &str = "PRIVATE KEY";
+pub(super) const CERTIFICATE: &str = "CERTIFICATE";
+pub(super) const PRIVATE_KEY: &str = "PRIVATE KEY";
 const TOKEN: &str = "NETBELT TOKEN";
 /// Random bytes in a new token. A token is written as 48 hexadecimal digits. These digits are valid base64, so the PEM section shows the
 /// token itself.
@@ -110,6 +110,12 @@ impl Key {
         format!("{READ_ONLY}{}", &hash.to_hex()[..2 * TOKEN_BYTES])
     }
 
+    /// Returns the certificate of the CA in PEM, without any secret.
+    #[doc(hidden)]
+    pub fn authority_file(&self) -> String {
+        encode(&[Pem::new(CERTIFICATE, self.certificate.to_vec())])
+    }
+
     pub(super) fn is_same(&self, other: &Self) -> bool {
         (&self.certificate, &self.token, self.can_sign()) == (&other.certificate, &other.token, other.can_sign())
     }
@@ -144,9 +150,13 @@ impl Key {
         let mut sections = vec![Pem::new(CERTIFICATE, self.certificate.to_vec())];
         sections.extend(private_key.map(|key| Pem::new(PRIVATE_KEY, key.serialize_der())));
         sections.push(Pem::new(TOKEN, token));
-        let sections = pem::encode_many_config(&sections, EncodeConfig::new().set_line_ending(LineEnding::LF));
+        let sections = encode(&sections);
         format!("# {KEY_PREFIX}{}, {purpose}. Keep this file secret.\n{sections}", self.name)
     }
+}
+
+pub(super) fn encode(sections: &[Pem]) -> String {
+    pem::encode_many_config(sections, EncodeConfig::new().set_line_ending(LineEnding::LF))
 }
 
 /// Prints only the name, never a secret.

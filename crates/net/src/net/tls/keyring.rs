@@ -11,7 +11,7 @@ use rustls::{ClientConfig, ServerConfig};
 use super::ciphers::provider;
 use super::key::{Key, KeyError};
 use super::leaves::Leaves;
-use super::names::{NODE_PREFIX, issuer_name};
+use super::names::{HTTP1, HTTP2, NODE_PREFIX, issuer_name};
 use super::trusted::{Access, Trusted, TrustedKey};
 use super::verify::Verifier;
 use netbelt_protocols::node_id::NodeId;
@@ -23,7 +23,8 @@ pub struct Keyring {
     trusted: Arc<Trusted>,
     verifier: Arc<Verifier>,
     pub(crate) client: Arc<ClientConfig>,
-    server: Option<(Arc<ServerConfig>, Arc<Leaves>)>,
+    /// The settings for HTTP/1.1 and for HTTP/2.
+    server: Option<([Arc<ServerConfig>; 2], Arc<Leaves>)>,
     /// True while a cluster moves to keys. The node then also accepts and opens connections without TLS.
     pub(crate) allows_plain: bool,
 }
@@ -54,8 +55,11 @@ impl Keyring {
             Some(Node { id, hosts, .. }) => {
                 let leaves = Arc::new(Leaves::new(id, trusted.keys(), hosts)?);
                 let mut client = client.with_client_cert_resolver(leaves.clone());
-                client.alpn_protocols = vec![b"http/1.1".to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
-                (client, Some((Arc::new(server_config(provider, Arc::clone(&verifier), Arc::clone(&leaves))), leaves)))
+                client.alpn_protocols = vec![HTTP1.to_vec(), format!("{NODE_PREFIX}{id}").into_bytes()];
+                let http1 = server_config(provider, Arc::clone(&verifier), Arc::clone(&leaves));
+                let mut http2 = http1.clone();
+                http2.alpn_protocols = vec![HTTP2.to_vec()];
+                (client, Some(([http1, http2].map(Arc::new), leaves)))
             }
         };
         client.resumption = Resumption::disabled();
@@ -90,8 +94,8 @@ impl Keyring {
         self.server.is_some()
     }
 
-    pub(crate) fn server(&self) -> Option<Arc<ServerConfig>> {
-        self.server.as_ref().map(|(config, _)| Arc::clone(config))
+    pub(crate) fn server(&self, is_http2: bool) -> Option<Arc<ServerConfig>> {
+        self.server.as_ref().map(|(configs, _)| Arc::clone(&configs[usize::from(is_http2)]))
     }
 
     pub fn names(&self) -> Vec<String> {

@@ -1,8 +1,9 @@
-//! The certificates (leaves) of a node: one for each of its keys. They exist only in memory.
+//! The certificates (leaves) of a node: one for each of its keys. They exist only in memory. Also the leaves for clients.
 
 use std::collections::BTreeSet;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use pem::Pem;
 use rcgen::{ExtendedKeyUsagePurpose, IsCa, KeyUsagePurpose, SanType};
 use rustls::SignatureScheme;
 use rustls::client::ResolvesClientCert;
@@ -12,8 +13,8 @@ use rustls::server::{ClientHello, ResolvesServerCert};
 use rustls::sign::CertifiedKey;
 
 use super::ciphers::new_key_pair;
-use super::key::{KeyError, lasting_certificate};
-use super::names::key_name;
+use super::key::{CERTIFICATE, Key, KeyError, PRIVATE_KEY, encode, lasting_certificate};
+use super::names::{CLIENT_PREFIX, key_name};
 use super::trusted::KeyList;
 use netbelt_protocols::node_id::NodeId;
 
@@ -106,6 +107,30 @@ fn sign_all(
         leaves.push((key.name().to_owned(), Arc::new(CertifiedKey::new(vec![leaf.der().clone()], signer))));
     }
     Ok(leaves)
+}
+
+/// A certificate that a client presents in place of the token, and its private key. Both are in PEM.
+pub struct ClientFiles {
+    pub certificate: String,
+    pub private_key: String,
+}
+
+impl ClientFiles {
+    /// Returns `None` if `key` is from a file for clients. The certificate is valid neither for a peer nor for a server.
+    pub fn new(key: &Key) -> Result<Option<Self>, KeyError> {
+        let Some(issuer) = key.issuer() else { return Ok(None) };
+        let mut params = lasting_certificate(&format!("{CLIENT_PREFIX}etcd"));
+        params.is_ca = IsCa::ExplicitNoCa;
+        params.key_usages = vec![KeyUsagePurpose::DigitalSignature];
+        params.extended_key_usages = vec![ExtendedKeyUsagePurpose::ClientAuth];
+        params.use_authority_key_identifier_extension = true;
+        let private_key = new_key_pair()?;
+        let leaf = params.signed_by(&private_key, &issuer)?;
+        Ok(Some(Self {
+            certificate: encode(&[Pem::new(CERTIFICATE, leaf.der().to_vec())]),
+            private_key: encode(&[Pem::new(PRIVATE_KEY, private_key.serialize_der())]),
+        }))
+    }
 }
 
 /// Returns `None` if `host` is neither an IP address nor a valid host name.

@@ -1,7 +1,7 @@
 //! TLS 1.3 between the nodes of a cluster and their clients, from one key file. docs/design/keys.md has the reasons.
 //!
 //! - [`key`]: the file, with a certificate authority (CA) and a token. `files` reads it.
-//! - `leaves`: the certificates that a node creates in memory at each start.
+//! - `leaves`: the certificates that a node creates in memory at each start, and those for clients.
 //! - `verify`: the check of the other side's certificate. `names` reads the names in a certificate.
 //! - `trusted`: the current keys and their tokens.
 //! - `ciphers`: the algorithms.
@@ -20,6 +20,8 @@ mod verify;
 pub use files::{KeyFileError, server_addr};
 pub use key::{Key, KeyError};
 pub use keyring::{Keyring, Node};
-pub(crate) use names::{Greeting, key_list, node_name};
+#[doc(hidden)]
+pub use leaves::ClientFiles;
+pub(crate) use names::{Greeting, is_for_client, key_list, node_name};
 pub(crate) use trusted::{Access, TrustedKey};
 pub(crate) use verify::ForeignCertificate;

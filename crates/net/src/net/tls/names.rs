@@ -1,6 +1,7 @@
 //! Reads the names of keys and nodes from certificates and from the first message of a handshake.
 //!
-//! The subject of a CA is `CN=netbelt key NAME`, and the subject of a leaf is `CN=ID`.
+//! The subject of a CA is `CN=netbelt key NAME`, and that of a node's leaf is `CN=ID`. The subject of a client's leaf is
+//! `CN=client/NAME`. No id has a slash, so no release takes such a leaf for that of a node.
 
 use rustls::pki_types::CertificateDer;
 use rustls::server::ClientHello;
@@ -9,24 +10,31 @@ use webpki::EndEntityCert;
 use netbelt_protocols::node_id::NodeId;
 
 pub(super) const KEY_PREFIX: &str = "netbelt key ";
+pub(super) const CLIENT_PREFIX: &str = "client/";
+pub(super) const HTTP1: &[u8] = b"http/1.1";
+pub(super) const HTTP2: &[u8] = b"h2";
 /// A node offers this prefix with its id as an application protocol (ALPN), so that a server can name the node even if the handshake fails.
 pub(super) const NODE_PREFIX: &str = "netbelt-node/";
 /// Maximum number of keys of the other side that a message lists.
 const MAX_LISTED_KEYS: usize = 4;
 
-/// The statements of a client about itself in its first message. These statements are not authenticated, so they are used only in messages.
+/// The statements of a client about itself in its first message. These statements are not authenticated, so they grant nothing.
 #[derive(Debug)]
 pub(crate) struct Greeting {
     pub(crate) node: Option<NodeId>,
     /// The names of the keys that the client trusts.
     pub(crate) keys: Vec<String>,
+    /// True if the client offers HTTP/2, but not HTTP/1.1, as those of gRPC do.
+    pub(crate) needs_http2: bool,
 }
 
 impl Greeting {
     pub(crate) fn of(hello: &ClientHello<'_>) -> Self {
         let node = |protocol| std::str::from_utf8(protocol).ok()?.strip_prefix(NODE_PREFIX)?.parse().ok();
         let keys = hello.certificate_authorities().unwrap_or_default().iter();
+        let offers = |protocol| hello.alpn().into_iter().flatten().any(|offered| offered == protocol);
         Self {
+            needs_http2: offers(HTTP2) && !offers(HTTP1),
             node: hello.alpn().into_iter().flatten().find_map(node),
             keys: keys.filter_map(|subject| key_name(subject.as_ref())).take(MAX_LISTED_KEYS).collect(),
         }
@@ -36,6 +44,11 @@ impl Greeting {
 /// Returns the id of the node to which a leaf certificate belongs.
 pub(crate) fn node_name(leaf: &CertificateDer<'_>) -> Option<NodeId> {
     common_name(EndEntityCert::try_from(leaf).ok()?.subject())?.parse().ok()
+}
+
+pub(crate) fn is_for_client(leaf: &CertificateDer<'_>) -> bool {
+    EndEntityCert::try_from(leaf)
+        .is_ok_and(|leaf| common_name(leaf.subject()).is_some_and(|name| name.starts_with(CLIENT_PREFIX)))
 }
 
 /// Returns the name of the key that a leaf certificate names as its issuer.

@@ -137,7 +137,7 @@ impl ClientCertVerifier for Verifier {
         self.verify(leaf, KeyUsage::client_auth()).map(|()| ClientCertVerified::assertion())
     }
 
-    /// Only peers present a certificate. Clients present a token after the handshake.
+    /// Most clients present a token after the handshake instead.
     fn client_auth_mandatory(&self) -> bool {
         false
     }

@@ -1,0 +1,178 @@
+//! One call of etcd's API, in gRPC or through the JSON gateway. The services see only messages and statuses.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use bytes::Bytes;
+use hyper::body::Incoming;
+use hyper::header::HeaderName;
+use hyper::{Request, Version};
+use netbelt_protocols::defaults::{CLIENT_STALL, MAX_REQUEST_TIMEOUT, REQUEST_TIMEOUT};
+use tokio::time::Instant;
+
+use super::framing::Encoding;
+use super::status::{Code, GRPC, Status, is_grpc};
+use super::streams::{self, Inbox};
+pub(super) use super::streams::{Closed, Receiver, Sender};
+use super::wire::Message;
+use crate::http::gate::ReadOnly;
+use crate::http::hangup::Vigil;
+use crate::http::memory::Memory;
+use crate::http::reply::{self, Body, Reply};
+use crate::http::share::{Kind, Share};
+
+const JSON: &str = "application/json";
+const GRPC_TIMEOUT: HeaderName = HeaderName::from_static("grpc-timeout");
+const HAS_LEADER: HeaderName = HeaderName::from_static("hasleader");
+const GATEWAY_HAS_LEADER: HeaderName = HeaderName::from_static("grpc-metadata-hasleader");
+/// A response up to this size counts as a part of its stream.
+const SMALL_RESPONSE: usize = 1024;
+
+pub(super) struct Call {
+    body: Incoming,
+    encoding: Encoding,
+    share: Arc<Share>,
+    /// Present in HTTP/1, where only the socket shows that the client has left.
+    vigil: Option<Vigil>,
+    deadline: Option<Duration>,
+    requires_leader: bool,
+    is_read_only: bool,
+    /// True for a lock or a campaign, which must stop waiting when its client leaves.
+    waits: bool,
+}
+
+impl Call {
+    pub(super) fn new(request: Request<Incoming>, memory: &Memory) -> Self {
+        let (mut head, body) = request.into_parts();
+        let is_grpc = head.version == Version::HTTP_2 && is_grpc(&head.headers);
+        let has_leader = if is_grpc { HAS_LEADER } else { GATEWAY_HAS_LEADER };
+        Self {
+            body,
+            encoding: if is_grpc { Encoding::Grpc } else { Encoding::Json },
+            share: head.extensions.remove().unwrap_or_else(|| Share::new(Arc::clone(&memory.pools))),
+            vigil: head.extensions.remove(),
+            deadline: head.headers.get(GRPC_TIMEOUT).and_then(|value| parse_timeout(value.as_bytes())),
+            requires_leader: head.headers.get(has_leader).is_some_and(|value| value == "true"),
+            is_read_only: head.extensions.get::<ReadOnly>().is_some(),
+            waits: ["/lock/lock", "/election/campaign"].iter().any(|end| head.uri.path().ends_with(end)),
+        }
+    }
+
+    /// Returns the time that the node may work on the request.
+    pub(super) fn timeout(&self) -> Duration {
+        self.deadline.map_or(REQUEST_TIMEOUT, |deadline| deadline.min(MAX_REQUEST_TIMEOUT))
+    }
+
+    /// Returns the time that the client waits, if it has named one.
+    pub(super) const fn deadline(&self) -> Option<Duration> {
+        self.deadline
+    }
+
+    /// Returns true if the client prefers an error to waiting for a leader.
+    pub(super) const fn requires_leader(&self) -> bool {
+        self.requires_leader
+    }
+
+    /// Returns true if the client has the read-only token.
+    pub(super) const fn is_read_only(&self) -> bool {
+        self.is_read_only
+    }
+
+    pub(super) fn fail(self, status: Status) -> Reply {
+        failure(self.encoding, status)
+    }
+
+    /// Reads the only request, and responds with the result of `serve`.
+    pub(super) async fn unary<Req: Message, Resp: Message>(
+        self,
+        serve: impl AsyncFnOnce(Req) -> Result<Resp, Status>,
+    ) -> Reply {
+        let Self { body, encoding, share, vigil, waits, .. } = self;
+        let read = read_one(Inbox::new(body, encoding, Arc::clone(&share))).await;
+        let (request, charge) = match read.and_then(|(bytes, charge)| Ok((streams::decode(encoding, bytes)?, charge))) {
+            Ok(read) => read,
+            Err(status) => return failure(encoding, status),
+        };
+        let _guard = vigil.filter(|_| waits).map(Vigil::begin);
+        let result = serve(request).await;
+        drop(charge);
+        result
+            .and_then(|response| respond(encoding, &share, response))
+            .unwrap_or_else(|status| failure(encoding, status))
+    }
+
+    /// Returns the response, which the caller must pass on at once, and the ends for the task that serves the call.
+    pub(super) fn stream<Req: Message, Resp: Message>(self) -> (Reply, Receiver<Req>, Sender<Resp>) {
+        let inbox = Inbox::new(self.body, self.encoding, self.share);
+        let (parts, ending, receiver, sender) = streams::open(inbox, self.encoding, self.vigil);
+        let mut reply = reply::of_type(content_type(self.encoding), Body::Stream(parts));
+        reply.extensions_mut().insert(ending);
+        (reply, receiver, sender)
+    }
+}
+
+async fn read_one(mut inbox: Inbox) -> Result<streams::Arrived, Status> {
+    let deadline = Some(Instant::now() + CLIENT_STALL);
+    match (inbox.next(deadline).await?, inbox.next(deadline).await?) {
+        (Some(request), None) => Ok(request),
+        _ => Err(Status::new(Code::InvalidArgument, "this method takes exactly one request")),
+    }
+}
+
+fn respond(encoding: Encoding, share: &Arc<Share>, response: impl Message) -> Result<Reply, Status> {
+    let mut bytes = match encoding {
+        Encoding::Grpc => streams::frame(&[response]),
+        Encoding::Json => Bytes::from(response.to_json().to_string()),
+    };
+    if bytes.len() > SMALL_RESPONSE {
+        // Clients repeat only reads after this code.
+        let why = "the request was carried out, but the node lacks memory for its response";
+        let charge = share.charge(Kind::Message, bytes.len()).ok_or_else(|| Status::new(Code::Unavailable, why))?;
+        bytes = charge.attach(bytes);
+    }
+    Ok(reply::of_type(content_type(encoding), Body::from(bytes)))
+}
+
+const fn content_type(encoding: Encoding) -> &'static str {
+    match encoding {
+        Encoding::Grpc => GRPC,
+        Encoding::Json => JSON,
+    }
+}
+
+fn failure(encoding: Encoding, status: Status) -> Reply {
+    match encoding {
+        Encoding::Grpc => status.into_grpc(),
+        Encoding::Json => status.into_gateway(),
+    }
+}
+
+/// Parses up to eight digits and a unit.
+fn parse_timeout(text: &[u8]) -> Option<Duration> {
+    let (unit, digits) = text.split_last().filter(|(_, digits)| digits.len() <= 8)?;
+    let unit = match unit {
+        b'H' => Duration::from_secs(3600),
+        b'M' => Duration::from_secs(60),
+        b'S' => Duration::from_secs(1),
+        b'm' => Duration::from_millis(1),
+        b'u' => Duration::from_micros(1),
+        b'n' => Duration::from_nanos(1),
+        _ => return None,
+    };
+    Some(unit * std::str::from_utf8(digits).ok()?.parse().ok()?)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn timeout_has_at_most_eight_digits_and_a_unit() {
+        let parse = |text: &str| parse_timeout(text.as_bytes()).map(|timeout| timeout.as_micros());
+        assert_eq!(
+            ["4999870u", "2S", "99999999H"].map(parse),
+            [4_999_870, 2_000_000, 359_999_996_400_000_000].map(Some)
+        );
+        assert_eq!(["", "S", "5", "-1S", "123456789n", "5s"].map(parse), [None; 6]);
+    }
+}

@@ -1,0 +1,178 @@
+//! Splits a request body into messages: by gRPC's length prefixes, or after each JSON object.
+
+use bytes::{Buf, Bytes};
+
+use super::status::{Code, Status};
+
+/// A flag for compression, and the length in four bytes.
+pub(super) const PREFIX_BYTES: usize = 5;
+/// etcd's limit: a request of 1.5 MiB, and 512 KiB around it.
+const MAX_MESSAGE_BYTES: usize = 2 << 20;
+/// The same in base64.
+const MAX_JSON_BYTES: usize = MAX_MESSAGE_BYTES / 3 * 4;
+/// A parsed JSON value takes about a hundred bytes, even if its text has one.
+const MAX_JSON_VALUES: usize = 16 << 10;
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Encoding {
+    Grpc,
+    Json,
+}
+
+#[derive(Debug)]
+pub(super) struct Splitter {
+    encoding: Encoding,
+    /// The received part of the current message. It is a copy, because a slice would keep the connection's whole buffer alive.
+    partial: Vec<u8>,
+    json: JsonPosition,
+}
+
+#[derive(Debug, Default)]
+struct JsonPosition {
+    depth: usize,
+    values: usize,
+    in_string: bool,
+    after_backslash: bool,
+}
+
+impl Splitter {
+    pub(super) fn new(encoding: Encoding) -> Self {
+        Self { encoding, partial: Vec::new(), json: JsonPosition::default() }
+    }
+
+    pub(super) const fn is_between_messages(&self) -> bool {
+        self.partial.is_empty()
+    }
+
+    /// Consumes `input` up to the end of the next message, and returns that message. Returns `None` if it has consumed all of `input`.
+    pub(super) fn next(&mut self, input: &mut &[u8]) -> Result<Option<Bytes>, Status> {
+        match self.encoding {
+            Encoding::Grpc => self.next_grpc(input),
+            Encoding::Json => self.next_json(input),
+        }
+    }
+
+    /// Moves bytes from `input` until the message has `size` bytes. Returns false if `input` ends before that.
+    fn fill(&mut self, input: &mut &[u8], size: usize) -> bool {
+        let count = size.saturating_sub(self.partial.len()).min(input.len());
+        self.partial.extend_from_slice(&input[..count]);
+        input.advance(count);
+        self.partial.len() >= size
+    }
+
+    fn next_grpc(&mut self, input: &mut &[u8]) -> Result<Option<Bytes>, Status> {
+        let is_at_prefix = self.partial.is_empty() && input.len() >= PREFIX_BYTES;
+        if !is_at_prefix && !self.fill(input, PREFIX_BYTES) {
+            return Ok(None);
+        }
+        let mut prefix = if is_at_prefix { *input } else { &self.partial[..] };
+        let (is_compressed, length) = (prefix.get_u8() != 0, prefix.get_u32() as usize);
+        if is_compressed {
+            return Err(Status::new(Code::Unimplemented, "grpc: compressed messages are not supported"));
+        }
+        if length > MAX_MESSAGE_BYTES {
+            let message = format!("grpc: received message larger than max ({length} vs. {MAX_MESSAGE_BYTES})");
+            return Err(Status::new(Code::ResourceExhausted, message));
+        }
+        Ok(self.fill(input, PREFIX_BYTES + length).then(|| {
+            let mut message = Bytes::from(std::mem::take(&mut self.partial));
+            message.advance(PREFIX_BYTES);
+            message
+        }))
+    }
+
+    fn next_json(&mut self, input: &mut &[u8]) -> Result<Option<Bytes>, Status> {
+        if self.partial.is_empty() {
+            *input = input.trim_ascii_start();
+            if input.first().is_some_and(|byte| *byte != b'{') {
+                return Err(Status::new(Code::InvalidArgument, "bad JSON: expected an object"));
+            }
+        }
+        let end = input.iter().position(|byte| self.json.is_closed_by(*byte));
+        let size = self.partial.len() + end.map_or(input.len(), |end| end + 1);
+        if size > MAX_JSON_BYTES || self.json.values > MAX_JSON_VALUES {
+            let message = format!("the message has more than {MAX_JSON_BYTES} bytes or {MAX_JSON_VALUES} values");
+            return Err(Status::new(Code::ResourceExhausted, message));
+        }
+        self.fill(input, size);
+        Ok(end.map(|_| {
+            self.json = JsonPosition::default();
+            std::mem::take(&mut self.partial).into()
+        }))
+    }
+}
+
+impl JsonPosition {
+    /// Advances by one byte, and returns true if it ends the outermost object. The parser checks the syntax later.
+    const fn is_closed_by(&mut self, byte: u8) -> bool {
+        match byte {
+            _ if self.after_backslash => self.after_backslash = false,
+            b'\\' if self.in_string => self.after_backslash = true,
+            b'"' => self.in_string = !self.in_string,
+            _ if self.in_string => {}
+            b'{' | b'[' => (self.depth, self.values) = (self.depth + 1, self.values + 1),
+            b'}' | b']' => self.depth -= 1,
+            b',' => self.values += 1,
+            _ => {}
+        }
+        self.depth == 0
+    }
+}
+
+/// Returns the messages in `parts`, and the error after them.
+fn split<'a>(encoding: Encoding, parts: impl IntoIterator<Item = &'a [u8]>) -> (Vec<Bytes>, Option<Code>) {
+    let (mut splitter, mut messages) = (Splitter::new(encoding), Vec::new());
+    for mut part in parts {
+        while !part.is_empty() {
+            match splitter.next(&mut part) {
+                Ok(message) => messages.extend(message),
+                Err(status) => return (messages, Some(status.code)),
+            }
+        }
+    }
+    (messages, None)
+}
+
+/// For the fuzzer: panics if the messages in `bytes` depend on how the bytes arrive.
+pub(crate) fn fuzz(bytes: &[u8]) {
+    let Some((size, body)) = bytes.split_first() else { return };
+    for encoding in [Encoding::Grpc, Encoding::Json] {
+        let whole = split(encoding, [body]);
+        assert!(whole.0.iter().map(Bytes::len).sum::<usize>() <= body.len());
+        assert_eq!(split(encoding, body.chunks(usize::from(*size) + 1)), whole);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use proptest::collection::vec;
+    use proptest::prelude::*;
+
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn messages_survive_any_division(messages in vec("[a\"\\\\{}\\[,]{0,9}", 0..5), size in 1..20usize) {
+            let grpc: Vec<_> = messages.iter().flat_map(|text| [&[0, 0, 0, 0, text.len() as u8], text.as_bytes()].concat()).collect();
+            prop_assert_eq!(split(Encoding::Grpc, grpc.chunks(size)), (messages.iter().cloned().map(Bytes::from).collect(), None));
+            let objects: Vec<_> = messages.iter().map(|text| serde_json::json!({ text: [{}, text] }).to_string()).collect();
+            let json = objects.join(" \n");
+            prop_assert_eq!(split(Encoding::Json, json.as_bytes().chunks(size)), (objects.into_iter().map(Bytes::from).collect(), None));
+        }
+    }
+
+    #[test]
+    fn bad_message_is_rejected_before_its_end() {
+        let many = format!("{{\"a\":[{}", "0,".repeat(MAX_JSON_VALUES));
+        let long = format!("{{\"a\":\"{}", "a".repeat(MAX_JSON_BYTES));
+        for (encoding, start, code) in [
+            (Encoding::Grpc, &[0, 0, 32, 0, 1][..], Code::ResourceExhausted),
+            (Encoding::Grpc, &[1, 0, 0, 0, 1], Code::Unimplemented),
+            (Encoding::Json, b" ]", Code::InvalidArgument),
+            (Encoding::Json, many.as_bytes(), Code::ResourceExhausted),
+            (Encoding::Json, long.as_bytes(), Code::ResourceExhausted),
+        ] {
+            assert_eq!(split(encoding, start.chunks(999)), (vec![], Some(code)));
+        }
+    }
+}

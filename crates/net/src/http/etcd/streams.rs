@@ -1,0 +1,283 @@
+//! The two directions of a call: requests that are read as soon as they arrive, and responses that wait for the client.
+
+use std::marker::PhantomData;
+use std::sync::{Arc, Mutex, PoisonError};
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+use http_body_util::BodyExt;
+use hyper::body::Incoming;
+use netbelt_protocols::defaults::CLIENT_STALL;
+use tokio::sync::mpsc;
+use tokio::time::{Instant, timeout_at};
+use tokio_util::sync::CancellationToken;
+
+use super::framing::{Encoding, PREFIX_BYTES, Splitter};
+use super::status::{Code, Ending, Status};
+use super::wire::Message;
+use crate::http::hangup::Vigil;
+use crate::http::reply::BrokenOff;
+use crate::http::share::{Charge, Kind, Share};
+
+/// Maximum number of requests on a stream that the service has not taken yet.
+const MAX_BACKLOG: usize = 128 << 10;
+/// Maximum number of sends that wait for the connection.
+const MAX_UNSENT: usize = 8;
+/// The memory of a queued message apart from its bytes.
+const MESSAGE_OVERHEAD: usize = 256;
+/// The pause between two attempts to get memory for a response.
+const MEMORY_PAUSE: Duration = Duration::from_millis(10);
+
+/// The body of a response that is sent in parts.
+type Part = Result<Bytes, BrokenOff>;
+/// A request that is not decoded yet, with its memory.
+pub(super) type Arrived = (Bytes, Charge);
+
+pub(super) fn decode<M: Message>(encoding: Encoding, bytes: Bytes) -> Result<M, Status> {
+    match encoding {
+        Encoding::Grpc => M::decode(bytes)
+            .map_err(|why| Status::new(Code::Internal, format!("grpc: error unmarshalling request: {why}"))),
+        Encoding::Json => serde_json::from_slice(&bytes)
+            .map_err(|error| format!("bad JSON: {error}"))
+            .and_then(|json| M::from_json(&json).map_err(|why| why.to_string()))
+            .map_err(|why| Status::new(Code::InvalidArgument, why)),
+    }
+}
+
+/// Returns `messages` with gRPC's prefixes.
+pub(super) fn frame<M: Message>(messages: &[M]) -> Bytes {
+    let mut bytes = BytesMut::with_capacity(messages.iter().map(|message| PREFIX_BYTES + message.encoded_len()).sum());
+    for message in messages {
+        bytes.put_bytes(0, PREFIX_BYTES);
+        let start = bytes.len();
+        message.encode(&mut bytes);
+        let length = u32::try_from(bytes.len() - start).unwrap_or(u32::MAX);
+        bytes[start - 4..start].copy_from_slice(&length.to_be_bytes());
+    }
+    bytes.freeze()
+}
+
+/// The messages of a request body.
+pub(super) struct Inbox {
+    body: Incoming,
+    share: Arc<Share>,
+    splitter: Splitter,
+    unread: Bytes,
+    /// True if an end of the body stands for an empty message, as it does in the gateway before the first message.
+    implies_message: bool,
+}
+
+impl Inbox {
+    pub(super) fn new(body: Incoming, encoding: Encoding, share: Arc<Share>) -> Self {
+        let (splitter, implies_message) = (Splitter::new(encoding), encoding == Encoding::Json);
+        Self { body, share, splitter, unread: Bytes::new(), implies_message }
+    }
+
+    /// Returns the next message, or `None` at the end of the body. A message that has begun must end in time.
+    pub(super) async fn next(&mut self, mut deadline: Option<Instant>) -> Result<Option<Arrived>, Status> {
+        let mut charge = self.share.open(Kind::Message);
+        loop {
+            if !self.unread.is_empty() {
+                let mut rest = &self.unread[..];
+                let message = self.splitter.next(&mut rest)?;
+                let taken = self.unread.len() - rest.len();
+                self.unread.advance(taken);
+                if self.unread.is_empty() {
+                    self.unread = Bytes::new(); // releases the connection's buffer
+                }
+                if message.is_some() || !self.splitter.is_between_messages() {
+                    charge.grow(taken + MESSAGE_OVERHEAD).then_some(()).ok_or_else(Status::overloaded)?;
+                }
+                if let Some(message) = message {
+                    self.implies_message = false;
+                    return Ok(Some((message, charge)));
+                }
+            }
+            if !self.splitter.is_between_messages() {
+                deadline.get_or_insert_with(|| Instant::now() + CLIENT_STALL);
+            }
+            let frame = match deadline {
+                Some(deadline) => timeout_at(deadline, self.body.frame()).await.map_err(|_| {
+                    Status::new(Code::DeadlineExceeded, format!("the request did not arrive within {CLIENT_STALL:?}"))
+                })?,
+                None => self.body.frame().await,
+            };
+            match frame {
+                Some(Ok(frame)) => self.unread = frame.into_data().unwrap_or_default(),
+                Some(Err(error)) => {
+                    return Err(Status::new(Code::Cancelled, format!("cannot read the request: {error}")));
+                }
+                None if self.splitter.is_between_messages() => {
+                    return Ok(std::mem::take(&mut self.implies_message).then(|| (Bytes::from_static(b"{}"), charge)));
+                }
+                None => return Err(Status::new(Code::InvalidArgument, "the request ends inside a message")),
+            }
+        }
+    }
+
+    /// Reads the body even while the service waits for the client, because h2 would buffer the data outside the node's budget.
+    async fn forward(mut self, requests: mpsc::Sender<Result<Arrived, Status>>) {
+        let Ok(last) = requests.reserve().await else { return };
+        let status = loop {
+            match self.next(None).await.map(|message| message.map(|message| requests.try_send(Ok(message)))) {
+                Ok(None) => return,
+                Ok(Some(Ok(()) | Err(mpsc::error::TrySendError::Closed(_)))) => {}
+                Ok(Some(Err(mpsc::error::TrySendError::Full(_)))) => break Status::overloaded(),
+                Err(status) => break status,
+            }
+        };
+        last.send(Err(status));
+    }
+}
+
+/// Starts the task that reads `inbox`. Returns the body of the response and its status, and the ends for the service.
+pub(super) fn open<Req, Resp>(
+    inbox: Inbox,
+    encoding: Encoding,
+    vigil: Option<Vigil>,
+) -> (mpsc::Receiver<Part>, Ending, Receiver<Req>, Sender<Resp>) {
+    let ((parts, body), (forwarded, requests)) = (mpsc::channel(MAX_UNSENT + 1), mpsc::channel(MAX_BACKLOG));
+    let (share, ending) = (Arc::clone(&inbox.share), Ending::default());
+    let (ended, connection) = (share.pools.stopping.child_token(), parts.downgrade());
+    tokio::spawn(ended.clone().run_until_cancelled_owned(async move {
+        inbox.forward(forwarded).await;
+        let Some(_guard) = vigil.map(Vigil::begin) else { return };
+        // An empty part sends nothing, but makes the connection look at its socket.
+        drop(connection.upgrade().map(|parts| parts.try_send(Ok(Bytes::new()))));
+        std::future::pending::<()>().await;
+    }));
+    let last = Mutex::new(parts.clone().try_reserve_owned().ok());
+    let outbox = Outbox { parts, last, encoding, share, ending: Arc::clone(&ending), ended };
+    let receiver = Receiver { requests, encoding, message: PhantomData };
+    (body, ending, receiver, Sender { outbox: Arc::new(outbox), message: PhantomData })
+}
+
+/// The requests of a streaming call.
+pub(super) struct Receiver<M> {
+    requests: mpsc::Receiver<Result<Arrived, Status>>,
+    encoding: Encoding,
+    message: PhantomData<fn() -> M>,
+}
+
+impl<M: Message> Receiver<M> {
+    /// Returns `None` once the client has closed its side or the call has ended. Cancel safe.
+    pub(super) async fn next(&mut self) -> Option<Result<M, Status>> {
+        Some(self.requests.recv().await?.and_then(|(bytes, _)| decode(self.encoding, bytes)))
+    }
+}
+
+/// The call has ended: the client has left or stalled, the server stops, or the service has finished it.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Closed;
+
+/// The responses of a streaming call. The call ends when the last clone is dropped.
+pub(super) struct Sender<M> {
+    outbox: Arc<Outbox>,
+    message: PhantomData<fn(M)>,
+}
+
+impl<M> Clone for Sender<M> {
+    fn clone(&self) -> Self {
+        Self { outbox: Arc::clone(&self.outbox), message: PhantomData }
+    }
+}
+
+impl<M: Message> Sender<M> {
+    /// Waits while the client is behind. Cancel safe: a cancelled call has sent nothing.
+    pub(super) async fn send(&self, message: &M) -> Result<(), Closed> {
+        self.send_all(std::slice::from_ref(message)).await
+    }
+
+    pub(super) async fn send_all(&self, messages: &[M]) -> Result<(), Closed> {
+        if self.outbox.encoding == Encoding::Grpc && !messages.is_empty() {
+            return self.outbox.send(|| frame(messages)).await;
+        }
+        // Some clients of the gateway expect one message in each chunk.
+        for message in messages {
+            self.outbox.send(|| format!("{{\"result\":{}}}\n", message.to_json()).into()).await?;
+        }
+        Ok(())
+    }
+
+    /// Waits until the call has ended.
+    pub(super) async fn closed(&self) {
+        self.outbox.ended.run_until_cancelled(self.outbox.parts.closed()).await;
+    }
+
+    /// Sets the status, unless it is set, and rejects further sends.
+    pub(super) fn finish(&self, status: Status) {
+        self.outbox.finish(status);
+    }
+}
+
+struct Outbox {
+    parts: mpsc::Sender<Part>,
+    /// Room for the gateway's last line, even if the client is behind.
+    last: Mutex<Option<mpsc::OwnedPermit<Part>>>,
+    encoding: Encoding,
+    share: Arc<Share>,
+    ending: Ending,
+    ended: CancellationToken,
+}
+
+impl Outbox {
+    async fn send(&self, encode: impl Fn() -> Bytes) -> Result<(), Closed> {
+        if self.ended.is_cancelled() {
+            return Err(Closed);
+        }
+        if let Ok(permit) = self.parts.try_reserve()
+            && let Ok(bytes) = self.charge(encode())
+        {
+            permit.send(Ok(bytes));
+            return Ok(());
+        }
+        let sending = self.ended.run_until_cancelled(tokio::time::timeout(CLIENT_STALL, self.send_later(encode)));
+        Box::pin(sending).await.ok_or(Closed)?.unwrap_or_else(|_| {
+            self.finish(Status::new(Code::Unavailable, format!("the client has read nothing for {CLIENT_STALL:?}")));
+            Err(Closed)
+        })
+    }
+
+    /// Holds no encoded message while it waits, because that memory would not count.
+    async fn send_later(&self, encode: impl Fn() -> Bytes) -> Result<(), Closed> {
+        let permit = self.parts.reserve().await.map_err(|_| Closed)?;
+        loop {
+            let size = match self.charge(encode()) {
+                Ok(bytes) => {
+                    permit.send(Ok(bytes));
+                    return Ok(());
+                }
+                Err(size) => size,
+            };
+            while !self.share.has_room(Kind::Message, size) {
+                if tokio::time::timeout(MEMORY_PAUSE, self.parts.closed()).await.is_ok() {
+                    return Err(Closed);
+                }
+            }
+        }
+    }
+
+    /// The error is the memory that is missing.
+    fn charge(&self, bytes: Bytes) -> Result<Bytes, usize> {
+        let size = bytes.len() + MESSAGE_OVERHEAD;
+        Ok(self.share.charge(Kind::Message, size).ok_or(size)?.attach(bytes))
+    }
+
+    fn finish(&self, status: Status) {
+        let Some(last) = self.last.lock().unwrap_or_else(PoisonError::into_inner).take() else { return };
+        self.ended.cancel();
+        // A service cannot tell the server's stop from the client's last request.
+        let is_cut_short = status.code == Code::Ok && self.share.pools.stopping.is_cancelled();
+        let status = if is_cut_short { Status::new(Code::Unavailable, "etcdserver: server stopped") } else { status };
+        if self.encoding == Encoding::Json && status.code != Code::Ok {
+            last.send(Ok(status.last_line()));
+        }
+        drop(self.ending.set(status));
+    }
+}
+
+impl Drop for Outbox {
+    fn drop(&mut self) {
+        self.finish(Status::OK);
+    }
+}

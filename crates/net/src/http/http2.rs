@@ -1,0 +1,212 @@
+//! Serves an HTTP/2 connection, and adds gRPC's trailers to its responses.
+//!
+//! hyper's own limits on streams, resets and small frames break ordinary gRPC clients (`tests/interop/etcd/http2-bursts.py`). They are
+//! raised here. Instead, each stream counts against the memory of the node ([`super::share`]), and [`super::paced`] limits the reading.
+
+use std::convert::Infallible;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::sync::atomic::Ordering::Relaxed;
+use std::sync::atomic::{AtomicBool, AtomicUsize};
+use std::task::{Context, Poll, ready};
+use std::time::Duration;
+
+use bytes::{Buf, Bytes};
+use hyper::body::{Body as _, Frame, Incoming, SizeHint};
+use hyper::header::CONNECTION;
+use hyper::server::conn::http2::Builder;
+use hyper::service::service_fn;
+use hyper::{Method, Request, Response};
+use hyper_util::rt::{TokioExecutor, TokioIo};
+use netbelt_protocols::defaults::CLIENT_STALL;
+use tokio::time::{Instant, MissedTickBehavior, interval_at};
+
+use super::accept::ServerStream;
+use super::etcd::status::{Ending, GRPC_STATUS, Status, is_grpc};
+use super::gate::is_etcd_path;
+use super::hangup::StreamSlot;
+use super::memory::LARGE_ANSWER;
+use super::paced::Paced;
+use super::reply::{Body, BrokenOff, Refusal, Reply};
+use super::request::MAX_HEADER_BYTES;
+use super::share::{Charge, GUARANTEED, Kind, Pools, Share};
+
+/// Maximum number of open streams per connection.
+const MAX_STREAMS: u32 = 10_000;
+const STREAM_WINDOW: u32 = 256 << 10;
+/// h2 also derives from this window how many small frames may wait.
+const CONNECTION_WINDOW: u32 = 8 << 20;
+/// A streamed response pauses while this much of it is unsent.
+const SEND_BUFFER: usize = 64 << 10;
+/// The memory of a stream with its task, a small request and a small response.
+const STREAM_BYTES: usize = 4 << 10;
+/// The memory of a header apart from its text.
+const HEADER_BYTES: usize = 128;
+/// A connection is closed after this time without a stream.
+const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
+const CHECK_INTERVAL: Duration = Duration::from_secs(5);
+
+/// Serves requests until the client leaves, idles or stalls, or the server stops. `answer` returns the response or a future of it.
+pub(super) async fn serve<F: Future<Output = Reply> + Send + 'static>(
+    stream: ServerStream,
+    pools: Arc<Pools>,
+    answer: impl Fn(Request<Incoming>) -> Result<F, Box<Reply>>,
+) {
+    let (share, activity) = (Share::new(Arc::clone(&pools)), Arc::new(Activity::default()));
+    let (own_share, own_activity) = (Arc::clone(&share), Arc::clone(&activity));
+    let service = service_fn(move |mut request: Request<Incoming>| {
+        let (activity, is_head) = (Arc::clone(&own_activity), request.method() == Method::HEAD);
+        let charge = own_share.charge(Kind::Stream, memory_of(&request));
+        let answering = if charge.is_some() {
+            request.extensions_mut().insert(Arc::clone(&own_share));
+            answer(request).inspect(|_| activity.has_served.store(true, Relaxed))
+        } else if is_grpc(request.headers()) {
+            Err(Box::new(Status::overloaded().into_grpc()))
+        } else {
+            Err(Box::new(Refusal::overloaded().into_reply()))
+        };
+        async move {
+            let reply = match answering {
+                Ok(reply) => reply.await,
+                Err(refusal) => *refusal,
+            };
+            Ok::<_, Infallible>(outgoing(reply, is_head, charge, activity))
+        }
+    });
+    let socket = Paced::new(stream);
+    let connection = Builder::new(TokioExecutor::new())
+        .max_concurrent_streams(MAX_STREAMS)
+        .max_pending_accept_reset_streams(MAX_STREAMS as usize)
+        .initial_stream_window_size(STREAM_WINDOW)
+        .initial_connection_window_size(CONNECTION_WINDOW)
+        .max_send_buf_size(SEND_BUFFER)
+        .max_header_list_size(MAX_HEADER_BYTES as u32)
+        .auto_date_header(false)
+        .serve_connection(TokioIo::new(socket.clone()), service);
+    let (mut connection, mut stopping) = (pin!(connection), pin!(pools.stopping.cancelled()));
+    let mut checks = interval_at(Instant::now() + CHECK_INTERVAL, CHECK_INTERVAL);
+    checks.set_missed_tick_behavior(MissedTickBehavior::Delay);
+    let (mut idle, mut stalled, mut is_closing) = (Duration::ZERO, Duration::ZERO, false);
+    loop {
+        let should_close = tokio::select! {
+            biased;
+            _ = checks.tick() => {
+                socket.shrink();
+                let is_idle = !activity.has_served.swap(false, Relaxed) && share.held(Kind::Stream) == 0;
+                let is_stalled = !activity.has_sent.swap(false, Relaxed) && activity.unsent.load(Relaxed) > GUARANTEED;
+                idle = if is_idle { idle + CHECK_INTERVAL } else { Duration::ZERO };
+                stalled = if is_stalled { stalled + CHECK_INTERVAL } else { Duration::ZERO };
+                if stalled >= CLIENT_STALL || idle > IDLE_TIMEOUT {
+                    return tracing::debug!("broke off a connection on which nothing was taken");
+                }
+                idle == IDLE_TIMEOUT
+            }
+            () = &mut stopping, if !is_closing => true,
+            result = std::future::poll_fn(|context| socket.turn(connection.as_mut(), context)) => {
+                if let Err(error) = result.and_then(|result| result.map_err(std::io::Error::other)) {
+                    tracing::debug!("a connection ended: {error}");
+                }
+                return;
+            }
+        };
+        if should_close && !std::mem::replace(&mut is_closing, true) {
+            connection.as_mut().graceful_shutdown();
+        }
+    }
+}
+
+/// Returns the memory that the stream of `request` can hold apart from large messages, which count when they exist.
+fn memory_of(request: &Request<Incoming>) -> usize {
+    let headers = request.headers().iter().map(|(name, value)| HEADER_BYTES + name.as_str().len() + value.len());
+    let head =
+        STREAM_BYTES + request.uri().path_and_query().map_or(0, |path| path.as_str().len()) + headers.sum::<usize>();
+    // The other routes count only large bodies, and may leave a body unread.
+    match (is_grpc(request.headers()) && is_etcd_path(request.uri().path()), request.body().is_end_stream()) {
+        (true, _) => head,
+        (false, true) => head + LARGE_ANSWER,
+        (false, false) => head + LARGE_ANSWER + STREAM_WINDOW as usize,
+    }
+}
+
+/// The events on a connection since the last check, and the bytes that wait for the client's window.
+#[derive(Default)]
+struct Activity {
+    has_served: AtomicBool,
+    has_sent: AtomicBool,
+    unsent: AtomicUsize,
+}
+
+fn outgoing(reply: Reply, is_head: bool, charge: Option<Charge>, activity: Arc<Activity>) -> Response<Outgoing> {
+    let (mut head, body) = reply.into_parts();
+    head.headers.remove(CONNECTION);
+    let needs_trailers = is_grpc(&head.headers) && !head.headers.contains_key(GRPC_STATUS);
+    let (ending, _slot) = (head.extensions.remove(), head.extensions.remove());
+    let body = if is_head { Body::from(Bytes::new()) } else { body };
+    Response::from_parts(head, Outgoing { body, needs_trailers, ending, charge, activity, _slot })
+}
+
+struct Outgoing {
+    body: Body,
+    needs_trailers: bool,
+    /// The status of a streamed call. A whole body means success.
+    ending: Option<Ending>,
+    charge: Option<Charge>,
+    activity: Arc<Activity>,
+    _slot: Option<Arc<StreamSlot>>,
+}
+
+impl hyper::body::Body for Outgoing {
+    type Data = Chunk;
+    type Error = BrokenOff;
+
+    fn poll_frame(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Option<Result<Frame<Chunk>, BrokenOff>>> {
+        let this = self.get_mut();
+        if let Some(frame) = ready!(Pin::new(&mut this.body).poll_frame(context)?) {
+            // The task of a stream ends when h2 has queued the last chunk, so that chunk takes over the charge.
+            let _charge = this.charge.take_if(|_| this.body.is_end_stream());
+            return Poll::Ready(Some(Ok(frame.map_data(|bytes| {
+                this.activity.unsent.fetch_add(bytes.len(), Relaxed);
+                Chunk { bytes, activity: Arc::clone(&this.activity), _charge }
+            }))));
+        }
+        let trailers = || this.ending.as_ref().and_then(|ending| ending.get()).unwrap_or(&Status::OK).trailers();
+        Poll::Ready(std::mem::take(&mut this.needs_trailers).then(|| Ok(Frame::trailers(trailers()))))
+    }
+
+    fn is_end_stream(&self) -> bool {
+        !self.needs_trailers && self.body.is_end_stream()
+    }
+
+    fn size_hint(&self) -> SizeHint {
+        if self.needs_trailers { SizeHint::default() } else { self.body.size_hint() }
+    }
+}
+
+/// A part of a response, which reports how much of it is sent.
+struct Chunk {
+    bytes: Bytes,
+    activity: Arc<Activity>,
+    _charge: Option<Charge>,
+}
+
+impl Buf for Chunk {
+    fn remaining(&self) -> usize {
+        self.bytes.len()
+    }
+
+    fn chunk(&self) -> &[u8] {
+        &self.bytes
+    }
+
+    fn advance(&mut self, count: usize) {
+        self.bytes.advance(count);
+        self.activity.unsent.fetch_sub(count, Relaxed);
+        self.activity.has_sent.store(true, Relaxed);
+    }
+}
+
+impl Drop for Chunk {
+    fn drop(&mut self) {
+        self.activity.unsent.fetch_sub(self.bytes.len(), Relaxed);
+    }
+}
