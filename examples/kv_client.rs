@@ -1,10 +1,12 @@
-//! Shows the client of the store: put, get, compare-and-set and a watch. To run it, start a cluster and pass its addresses:
+//! Shows the client of the store: put, get, a transaction, a lease and a watch. To run it, start a cluster and pass its addresses:
 //!
 //!     netbelt cluster up
 //!     cargo run --example kv_client 127.0.0.1:7001 127.0.0.1:7002 127.0.0.1:7003
 
-use anyhow::{Context, bail, ensure};
-use netbelt::client::{Client, Condition, Error};
+use std::time::Duration;
+
+use anyhow::{Context, ensure};
+use netbelt::client::{Client, Condition, Field, Lifetime, Op, Relation, Txn};
 
 #[tokio::main(flavor = "current_thread")]
 #[expect(clippy::print_stdout)]
@@ -14,21 +16,27 @@ async fn main() -> anyhow::Result<()> {
     let client = Client::new(nodes);
     let mut watch = client.watch("demo/", None).await?;
 
-    client.put("demo/colour", "green").await?;
-    let item = client.get("demo/colour").await?.context("another client has deleted the key")?;
-    println!("{} is {} at version {}", item.key, item.value, item.version);
+    client.put("demo/todo", "paint").await?;
+    let item = client.get("demo/todo").await?.context("another client has deleted the key")?;
+    println!("{} at version {}", str::from_utf8(&item.value)?, item.version);
 
-    match client.put_if("demo/colour", "blue", Condition::Value("red")).await {
-        Err(Error::ConditionFailed(why)) => println!("red -> blue: {why}"),
-        other => bail!("unexpected result: {other:?}"),
-    }
-    let item = client.put_if("demo/colour", "blue", Condition::Value("green")).await?;
-    println!("green -> blue: version {}", item.version);
-
-    // The watch receives both writes, even if its node fails meanwhile.
+    // Moves the value to another key. The second attempt fails, because the first has changed the key.
+    let txn = Txn::new()
+        .when("demo/todo", Relation::Equal, Field::Version(item.version))
+        .then(Op::delete("demo/todo"))
+        .then(Op::put("demo/done", &item.value));
     for _ in 0..2 {
+        println!("moved: {}", client.txn(&txn).await?.succeeded);
+    }
+
+    // This key ends with its lease, because the program does not keep the lease alive.
+    let lease = client.grant(Duration::from_secs(1)).await?;
+    client.put_with("demo/worker", "here", Condition::Always, Lifetime::Lease(lease.id)).await?;
+
+    // The watch receives all five changes, even if its node fails meanwhile.
+    for _ in 0..5 {
         let change = watch.next().await?;
-        println!("watch: {} = {:?} at version {}", change.key, change.value, change.version);
+        println!("watch: {:?} = {:?} at version {}", change.key, change.value, change.version);
     }
     Ok(())
 }

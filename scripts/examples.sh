@@ -39,7 +39,7 @@ prints 'is hello' "$EXAMPLES/dht_put_get"
 step kv_client
 up 3
 # shellcheck disable=SC2046 # one word for each node
-prints 'watch: demo/colour = Some("blue")' "$EXAMPLES/kv_client" $(echo "$nodes" | tr , ' ')
+prints 'watch: b"demo/worker" = None' "$EXAMPLES/kv_client" $(echo "$nodes" | tr , ' ')
 cluster down
 
 step replicated_counter

@@ -16,7 +16,7 @@ impl From<Error> for Failure {
             Error::Unanswered(Protocol { .. }) => (Kind::Peer, ""),
             Error::Connection(TimedOut { .. }) | Error::Unanswered(_) | Error::Undecided(_) => (Kind::Deadline, ""),
             Error::Unavailable(_) => (Kind::NoLeader, " (raft-ctl status shows which nodes run)"),
-            Error::ConditionFailed(_) => (Kind::No, ""),
+            Error::ConditionFailed(_) | Error::NoLease(_) | Error::Compacted(_) => (Kind::No, ""),
             Error::Gone(_) => (Kind::No, " (watch without --after, then list the keys)"),
             Error::Entropy(_) => (Kind::Local, ""),
             _ => (Kind::Peer, ""),
@@ -31,7 +31,7 @@ impl From<BackupError> for Failure {
             BackupError::Client(error) => error.into(),
             BackupError::Interrupted(_) => Self::of(Kind::Peer, error),
             BackupError::Read(..) => Self::of(Kind::Local, error),
-            BackupError::Invalid(..) | BackupError::NotText => Self::of(Kind::No, error),
+            BackupError::Invalid(..) => Self::of(Kind::No, error),
             BackupError::TooLarge { .. } => {
                 Self::of(Kind::Peer, error).remedy(". Give the nodes more memory, or raise --max-data")
             }

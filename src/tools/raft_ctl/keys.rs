@@ -1,87 +1,215 @@
 //! `raft-ctl set`, `cas`, `get`, `del` and `list`.
 
-use std::io::{IsTerminal, Read};
+use std::ffi::OsString;
+use std::io::IsTerminal;
+use std::os::unix::ffi::OsStrExt;
+use std::time::Duration;
 
-use serde_json::json;
+use clap::ArgAction;
+use serde_json::{Value, json};
 
 use super::failure::of_write;
-use crate::client::{Client, Condition};
-use crate::command::escape::{escaped, harmless};
-use crate::command::{Failure, Kind, OrFail, Output, stdio};
-use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT, MAX_VALUE_BYTES};
+use super::input::{self, key};
+use crate::client::binary::with_bytes;
+use crate::client::{Client, Condition, Error, Item, LeaseId, Lifetime};
+use crate::command::escape::{escaped_bytes, harmless_bytes};
+use crate::command::{Failure, Kind, Output, args};
+use crate::defaults::{LIST_LIMIT, MAX_LIST_LIMIT};
 
-/// The error for an oversized value on stdin reports the value's size. At most this many extra bytes are read to measure that size.
-const MAX_COUNTED: u64 = 1 << 30;
+#[derive(Debug, clap::Args)]
+pub(super) struct Set {
+    /// Key of 1 to 1024 bytes
+    #[arg(value_parser = key())]
+    key: OsString,
+    /// Value of at most 1 MiB; - reads it from stdin
+    #[arg(allow_negative_numbers = true)]
+    value: OsString,
+    /// Set the key only if it does not exist
+    #[arg(long, conflicts_with = "if_version")]
+    if_absent: bool,
+    /// Change the key only if it has this version
+    #[arg(long, value_name = "VERSION")]
+    if_version: Option<u64>,
+    #[command(flatten)]
+    lifetime: LifetimeOptions,
+}
 
-pub(super) async fn set(
+#[derive(Debug, clap::Args)]
+pub(super) struct Cas {
+    /// The key
+    #[arg(value_parser = key())]
+    key: OsString,
+    /// Expected value
+    #[arg(allow_negative_numbers = true)]
+    old: OsString,
+    /// New value; - reads it from stdin
+    #[arg(allow_negative_numbers = true)]
+    new: OsString,
+    #[command(flatten)]
+    lifetime: LifetimeOptions,
+}
+
+#[derive(Clone, Copy, Debug, clap::Args)]
+struct LifetimeOptions {
+    /// Delete the key after this time, unless it is set again
+    #[arg(long, value_name = "DURATION", value_parser = args::duration, conflicts_with = "lease")]
+    ttl: Option<Duration>,
+    /// Delete the key when this lease ends; exit 1 if it has ended
+    #[arg(long, value_name = "ID")]
+    lease: Option<LeaseId>,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(disable_version_flag = true)]
+pub(super) struct Get {
+    /// The key
+    #[arg(value_parser = key())]
+    key: OsString,
+    /// Print exactly the bytes of the value, without a newline
+    #[arg(long)]
+    raw: bool,
+    #[command(flatten)]
+    read: ReadOptions,
+}
+
+#[derive(Debug, clap::Args)]
+pub(super) struct Del {
+    /// The key
+    #[arg(value_parser = key())]
+    key: OsString,
+    /// Change the key only if it has this version
+    #[arg(long, value_name = "VERSION")]
+    if_version: Option<u64>,
+    /// Delete all keys that start with KEY, at one version; exit 0 also if there is none
+    #[arg(long, conflicts_with = "if_version")]
+    prefix: bool,
+}
+
+#[derive(Debug, clap::Args)]
+#[command(disable_version_flag = true)]
+pub(super) struct List {
+    /// Print only keys with this prefix
+    #[arg(default_value = "")]
+    prefix: OsString,
+    /// Maximum number of keys [default: all]
+    #[arg(long, value_name = "N")]
+    limit: Option<usize>,
+    /// Print only the keys
+    #[arg(long)]
+    keys: bool,
+    #[command(flatten)]
+    read: ReadOptions,
+}
+
+#[derive(Debug, clap::Args)]
+struct ReadOptions {
+    /// Read the store as it was at this version; exit 1 if the history no longer has it
+    #[arg(long = "version", value_name = "VERSION")]
+    at: Option<u64>,
+    /// Read the data of one node, which may be stale; works without a leader
+    #[arg(long)]
+    stale: bool,
+    /// Print the version of raft-ctl
+    #[arg(short = 'V', action = ArgAction::Version)]
+    program_version: Option<bool>,
+}
+
+pub(super) async fn set(client: &Client, options: Set, output: &Output) -> Result<(), Failure> {
+    let condition =
+        if options.if_absent { Some(Condition::Absent) } else { options.if_version.map(Condition::Version) };
+    let condition = condition.unwrap_or(Condition::Always);
+    put(client, options.key.as_bytes(), options.value, condition, options.lifetime, output).await
+}
+
+pub(super) async fn cas(client: &Client, options: Cas, output: &Output) -> Result<(), Failure> {
+    let condition = Condition::Value(options.old.as_bytes());
+    put(client, options.key.as_bytes(), options.new, condition, options.lifetime, output).await
+}
+
+async fn put(
     client: &Client,
-    key: &str,
-    value: String,
+    key: &[u8],
+    value: OsString,
     condition: Condition<'_>,
+    LifetimeOptions { ttl, lease }: LifetimeOptions,
     output: &Output,
 ) -> Result<(), Failure> {
-    let item = client.put_if(key, &from_argument(value)?, condition).await.map_err(of_write)?;
+    let lifetime = ttl.map(Lifetime::Ttl).or(lease.map(Lifetime::Lease)).unwrap_or(Lifetime::Unlimited);
+    let item = client.put_with(key, input::value(value).await?, condition, lifetime).await.map_err(of_write)?;
     output.result(&item, || format!("ok, version {}", item.version))
 }
 
-pub(super) async fn get(client: &Client, key: &str, output: &Output) -> Result<(), Failure> {
-    let item = client.get(key).await?.ok_or_else(|| not_found(key))?;
-    let to_person = std::io::stdout().is_terminal();
-    output.result(&item, || if to_person { harmless(&item.value).into_owned() } else { item.value.clone() })
-}
-
-pub(super) async fn delete(client: &Client, key: &str, version: Option<u64>, output: &Output) -> Result<(), Failure> {
-    if !client.delete(key, version).await.map_err(of_write)? {
-        return Err(not_found(key));
+pub(super) async fn get(mut client: Client, options: &Get, output: &Output) -> Result<(), Failure> {
+    if options.raw && output.is_json() {
+        return Err(Failure::usage("--raw cannot be used with --json"));
     }
-    output.result(&json!({ "key": key, "deleted": true }), || format!("deleted {}", escaped(key)))
+    client.stale = options.read.stale;
+    let key = options.key.as_bytes();
+    let item = client.get_at(key, options.read.at).await?.ok_or_else(|| not_found(key))?;
+    if options.raw {
+        output.bytes(&item.value)
+    } else if output.is_json() || std::io::stdout().is_terminal() {
+        output.result(&item, || harmless_bytes(&item.value))
+    } else {
+        output.bytes(&[&item.value[..], b"\n"].concat())
+    }
 }
 
-fn not_found(key: &str) -> Failure {
-    Failure::new(Kind::No, format!("key not found: {}", escaped(key)))
+pub(super) async fn delete(client: &Client, options: &Del, output: &Output) -> Result<(), Failure> {
+    let key = options.key.as_bytes();
+    if options.prefix {
+        let deleted = client.delete_prefix(key).await.map_err(of_write)?;
+        output.result(&pair("prefix", key, "deleted", deleted), || deleted_keys(deleted))
+    } else if client.delete(key, options.if_version).await.map_err(of_write)? {
+        output.result(&pair("key", key, "deleted", true), || format!("deleted {}", escaped_bytes(key)))
+    } else {
+        Err(not_found(key))
+    }
 }
 
-/// Lists the keys that start with `prefix`, and prints each page as it arrives.
-pub(super) async fn list(
-    client: &Client,
-    prefix: &str,
-    limit: Option<usize>,
-    keys: bool,
-    output: &Output,
-) -> Result<(), Failure> {
-    let (mut left, mut after) = (limit.unwrap_or(usize::MAX), None);
-    let most = if limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
+pub(super) fn deleted_keys(count: u64) -> String {
+    format!("{count} {} deleted", if count == 1 { "key" } else { "keys" })
+}
+
+fn not_found(key: &[u8]) -> Failure {
+    Failure::new(Kind::No, format!("key not found: {}", escaped_bytes(key)))
+}
+
+/// Lists the keys at one version, and prints each page as it arrives.
+pub(super) async fn list(mut client: Client, options: &List, output: &Output) -> Result<(), Failure> {
+    client.stale = options.read.stale;
+    let (mut left, mut after, mut version) = (options.limit.unwrap_or(usize::MAX), None, options.read.at);
+    let most = if options.limit.is_some() { LIST_LIMIT } else { MAX_LIST_LIMIT };
     while left > 0 {
-        let page = client.page(prefix, after.as_deref(), left.min(most)).await?;
+        let page = match client.page(options.prefix.as_bytes(), after.as_deref(), left.min(most), version).await {
+            // A slow reader must be able to list a busy store, and the printed pages cannot be taken back.
+            Err(error @ (Error::Compacted(_) | Error::Future(_) | Error::TooOld(_))) if options.read.at.is_none() => {
+                let Some(first) = version.take() else { return Err(error.into()) };
+                tracing::warn!("cannot finish the list at version {first}: {error}. The rest is from another version");
+                continue;
+            }
+            result => result?,
+        };
         for item in &page.items {
-            let key = escaped(&item.key);
-            if keys {
-                output.result(&json!({ "key": item.key, "version": item.version }), || key.into_owned())?;
+            if options.keys {
+                output.result(&pair("key", &item.key, "version", item.version), || escaped_bytes(&item.key))?;
             } else {
-                output.result(item, || format!("{key}\t{}", escaped(&item.value)))?;
+                output.result(item, || row(item))?;
             }
         }
         left = if page.next.is_some() { left.saturating_sub(page.items.len()) } else { 0 };
-        after = page.next;
+        (after, version) = (page.next, page.version);
     }
     Ok(())
 }
 
-/// Returns `value`, or the content of stdin if `value` is `-`.
-fn from_argument(value: String) -> Result<String, Failure> {
-    if value != "-" {
-        return Ok(value);
-    }
-    let (mut bytes, mut stdin) = (Vec::new(), stdio::stdin());
-    let read = stdin.by_ref().take(MAX_VALUE_BYTES as u64 + 1).read_to_end(&mut bytes);
-    read.or_fail(Kind::Usage).map_err(|failure| failure.context("cannot read the value from stdin"))?;
-    if bytes.len() > MAX_VALUE_BYTES {
-        // Count the remaining bytes for the error message, but only up to a limit, because stdin may be endless.
-        let rest = std::io::copy(&mut stdin.take(MAX_COUNTED), &mut std::io::sink()).unwrap_or_default();
-        let (more, size) = (if rest == MAX_COUNTED { "more than " } else { "" }, bytes.len() as u64 + rest);
-        let message = format!("a value has at most {MAX_VALUE_BYTES} bytes (1 MiB), and stdin has {more}{size}");
-        return Err(Failure::new(Kind::Peer, message)); // same exit code as a rejection by the node
-    }
-    let text = String::from_utf8(bytes).or_fail(Kind::Usage);
-    text.map_err(|failure| failure.context("the value from stdin is not UTF-8 text"))
+/// Returns an object with a field for `bytes`, followed by another field.
+fn pair(name: &str, bytes: &[u8], other: &str, value: impl Into<Value>) -> Value {
+    let mut object = with_bytes(json!({}), name, bytes);
+    object[other] = value.into();
+    object
+}
+
+pub(super) fn row(item: &Item) -> String {
+    format!("{}\t{}", escaped_bytes(&item.key), escaped_bytes(&item.value))
 }

@@ -4,20 +4,22 @@ use std::time::Duration;
 
 use clap::{Parser, Subcommand};
 
-use crate::client::Condition;
 use crate::command::signals::interruptible;
 use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
-use crate::defaults::{MAX_KEY_BYTES, REQUEST_TIMEOUT, STATUS_TIMEOUT};
+use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 use crate::tools::key_options::KeyFiles;
 use crate::tools::{client, keygen, user_dir};
 
 mod backup;
 mod bench;
 mod failure;
+mod input;
 mod keys;
+mod lease;
 mod members;
 mod restore;
 mod status;
+mod txn;
 mod watch;
 
 /// Client for a cluster of raft-node
@@ -31,6 +33,7 @@ mod watch;
         raft-ctl set colour green\n  \
         raft-ctl --nodes 127.0.0.1:7001,127.0.0.1:7002 get colour\n  \
         raft-ctl cas colour green blue\n  \
+        raft-ctl set session/7 ada --ttl 30s\n  \
         raft-ctl list user/ --json | jq -r .key\n  \
         raft-ctl watch user/\n  \
         raft-ctl snapshot --out today.backup\n  \
@@ -38,7 +41,7 @@ mod watch;
         raft-ctl status\n  \
         raft-ctl members remove n3\n  \
         raft-ctl bench --clients 64 --reads 0 --duration 10s\n\n\
-        Exit codes: 0 done, 1 no such key or condition failed, 2 wrong command line,\n\
+        Exit codes: 0 done, 1 no such key or lease, or condition failed, 2 wrong command line,\n\
         3 no node or no leader answers, 5 rejected, 124 timeout or outcome unknown"
 )]
 pub struct Args {
@@ -69,66 +72,20 @@ pub struct Args {
 enum Command {
     /// Set a key to a value
     #[command(visible_alias = "put")]
-    Set {
-        /// Key of 1 to 1024 bytes
-        #[arg(value_parser = key)]
-        key: String,
-        /// Value of at most 1 MiB; - reads it from stdin
-        #[arg(allow_negative_numbers = true)]
-        value: String,
-        /// Set the key only if it does not exist
-        #[arg(long, conflicts_with = "if_version")]
-        if_absent: bool,
-        /// Change the key only if it has this version
-        #[arg(long, value_name = "VERSION")]
-        if_version: Option<u64>,
-    },
+    Set(keys::Set),
     /// Print the value of a key; exit 1 if it does not exist
-    Get {
-        /// The key
-        #[arg(value_parser = key)]
-        key: String,
-        /// Read the data of one node, which may be stale; works without a leader
-        #[arg(long)]
-        stale: bool,
-    },
+    Get(keys::Get),
     /// Delete a key; exit 1 if it does not exist
     #[command(aliases = ["delete", "rm"])]
-    Del {
-        /// The key
-        #[arg(value_parser = key)]
-        key: String,
-        /// Change the key only if it has this version
-        #[arg(long, value_name = "VERSION")]
-        if_version: Option<u64>,
-    },
+    Del(keys::Del),
     /// Set a key to NEW if its value is OLD; exit 1 if it is different
-    Cas {
-        /// The key
-        #[arg(value_parser = key)]
-        key: String,
-        /// Expected value
-        #[arg(allow_negative_numbers = true)]
-        old: String,
-        /// New value; - reads it from stdin
-        #[arg(allow_negative_numbers = true)]
-        new: String,
-    },
+    Cas(keys::Cas),
     /// Print keys and values, sorted by key
-    List {
-        /// Print only keys with this prefix
-        #[arg(default_value = "")]
-        prefix: String,
-        /// Maximum number of keys [default: all]
-        #[arg(long, value_name = "N")]
-        limit: Option<usize>,
-        /// Print only the keys
-        #[arg(long)]
-        keys: bool,
-        /// Read the data of one node, which may be stale; works without a leader
-        #[arg(long)]
-        stale: bool,
-    },
+    List(keys::List),
+    /// Compare, write and read several keys at one version; exit 1 if a compare fails
+    Txn(txn::Options),
+    /// Grant, renew, revoke or show leases, whose keys are deleted when they end
+    Lease(lease::Options),
     /// Print changes as they happen; exit 1 if older changes were requested and are gone
     Watch(watch::Options),
     /// Back up the cluster to a file; without --out, shorten the log of a node
@@ -184,7 +141,6 @@ impl Tool for Args {
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
         client.status_timeout = self.timeout.unwrap_or(STATUS_TIMEOUT);
         client.state_dir = user_dir("XDG_STATE_HOME", ".local/state").map(|dir| dir.join("netbelt/raft-ctl"));
-        client.stale = matches!(self.command, Command::Get { stale: true, .. } | Command::List { stale: true, .. });
         match self.command {
             // These commands handle signals themselves, because they print a summary when they are interrupted.
             Command::Bench(options) => bench::run(&client, &options, output).await,
@@ -192,18 +148,13 @@ impl Tool for Args {
             Command::Status(options) => status::run(client, &options, self.timeout, output).await,
             Command::Restore(options) => restore::run(&client, &options, output).await,
             Command::Snapshot(options) => backup::run(client, &options, output).await,
-            Command::Set { key, value, if_absent, if_version } => {
-                let condition = if if_absent { Some(Condition::Absent) } else { if_version.map(Condition::Version) };
-                interruptible(keys::set(&client, &key, value, condition.unwrap_or(Condition::Always), output)).await
-            }
-            Command::Cas { key, old, new } => {
-                interruptible(keys::set(&client, &key, new, Condition::Value(&old), output)).await
-            }
-            Command::Get { key, .. } => interruptible(keys::get(&client, &key, output)).await,
-            Command::Del { key, if_version } => interruptible(keys::delete(&client, &key, if_version, output)).await,
-            Command::List { prefix, limit, keys, .. } => {
-                interruptible(keys::list(&client, &prefix, limit, keys, output)).await
-            }
+            Command::Lease(options) => lease::run(client, &options, output).await,
+            Command::Set(options) => interruptible(keys::set(&client, options, output)).await,
+            Command::Cas(options) => interruptible(keys::cas(&client, options, output)).await,
+            Command::Get(options) => interruptible(keys::get(client, &options, output)).await,
+            Command::Del(options) => interruptible(keys::delete(&client, &options, output)).await,
+            Command::List(options) => interruptible(keys::list(client, &options, output)).await,
+            Command::Txn(options) => interruptible(txn::run(client, options, output)).await,
             Command::Keygen(_) => unreachable!("keygen needs no client"),
             Command::SkipVersions => interruptible(restore::skip_versions(&client, output)).await,
             Command::Leader => interruptible(status::print_leader(&client, output)).await,
@@ -211,13 +162,6 @@ impl Tool for Args {
             Command::Transfer { id } => interruptible(members::transfer(&client, id, output)).await,
             Command::Cut { peers } => interruptible(members::cut(&client, &peers, output)).await,
         }
-    }
-}
-
-fn key(text: &str) -> Result<String, String> {
-    match text.len() {
-        1..=MAX_KEY_BYTES => Ok(text.to_owned()),
-        len => Err(format!("a key has 1 to {MAX_KEY_BYTES} bytes, and this one has {len}")),
     }
 }
 

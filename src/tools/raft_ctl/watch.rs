@@ -1,9 +1,13 @@
 //! `raft-ctl watch`: prints changes as they happen.
 
+use std::ffi::OsString;
+use std::os::unix::ffi::OsStrExt;
+
 use serde_json::json;
 
+use crate::client::binary::with_bytes;
 use crate::client::{Change, Client};
-use crate::command::escape::escaped;
+use crate::command::escape::escaped_bytes;
 use crate::command::signals::interruptible;
 use crate::command::{Failure, Kind, Output, closed};
 
@@ -16,10 +20,13 @@ use crate::command::{Failure, Kind, Output, closed};
 pub(super) struct Options {
     /// Print only changes of keys with this prefix
     #[arg(default_value = "")]
-    prefix: String,
+    prefix: OsString,
     /// Print the changes after this version [default: only new changes]
     #[arg(long, value_name = "VERSION")]
     after: Option<u64>,
+    /// Also print the previous value of each key, in a fifth column
+    #[arg(long)]
+    previous: bool,
     /// Stop after this many changes
     #[arg(long, short = 'n', value_name = "N", value_parser = clap::value_parser!(u64).range(1..))]
     count: Option<u64>,
@@ -29,9 +36,15 @@ pub(super) struct Options {
 pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> Result<(), Failure> {
     let (mut started, mut changes) = (None, 0_u64);
     let follow = async {
-        let watch = started.insert(client.watch(&options.prefix, options.after).await?);
+        let (prefix, after) = (options.prefix.as_bytes(), options.after);
+        let watch = if options.previous {
+            client.watch_with_previous(prefix, after).await
+        } else {
+            client.watch(prefix, after).await
+        };
+        let watch = started.insert(watch?);
         while options.count.is_none_or(|count| changes < count) {
-            print(watch.next().await?, output)?;
+            print(&watch.next().await?, output)?;
             changes += 1;
         }
         Ok(())
@@ -51,11 +64,26 @@ pub(super) async fn run(client: &Client, options: &Options, output: &Output) -> 
     result
 }
 
-fn print(Change { key, value, version, .. }: Change, output: &Output) -> Result<(), Failure> {
-    let Some(value) = value else {
-        let json = json!({ "event": "delete", "key": key, "version": version });
-        return output.result(&json, || format!("{version}\tdelete\t{}", escaped(&key)));
-    };
-    let json = json!({ "event": "set", "key": key, "value": value, "version": version });
-    output.result(&json, || format!("{version}\tset\t{}\t{}", escaped(&key), escaped(&value)))
+fn print(Change { key, value, version, lease, previous, .. }: &Change, output: &Output) -> Result<(), Failure> {
+    let event = if value.is_some() { "set" } else { "delete" };
+    let mut json = with_bytes(json!({ "event": event }), "key", key);
+    if let Some(value) = value {
+        json = with_bytes(json, "value", value);
+    }
+    json["version"] = json!(version);
+    if let Some(lease) = lease {
+        json["lease"] = json!(lease);
+    }
+    if let Some(previous) = previous {
+        json["previous"] = with_bytes(json!({}), "value", &previous.value);
+        json["previous"]["version"] = json!(previous.version);
+    }
+    output.result(&json, || {
+        let (line, new) = (format!("{version}\t{event}\t{}", escaped_bytes(key)), value.as_deref().map(escaped_bytes));
+        match (new, previous) {
+            (new, Some(old)) => format!("{line}\t{}\t{}", new.unwrap_or_default(), escaped_bytes(&old.value)),
+            (Some(new), None) => format!("{line}\t{new}"),
+            (None, None) => line,
+        }
+    })
 }

@@ -1,18 +1,22 @@
 //! The client of the store, against nodes with fixed responses.
 
-use netbelt::client::Client;
-use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use std::time::Duration;
+
+use netbelt::client::{Client, Condition, Error, Lifetime, Op, Txn};
+use tokio::io::{AsyncBufReadExt, AsyncReadExt, AsyncWriteExt, BufReader};
 use tokio::net::TcpListener;
 
-/// Starts a node that answers each request with `status`, and returns its address.
-async fn node(status: u16) -> String {
+/// Starts a node that computes the status and the body of each response from the head of the request, and returns its address.
+async fn node_with(answer: impl Fn(&str) -> (u16, String) + Copy + Send + 'static) -> String {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let addr = listener.local_addr().unwrap().to_string();
     tokio::spawn(async move {
-        while let Ok((mut stream, _)) = listener.accept().await {
-            let response = format!("HTTP/1.1 {status} X\r\ncontent-length: 14\r\n\r\n{{\"error\":\"no\"}}");
+        while let Ok((stream, _)) = listener.accept().await {
             tokio::spawn(async move {
-                stream.read_u8().await?;
+                let (mut stream, mut head) = (BufReader::new(stream), String::new());
+                while stream.read_line(&mut head).await? > 2 {}
+                let (status, body) = answer(&head);
+                let response = format!("HTTP/1.1 {status} X\r\ncontent-length: {}\r\n\r\n{body}", body.len());
                 stream.write_all(response.as_bytes()).await?;
                 stream.read_to_end(&mut Vec::new()).await
             });
@@ -21,10 +25,86 @@ async fn node(status: u16) -> String {
     addr
 }
 
+/// Starts a node that answers each request with `status`.
+async fn node(status: u16) -> String {
+    node_with(move |_| (status, r#"{"error":"no"}"#.to_owned())).await
+}
+
 #[tokio::test]
 async fn outcome_stays_unknown_if_next_node_turns_write_away() {
     for (first, second, is_unknown) in [(504, 421, true), (504, 401, true), (504, 409, true), (503, 421, false)] {
         let error = Client::new([node(first).await, node(second).await]).put("a", "1").await.unwrap_err();
         assert_eq!(error.is_outcome_unknown(), is_unknown, "{first}, {second}: {error}");
+    }
+}
+
+#[tokio::test]
+async fn transaction_that_only_reads_has_no_unknown_outcome() {
+    let gone = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let client = Client::new([gone.local_addr().unwrap().to_string()]);
+    tokio::spawn(async move {
+        while let Ok((mut stream, _)) = gone.accept().await {
+            _ = stream.read_u8().await;
+        }
+    });
+    for (op, is_unknown) in [(Op::get("a"), false), (Op::delete("a"), true)] {
+        let error = client.txn(&Txn::new().then(Op::txn(&Txn::new().otherwise(op)))).await.unwrap_err();
+        assert_eq!(error.is_outcome_unknown(), is_unknown, "{error}");
+    }
+}
+
+#[tokio::test]
+async fn watch_returns_each_change_once_if_streams_break_inside_a_version() {
+    fn event(key: &str, version: u64, is_last: bool) -> String {
+        let id = if is_last { format!("id: {version}\n") } else { String::new() };
+        format!("{id}event: delete\ndata: {{\"key\":\"{key}\",\"version\":{version}}}\n\n")
+    }
+    let mut nodes = Vec::new();
+    for sent in [2, 1, 3, 5] {
+        let answer = move |head: &str| {
+            let events = [("a", 7, false), ("b", 7, false), ("c", 7, false), ("d", 7, true), ("a", 8, true)];
+            let events = events[..sent].iter().map(|(key, version, is_last)| event(key, *version, *is_last));
+            assert!(head.contains("last-event-id: 5"), "{head}");
+            // The last node first reports progress that lies before the version.
+            (200, format!("id: {}\n\n{}event: del", if sent == 5 { 6 } else { 5 }, events.collect::<String>()))
+        };
+        nodes.push(node_with(answer).await);
+    }
+    let mut watch = Client::new(nodes).watch("", Some(5)).await.unwrap();
+    for (key, version, resume_after) in [("a", 7, 5), ("b", 7, 5), ("c", 7, 5), ("d", 7, 7), ("a", 8, 8)] {
+        let change = watch.next().await.unwrap();
+        assert_eq!((&change.key[..], change.version, watch.version()), (key.as_bytes(), version, Some(resume_after)));
+    }
+}
+
+#[tokio::test]
+async fn older_node_is_listed_and_named_for_what_it_lacks() {
+    let addr = node_with(|head| {
+        let error = |status, why: &str| (status, format!(r#"{{"error":"{why}"}}"#));
+        let page =
+            |key, next| (200, format!(r#"{{"items":[{{"key":"{key}","value":"","version":1}}],"next":{next}}}"#));
+        match head {
+            _ if head.contains("version=") || head.contains("previous=") => error(400, "unknown parameter"),
+            _ if head.starts_with("GET /kv?") && head.contains("after=a") => page("b", "null"),
+            _ if head.starts_with("GET /kv?") => page("a", "\"a\""),
+            _ if head.starts_with("POST /kv") => error(400, "bad JSON: unknown field `ttl`"),
+            _ if head.starts_with("DELETE /kv?") => error(405, "method not allowed"),
+            _ => error(404, "not found"),
+        }
+    })
+    .await;
+    let (client, ttl) = (Client::new([&addr]), Duration::from_secs(1));
+    let page = client.list("", None).await.unwrap();
+    assert_eq!((page.items.len(), page.version), (2, None));
+    for result in [
+        client.get_at("a", Some(1)).await.map(drop),
+        client.list("", Some(1)).await.map(drop),
+        client.put_with("a", "", Condition::Always, Lifetime::Ttl(ttl)).await.map(drop),
+        client.delete_prefix("a").await.map(drop),
+        client.txn(&Txn::new()).await.map(drop),
+        client.keep_alive("1".parse().unwrap()).await.map(drop),
+        client.watch_with_previous("", None).await.map(drop),
+    ] {
+        assert!(matches!(&result, Err(Error::TooOld(why)) if why.contains(&addr)), "{result:?}");
     }
 }

@@ -210,7 +210,6 @@ fn value_from_stdin_is_stored_unchanged() {
     assert_eq!(fixture.prints(&["get", "k"]), format!("{text}\n"));
     run_with(fixture.command(&["cas", "k", text, "-"]), "new").expect(0);
     assert_eq!(fixture.prints(&["get", "k"]), "new\n");
-    run_with(fixture.command(&["set", "k", "-"]), b"\xff\xfe".as_slice()).expect(2).expect_stderr(&["stdin", "UTF-8"]);
     let too_large = ["a value has at most 1048576 bytes (1 MiB), and stdin has 2000000"];
     run_with(fixture.command(&["set", "k", "-"]), "v".repeat(2_000_000)).expect(5).expect_stderr(&too_large);
     run_with(fixture.command(&["set", "k", "-"]), vec![b'x'; 1 << 20]).expect(0);

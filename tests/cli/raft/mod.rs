@@ -17,6 +17,7 @@ mod lost_majority;
 mod members;
 mod origin;
 mod partition;
+mod store;
 mod upgrades;
 mod versions;
 mod watch;

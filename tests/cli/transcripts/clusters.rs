@@ -69,15 +69,10 @@ fn raft_ctl_manual_matches_real_output() {
     let after = &[
         ("netbelt cluster up 3", "quietly raft-ctl transfer n2"),
         ("raft-node --id n3')\"", "until says 'n1, n2 warn' raft-ctl status; do sleep .1; done"),
-        ("watch user/ &", "until grep -q 'set.user/0' \"$OUT\"; do quietly raft-ctl set user/0 x; done"),
-        ("set user/7 ada", "until grep -q 'set.user/7' \"$OUT\"; do sleep .1; done"),
+        ("keep-alive $lease &", "until grep -q renewed \"$OUT\"; do sleep .1; done"),
     ];
-    let varies = &[
-        TABLE,
-        // The counts and versions vary, because `raft-ctl bench` and the retry loops above write more on a faster machine.
-        "([0-9]+) set user/7|ok, version ([0-9]{2,})|([0-9]+) keys restored",
-        "([0-9]+) keys, version ([0-9]+), ([0-9]+) bytes, all entries up to ([0-9]+)",
-    ];
+    // The log and the history grow with the ticks of the leases' clock.
+    let varies = &[TABLE, "([0-9]+) bytes, all entries up to ([0-9]+)"];
     runs_as_written(&Page { path: "docs/raft-ctl.md", varies, after, ..Page::default() });
 }
 

@@ -25,9 +25,7 @@ pub enum BackupError {
     Read(String, #[source] io::Error),
     #[error("{0} is not a valid backup, and nothing was restored")]
     Invalid(String, #[source] Cause),
-    #[error("the backup contains a key or value that is not UTF-8 text, so raft-node rejects it")]
-    NotText,
-    #[error("the cluster already has keys, such as {}", serde_json::json!(.0))]
+    #[error("the cluster already has keys, such as \"{0}\"")]
     NotEmpty(String),
     #[error("the backup needs {needed} bytes, and the cluster allows {limit}, so nothing was restored")]
     TooLarge { needed: u64, limit: u64 },

@@ -1,4 +1,5 @@
-//! Clients of a running cluster. [`Client`] reads, writes and watches the store of `raft-node`, and reads the [`Status`] of any node.
+//! Clients of a running cluster. [`Client`] reads, writes and watches the store of `raft-node`, also with a [`Lease`] or in a [`Txn`],
+//! and reads the [`Status`] of any node.
 //!
 //! `examples/kv_client.rs` shows its use.
 
@@ -20,6 +21,7 @@ mod request;
 pub mod restore;
 mod status;
 mod store;
+mod txn;
 #[doc(hidden)]
 pub mod view;
 mod watch;
@@ -36,7 +38,8 @@ use netbelt_protocols::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 #[doc(hidden)]
 pub use request::Request;
 pub use status::{Member, Status, Statuses};
-pub use store::{Condition, Item, Page};
+pub use store::{Condition, Item, Lifetime, Page};
+pub use txn::{Field, Op, OpResult, Relation, Span, Txn, TxnResult};
 pub use watch::{Change, Watch};
 
 /// A client of a cluster. It sends each request on a new connection, and tries the nodes in turn until one gives a definite response. The

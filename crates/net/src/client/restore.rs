@@ -9,7 +9,6 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hyper::{Method, StatusCode};
-use serde_json::json;
 use tokio::sync::{Mutex, mpsc};
 use tokio::task::JoinSet;
 use tokio::time::Instant;
@@ -18,9 +17,9 @@ use super::backup::{Backup, BackupError};
 use super::name::ClientName;
 use super::request::{ANSWER_MARGIN, Request, encoded, is_idempotency_key_rejected, timeout_parameter};
 use super::status::RAFT;
-use super::{Client, Error, Status};
+use super::{Client, Error, Lifetime, Status};
 use crate::backoff::Backoff;
-use crate::escape::escaped;
+use crate::escape::{escaped, escaped_bytes};
 use crate::helpers::unix_time;
 use crate::http::client::{Client as Connection, Response};
 use netbelt_protocols::defaults::{MAX_LIST_LIMIT, RECONNECT, RESTORE_WRITERS, WAIT_PAUSE};
@@ -43,8 +42,8 @@ pub type OnDone = Arc<dyn Fn(Done) + Send + Sync>;
 
 /// Writes a backup into a Raft cluster. The cluster must be empty, or with `force` loses the keys that are not in the backup.
 pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &OnDone) -> Result<(), BackupError> {
-    if !force && let Some(item) = client.page("", None, 1).await?.items.pop() {
-        return Err(BackupError::NotEmpty(item.key));
+    if !force && let Some(item) = client.page("", None, 1, None).await?.items.pop() {
+        return Err(BackupError::NotEmpty(escaped_bytes(&item.key)));
     }
     check_items(client, backup).await?;
     let header = backup.header()?;
@@ -57,25 +56,38 @@ pub async fn raft(client: &Client, backup: &mut Backup, force: bool, on_done: &O
     backup.rewind()?;
     let mut writers = Writers::start(client, on_done);
     while let Some((key, value)) = backup.next_item()? {
-        let (key, value) = (String::from_utf8_lossy(&key), String::from_utf8_lossy(&value));
-        writers.submit(String::new(), Request::post("/kv", &json!({ "key": key, "value": value }))).await?;
+        writers.submit(String::new(), Request::post("/kv", &Lifetime::Unlimited.put(&key, &value))).await?;
     }
     Ok(writers.finish().await?)
 }
 
-/// Fails if the backup is not text, or does not fit into the cluster.
+/// Fails if the backup does not fit into the cluster, or is binary and a node is too old for that.
 async fn check_items(client: &Client, backup: &mut Backup) -> Result<(), BackupError> {
     backup.rewind()?;
-    let mut needed = 0;
+    let (mut needed, mut is_binary) = (0, false);
     while let Some((key, value)) = backup.next_item()? {
-        str::from_utf8(&key).and(str::from_utf8(&value)).map_err(|_| BackupError::NotText)?;
+        is_binary = is_binary || str::from_utf8(&key).and(str::from_utf8(&value)).is_err();
         needed += (KEY_MEMORY + key.len() + value.len()) as u64;
+    }
+    if is_binary {
+        check_binary(client).await?;
     }
     let statuses = client.statuses().await;
     match statuses.values().flatten().filter_map(|status| status.json["maxDataBytes"].as_u64()).max() {
         Some(limit) if needed > limit => Err(BackupError::TooLarge { needed, limit }),
         Some(_) | None => Ok(()),
     }
+}
+
+/// Fails if a node is too old for binary data, because the writers use all nodes.
+async fn check_binary(client: &Client) -> Result<(), Error> {
+    for node in &client.nodes {
+        let one = Client { nodes: vec![node.clone()], preferred: Arc::default(), stale: true, ..client.clone() };
+        if let Err(error @ Error::TooOld(_)) = (Client { timeout: client.timeout_share(), ..one }).get(b"\xff").await {
+            return Err(error);
+        }
+    }
+    Ok(())
 }
 
 /// Returns true if the backup is from this cluster's past. Its versions then continue, and its watchers receive the restored keys.
@@ -92,7 +104,7 @@ async fn delete_others(client: &Client, backup: &mut Backup, on_done: &OnDone) -
     let (mut kept, mut after) = (backup.next_item()?, None);
     let mut writers = Writers::start(client, on_done);
     loop {
-        let page = client.page("", after.as_deref(), MAX_LIST_LIMIT).await?;
+        let page = client.page("", after.as_deref(), MAX_LIST_LIMIT, None).await?;
         for item in page.items {
             while kept.as_ref().is_some_and(|(kept, _)| *kept < item.key) {
                 kept = backup.next_item()?;

@@ -1,0 +1,118 @@
+//! Bad input gets a clear error, and changes nothing.
+
+use serde_json::{Value, json};
+
+use super::{Alone, post};
+use crate::common::TestNode;
+
+const UNKNOWN: &str = "00000000deadbeef";
+
+/// Returns the keys, the version and the number of leases.
+fn state(node: &TestNode) -> (Value, usize) {
+    let leases = node.get("/leases").expect(200).json()["leases"].as_array().unwrap().len();
+    (node.get("/kv").expect(200).json(), leases)
+}
+
+/// Returns a transaction in which valid writes precede `op`.
+fn after_writes(op: &Value) -> Value {
+    json!({ "then": [{ "delete": { "key": "kept" } }, { "put": { "key": "new", "value": "", "ttl": "1h" } }, op] })
+}
+
+#[track_caller]
+fn rejects(node: &TestNode, request: &str, body: &Value, status: u16, code: Option<&str>) -> Value {
+    let ((method, path), before) = (request.split_once(' ').unwrap(), state(node));
+    let response = node.request(method, path, &if body.is_null() { String::new() } else { body.to_string() });
+    let (error, shown) = (response.json(), format!("{:.200}", body.to_string()));
+    assert!(
+        response.status == status && code.is_none_or(|code| error["code"] == code),
+        "{request} {shown}: {response:?}"
+    );
+    assert!(!response.error().is_empty() && state(node) == before, "{request} {shown} has changed the store");
+    error
+}
+
+#[test]
+fn invalid_request_changes_nothing() {
+    let Alone { node, .. } = &Alone::start(&[]);
+    node.set("kept", "v");
+    for request in ["GET /leases/ID", "DELETE /leases/ID", "POST /leases/ID/keep-alive"] {
+        rejects(node, &request.replace("ID", UNKNOWN), &Value::Null, 404, Some("no_lease"));
+    }
+    for request in ["GET /kv/kept?version=2", "GET /kv?version=2"] {
+        assert_eq!(rejects(node, request, &Value::Null, 400, Some("future"))["version"], 1);
+    }
+    for request in ["DELETE /kv?prefix=", "GET /kv?version=x", "GET /leases/x", "GET /watch?previous=x"] {
+        rejects(node, request, &Value::Null, 400, None);
+    }
+    rejects(node, "POST /leases", &json!({ "ttl": "0s" }), 400, Some("bad_ttl"));
+    for (put, status, code) in [
+        (json!({ "key": "k", "value": "", "lease": UNKNOWN }), 404, Some("no_lease")),
+        (json!({ "key": "k", "value": "", "ttl": "0s" }), 400, Some("bad_ttl")),
+        (json!({ "key": "k", "value": "", "ttl": "1s", "lease": UNKNOWN }), 400, None),
+        (json!({ "key": "k", "key_base64": "aw==", "value": "" }), 400, None),
+        (json!({ "key": "k", "value_base64": "?" }), 400, None),
+        (json!({ "key": "", "value": "" }), 400, None),
+        (json!({ "key": "k" }), 400, None),
+    ] {
+        rejects(node, "POST /kv", &put, status, code);
+        rejects(node, "POST /txn", &after_writes(&json!({ "put": put })), status, code);
+    }
+    for (op, code) in [
+        (json!({ "put": { "key": "new", "value": "" } }), Some("duplicate_key")),
+        (json!({ "delete": { "prefix": "n" } }), Some("duplicate_key")),
+        (json!({ "get": { "key": "kept", "version": 9 } }), Some("future")),
+        (json!({ "delete": {} }), None),
+        (json!({ "delete": { "key": "a", "prefix": "b" } }), None),
+        (json!({ "erase": { "key": "a" } }), None),
+    ] {
+        rejects(node, "POST /txn", &after_writes(&op), 400, code);
+    }
+    let puts = |count, value: &str| {
+        let ops = (0..count).map(|number: u32| json!({ "put": { "key": number.to_string(), "value": value } }));
+        json!({ "then": ops.collect::<Vec<_>>() })
+    };
+    rejects(node, "POST /txn", &puts(129, ""), 400, Some("too_many_operations"));
+    rejects(node, "POST /txn", &puts(2, &"v".repeat(1 << 20)), 413, Some("too_large"));
+    rejects(node, "POST /txn", &json!({ "iff": [], "then": [{ "delete": { "key": "kept" } }] }), 400, None);
+    post(node, "/txn", &puts(128, ""));
+}
+
+#[test]
+fn compacted_version_is_rejected_and_oldest_is_readable() {
+    let alone = Alone::start(&[]);
+    let node = &alone.node;
+    node.set("kept", "v");
+    for _ in 0..34 {
+        node.set("large", &"v".repeat(1 << 20)); // the history has at most 32 MiB
+    }
+    node.request("DELETE", "/kv/large", "").expect(200);
+    rejects(node, "GET /kv?version=1", &Value::Null, 410, Some("compacted"));
+    rejects(node, "POST /txn", &after_writes(&json!({ "get": { "key": "k", "version": 1 } })), 410, Some("compacted"));
+    let oldest =
+        rejects(node, "GET /kv/kept?version=1", &Value::Null, 410, Some("compacted"))["oldest"].as_u64().unwrap();
+    assert_eq!(alone.prints(&format!("get kept --version {oldest}")), "v\n");
+    for command in ["get", "list"] {
+        let result = alone.ctl(&format!("{command} kept --version {}", oldest - 1));
+        result.expect(1).expect_stderr(&["compacted", &format!("is {oldest}")]);
+    }
+}
+
+#[test]
+fn full_store_rejects_whole_transaction_and_accepts_deletes() {
+    let alone = Alone::start(&["--max-data", "100KiB"]);
+    let node = &alone.node;
+    node.set("kept", "v");
+    let lease = post(node, "/leases", &json!({ "ttl": "1h" }))["lease"].as_str().unwrap().to_owned();
+    let put = |key: &str| json!({ "key": key, "value": "v".repeat(30 << 10), "lease": lease });
+    for key in ["a", "b", "c"] {
+        post(node, "/kv", &put(key));
+    }
+    let txn = after_writes(&json!({ "put": put("d") }));
+    rejects(node, "POST /kv", &put("d"), 507, Some("full"));
+    rejects(node, "POST /txn", &txn, 507, Some("full"));
+    alone.ctl(&format!("txn {txn}")).expect(5).expect_stderr(&["--max-data"]);
+    alone.prints(&format!("lease keep-alive --once {lease}"));
+    alone.prints("del --prefix a");
+    alone.prints(&format!("lease revoke {lease}"));
+    node.set("d", &"v".repeat(60 << 10));
+}
