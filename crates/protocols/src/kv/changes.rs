@@ -1,16 +1,20 @@
-//! The latest changes of the store, for clients that watch keys. The list is not replicated, so it is empty when a node starts.
+//! The history of the store: its latest changes, each with the record that it replaced. Watchers and reads of the past both use it.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 
-use crate::memory::{self, MAX_HISTORY_BYTES};
+use super::command::Versioned;
+use super::leases::LeaseId;
+use super::record::Record;
+use crate::memory::MAX_HISTORY_BYTES;
+use crate::mutant;
 
-/// Maximum number of changes kept for clients that watch keys. At 50,000 writes of 256 bytes per second, this covers more than a second,
-/// which is enough for a client to reconnect.
-const MAX_CHANGES: usize = 100_000;
-/// Memory of a change beyond the bytes of its key and value: its slot in the ring, and three small allocations.
-const CHANGE_MEMORY: usize = 160;
+/// Memory of a step beyond its key and values. All nodes must trim alike, so this number is part of the data format.
+const STEP_MEMORY: usize = 256;
+/// Number of steps in a segment. A clone of the history shares the segments, and a change copies at most the first and the last one.
+const SEGMENT: u64 = 256;
 
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Change {
@@ -28,14 +32,76 @@ impl Change {
     }
 }
 
-/// The latest changes, limited in number and in memory. The newest change is always kept.
-#[derive(Clone, Debug, Default)]
+/// The number of a step in this node's history. It starts at 1, so 0 precedes all steps.
+pub(super) type Position = u64;
+
+/// A change, with the records before and after it.
+#[doc(hidden)]
+#[derive(Clone, Debug)]
+pub struct Step {
+    change: Change,
+    created: u64,
+    writes: u64,
+    lease: Option<LeaseId>,
+    previous: Option<Record>,
+    /// The previous step of the same key, which may have been trimmed.
+    pub(super) earlier: Position,
+}
+
+impl Step {
+    pub(super) fn new(
+        version: u64,
+        key: Bytes,
+        record: Option<Record>,
+        previous: Option<Record>,
+        earlier: Position,
+    ) -> Self {
+        let (created, writes, lease) = record.as_ref().map_or((0, 0, None), |new| (new.created, new.writes, new.lease));
+        let change = Change { version, key, value: record.map(|record| record.current.value) };
+        Self { change, created, writes, lease, previous, earlier }
+    }
+
+    pub const fn change(&self) -> &Change {
+        &self.change
+    }
+
+    /// Returns the new record, or `None` if the key was deleted.
+    pub fn record(&self) -> Option<Record> {
+        let current = Versioned { value: self.change.value.clone()?, version: self.change.version };
+        Some(Record { current, created: self.created, writes: self.writes, lease: self.lease })
+    }
+
+    pub const fn lease(&self) -> Option<LeaseId> {
+        self.lease
+    }
+
+    pub const fn previous(&self) -> Option<&Record> {
+        self.previous.as_ref()
+    }
+
+    fn memory(&self) -> u64 {
+        (STEP_MEMORY + self.change.size() + self.previous().map_or(0, |old| old.current.value.len())) as u64
+    }
+}
+
+/// Ignores `earlier`, because each node numbers its steps itself.
+impl PartialEq for Step {
+    fn eq(&self, other: &Self) -> bool {
+        (&self.change, self.record(), &self.previous) == (&other.change, other.record(), &other.previous)
+    }
+}
+
+/// The latest changes, limited in memory. A version is kept or dropped whole, and the newest one is always kept.
+#[derive(Clone, Debug)]
 pub struct Changes {
-    /// One change per version, without gaps.
-    ring: VecDeque<Change>,
-    bytes: usize,
-    /// Version of the store before the oldest change in `ring`.
+    /// A segment ends before each position that is a multiple of `SEGMENT`.
+    segments: VecDeque<Arc<VecDeque<Step>>>,
+    first: Position,
+    end: Position,
+    memory: u64,
+    /// All changes after this version are here.
     base_version: u64,
+    latest: u64,
 }
 
 /// Error returned if the requested changes have already been discarded.
@@ -46,52 +112,138 @@ pub struct Gone {
     pub oldest: u64,
 }
 
+impl Default for Changes {
+    fn default() -> Self {
+        Self::starting_after(0)
+    }
+}
+
 impl Changes {
     /// Creates an empty list for a store that is at `version`.
     pub const fn starting_after(version: u64) -> Self {
-        Self { ring: VecDeque::new(), bytes: 0, base_version: version }
+        Self { segments: VecDeque::new(), first: 1, end: 1, memory: 0, base_version: version, latest: version }
     }
 
-    /// Appends a change, which must have the next version. Discards the oldest changes if the list exceeds its limits.
-    pub fn push(&mut self, change: Change) {
-        self.push_within(change, MAX_HISTORY_BYTES);
+    /// Appends a change, which must have the latest or the next version. Discards the oldest changes if the list exceeds its limit.
+    pub fn push(&mut self, Change { version, key, value }: Change) {
+        assert!(matches!(version.checked_sub(self.latest), Some(0 | 1)), "versions have no gaps");
+        self.push_step(Step::new(version, key, value.map(|value| Versioned { value, version }.into()), None, 0));
+        self.trim(MAX_HISTORY_BYTES, |_, _| {});
     }
 
-    /// Like `push`, with `limit` bytes of memory.
-    pub(crate) fn push_within(&mut self, change: Change, limit: u64) {
-        assert_eq!(change.version, self.latest() + 1, "every version has one change");
-        self.bytes += change.size();
-        self.ring.push_back(change);
-        while self.ring.len() > MAX_CHANGES || (self.memory() > limit && self.ring.len() > 1) {
-            let Some(oldest) = self.ring.pop_front() else { break };
-            self.bytes -= oldest.size();
-            self.base_version = oldest.version;
+    pub(super) fn push_step(&mut self, step: Step) {
+        if self.end.is_multiple_of(SEGMENT) || self.segments.is_empty() {
+            self.segments.push_back(Arc::default());
         }
-        memory::shrink(&mut self.ring);
+        (self.end, self.latest, self.memory) = (self.end + 1, step.change.version, self.memory + step.memory());
+        Arc::make_mut(self.segments.back_mut().expect("a segment has room")).push_back(step);
     }
 
-    fn memory(&self) -> u64 {
-        (self.bytes + self.ring.len() * CHANGE_MEMORY) as u64
+    /// Drops the oldest versions while the history exceeds `limit`.
+    pub(super) fn trim(&mut self, limit: u64, mut on_drop: impl FnMut(Position, &Step)) {
+        while self.memory > limit
+            && let Some(oldest) = self.get(self.first).map(|step| step.change.version)
+            && (oldest < self.latest || mutant!("history_drops_newest"))
+        {
+            if mutant!("history_splits_version") {
+                self.base_version = oldest - 1;
+                self.pop(&mut on_drop);
+            } else {
+                self.drop_through(oldest, &mut on_drop);
+            }
+        }
+    }
+
+    /// Drops the steps up to `version`, which can be ahead of the history.
+    pub(super) fn drop_through(&mut self, version: u64, mut on_drop: impl FnMut(Position, &Step)) {
+        while self.get(self.first).is_some_and(|step| step.change.version <= version) {
+            self.pop(&mut on_drop);
+        }
+        self.base_version = self.base_version.max(version);
+    }
+
+    fn pop(&mut self, on_drop: &mut impl FnMut(Position, &Step)) {
+        let Some(step) = self.segments.front_mut().and_then(|segment| Arc::make_mut(segment).pop_front()) else {
+            return;
+        };
+        self.segments.pop_front_if(|segment| segment.is_empty());
+        on_drop(self.first, &step);
+        (self.first, self.memory) = (self.first + 1, self.memory - step.memory());
+    }
+
+    /// Records that the store has reached `version` without a change.
+    pub(super) const fn skip_to(&mut self, version: u64) {
+        self.latest = version;
+    }
+
+    pub(super) fn get(&self, position: Position) -> Option<&Step> {
+        let offset = position.checked_sub(self.first.max(position / SEGMENT * SEGMENT))?;
+        self.segments.get((position / SEGMENT - self.first / SEGMENT) as usize)?.get(offset as usize)
+    }
+
+    /// Returns the position of the first step after `version`.
+    pub(super) fn position_after(&self, version: u64) -> Position {
+        if version >= self.latest {
+            return self.end;
+        }
+        let (mut low, mut high) = (self.first, self.end);
+        while low < high {
+            let middle = low + (high - low) / 2;
+            if self.get(middle).is_some_and(|step| step.change.version <= version) {
+                low = middle + 1;
+            } else {
+                high = middle;
+            }
+        }
+        low
+    }
+
+    /// Returns the position of the next step.
+    pub(super) const fn end(&self) -> Position {
+        self.end
+    }
+
+    pub(super) const fn base_version(&self) -> u64 {
+        self.base_version
+    }
+
+    #[doc(hidden)]
+    pub const fn memory(&self) -> u64 {
+        self.memory
     }
 
     /// Returns the version of the latest change.
     pub fn latest(&self) -> u64 {
-        self.ring.back().map_or(self.base_version, |change| change.version)
+        self.latest
     }
 
     /// Returns the changes since the given version, oldest first. The result is empty if this node has not reached that version yet.
     pub fn after(&self, after: u64) -> Result<impl Iterator<Item = &Change>, Gone> {
-        let Some(skip) = after.checked_sub(self.base_version) else {
+        Ok(self.steps_after(after)?.map(Step::change))
+    }
+
+    /// Like [`Self::after`], with the records.
+    #[doc(hidden)]
+    pub fn steps_after(&self, after: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
+        self.steps_from(after, 0)
+    }
+
+    /// Like [`Self::steps_after`], without the first `skip` steps.
+    #[doc(hidden)]
+    pub fn steps_from(&self, after: u64, skip: u64) -> Result<impl Iterator<Item = &Step>, Gone> {
+        if after < self.base_version {
             return Err(Gone { oldest: self.base_version + 1 });
-        };
-        let skip = usize::try_from(skip).unwrap_or(usize::MAX);
-        Ok(self.ring.range(skip.min(self.ring.len())..))
+        }
+        Ok((self.position_after(after) + skip..self.end).map_while(|position| self.get(position)))
     }
 }
 
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    /// The number of changes of `change` with a key of one byte that fit into the limit.
+    const MAX_CHANGES: usize = MAX_HISTORY_BYTES as usize / (STEP_MEMORY + 2);
 
     fn change(version: u64, key: &'static str) -> Change {
         Change { version, key: Bytes::from_static(key.as_bytes()), value: Some(Bytes::from_static(b"v")) }

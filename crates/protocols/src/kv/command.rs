@@ -178,12 +178,7 @@ impl SessionRequest {
     pub fn encode(&self) -> EncodedRequest {
         let client = self.session.as_ref().map_or(0, |session| session.client.len());
         let mut out = BytesMut::with_capacity(10 + client + self.operation.size());
-        out.put_u8(FORMAT);
-        out.put_u8(u8::try_from(client).expect("a client's name has at most 128 bytes"));
-        if let Some(SessionId { client, sequence }) = &self.session {
-            out.put_slice(client);
-            out.put_u64(*sequence);
-        }
+        put_session(&mut out, self.session.as_ref());
         self.operation.encode(&mut out);
         EncodedRequest(out.freeze())
     }
@@ -202,18 +197,30 @@ impl SessionRequest {
     /// Decodes the bytes of a log entry without copying them.
     /// Fails if the bytes are malformed or exceed a size limit.
     pub fn decode(mut bytes: Bytes) -> Result<Self, DecodeError> {
-        let format = bytes.try_get_u8()?;
-        if format != FORMAT {
-            return Err(DecodeError::Format(format));
-        }
-        let session = match usize::from(bytes.try_get_u8()?) {
-            0 => None,
-            len @ 1..=MAX_CLIENT_BYTES => {
-                Some(SessionId { client: take(&mut bytes, len)?, sequence: bytes.try_get_u64()? })
-            }
-            len => return Err(DecodeError::Client(len)),
-        };
-        Ok(Self { session, operation: Operation::decode(bytes)? })
+        Ok(Self { session: take_session(&mut bytes)?, operation: Operation::decode(bytes)? })
+    }
+}
+
+/// Appends the format and the session.
+pub(super) fn put_session(out: &mut BytesMut, session: Option<&SessionId>) {
+    let len = session.map_or(0, |session| session.client.len());
+    out.put_u8(FORMAT);
+    out.put_u8(u8::try_from(len).expect("a client's name has at most 128 bytes"));
+    if let Some(SessionId { client, sequence }) = session {
+        out.put_slice(client);
+        out.put_u64(*sequence);
+    }
+}
+
+pub(super) fn take_session(from: &mut Bytes) -> Result<Option<SessionId>, DecodeError> {
+    let format = from.try_get_u8()?;
+    if format != FORMAT {
+        return Err(DecodeError::Format(format));
+    }
+    match usize::from(from.try_get_u8()?) {
+        0 => Ok(None),
+        len @ 1..=MAX_CLIENT_BYTES => Ok(Some(SessionId { client: take(from, len)?, sequence: from.try_get_u64()? })),
+        len => Err(DecodeError::Client(len)),
     }
 }
 
@@ -240,7 +247,7 @@ impl EncodedRequest {
         outcome.is_possible_for(self.0[2 + client + sequence])
     }
 
-    pub(super) const fn as_bytes(&self) -> &Bytes {
+    pub(crate) const fn as_bytes(&self) -> &Bytes {
         &self.0
     }
 

@@ -4,7 +4,8 @@
 //! - [`state`]: the deterministic replicated state. It consists of the [`store`] and the [`sessions`], which detect retried requests.
 //! - [`forgotten`]: the names of clients whose sessions were evicted.
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
-//! - [`changes`]: the latest changes, for watchers.
+//! - [`changes`]: the history, for watchers and for reads of the `past`.
+//! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
 //! - `versions`: skips versions when the data moves to another cluster.
 //!
 //! [`replicated`](crate::replicated) combines Raft and this state into one machine.
@@ -13,16 +14,32 @@
 
 pub mod backup;
 pub mod changes;
+mod codec;
 pub mod command;
+#[doc(hidden)]
+pub mod entry;
+mod execute;
+mod extension;
 pub mod forgotten;
 mod key;
+#[doc(hidden)]
+pub mod leases;
+mod past;
+#[doc(hidden)]
+pub mod record;
+mod rejection;
+#[doc(hidden)]
+pub mod request;
 pub mod restore;
+mod results;
 pub mod sessions;
 pub mod snapshot;
 pub mod state;
 pub mod store;
 #[cfg(test)]
 mod tests;
+#[doc(hidden)]
+pub mod txn;
 #[doc(hidden)]
 pub mod versions;
 pub mod view;

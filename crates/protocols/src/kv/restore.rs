@@ -2,11 +2,11 @@
 
 use bytes::Bytes;
 
-use super::command::Versioned;
 use super::forgotten::Forgotten;
 use super::key::Key;
+use super::record::Record;
 use super::sessions::Sessions;
-use super::snapshot::{Reader, SnapshotError};
+use super::snapshot::{Reader, SnapshotError, damage};
 use super::state::State;
 use super::store::Store;
 
@@ -14,13 +14,13 @@ use super::store::Store;
 #[derive(Debug, Default)]
 pub struct Restorer {
     reader: Reader,
-    items: Vec<(Key, Versioned)>,
+    items: Vec<(Key, Record)>,
 }
 
 impl Restorer {
     /// Decodes the next chunk. After an error, this `Restorer` must not be used again.
     pub fn push(&mut self, chunk: Bytes) -> Result<(), SnapshotError> {
-        self.reader.read(chunk, |key, versioned| self.items.push((Key::new(key), versioned)))
+        self.reader.read_records(chunk, |key, record| self.items.push((Key::new(key), record)))
     }
 
     /// Returns the restored state. Fails if chunks are missing, or if two clients have the same name.
@@ -31,6 +31,8 @@ impl Restorer {
         if sessions.len() < header.clients {
             return Err(SnapshotError::Bad("client, which comes twice"));
         }
-        Ok(State::restore(Store::restore(header.version, self.items), sessions, header.cluster))
+        let mut store = Store::restore(header.version, self.items);
+        self.reader.extension.map_or(Ok(()), |extension| extension.finish(&mut store)).map_err(damage)?;
+        Ok(State::restore(store, sessions, header.cluster))
     }
 }

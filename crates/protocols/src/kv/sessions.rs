@@ -16,6 +16,8 @@ use bytes::Bytes;
 
 use super::command::{Outcome, SessionId};
 use super::forgotten::Forgotten;
+use super::leases::LeaseId;
+use super::rejection::Rejection;
 use crate::mutant;
 
 /// Number of results remembered per client to detect retries. A client may have this many requests in flight.
@@ -63,6 +65,16 @@ pub(super) enum StoredOutcome {
     Set { version: u64 },
     Deleted { existed: bool },
     ConditionFailed,
+    Effect(Effect),
+}
+
+/// What a [`Request`](super::request::Request) has done. The reply follows from this and from the history.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) enum Effect {
+    Txn { version: u64, succeeded: bool, has_changed: bool },
+    Granted(LeaseId),
+    Done { version: u64 },
+    Rejected(Rejection),
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -116,10 +128,22 @@ impl Sessions {
                 StoredOutcome::Set { version } => Known::Answered(Outcome::Set { version }),
                 StoredOutcome::Deleted { existed } => Known::Answered(Outcome::Deleted { existed }),
                 StoredOutcome::ConditionFailed => Known::Failed,
+                StoredOutcome::Effect(_) => Known::Taken,
             },
             Err(_) if Some(id.sequence) <= client.highest_discarded => Known::Forgotten,
             Err(_) => Known::New,
         }
+    }
+
+    /// Returns the effect of the request `id`, if it has been applied.
+    pub(super) fn effect_of(&self, id: &SessionId, checksum: u32) -> Option<Effect> {
+        let is_same = |applied: &&AppliedRequest| (applied.sequence, applied.checksum) == (id.sequence, checksum);
+        let applied = self.clients.get(&id.client)?.outcomes.iter().find(is_same)?;
+        if let StoredOutcome::Effect(effect) = applied.outcome { Some(effect) } else { None }
+    }
+
+    pub(super) fn remember_effect(&mut self, id: &SessionId, checksum: u32, effect: Effect, version: u64) {
+        self.store(id, checksum, StoredOutcome::Effect(effect), version);
     }
 
     /// Records the outcome of a request that was applied for the first time. `version` is the version of the store after the request.
@@ -135,6 +159,10 @@ impl Sessions {
             | Outcome::NameTaken
             | Outcome::ClusterInitialized { .. } => return,
         };
+        self.store(id, checksum, outcome, version);
+    }
+
+    fn store(&mut self, id: &SessionId, checksum: u32, outcome: StoredOutcome, version: u64) {
         self.clock += 1;
         let name = match self.clients.get(&id.client) {
             Some(client) => self.by_age.remove(&client.last_used).expect("every client has its place by age"),

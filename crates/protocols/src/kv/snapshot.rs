@@ -4,7 +4,7 @@
 //!
 //! | bytes | meaning |
 //! |---|---|
-//! | 1 | format: [`FORMAT`], or 1 if the names of evicted clients are not recorded |
+//! | 1 | format: 3 after the switch, otherwise 2, or 1 if the names of evicted clients are not recorded |
 //! | 8 | version of the store |
 //! | 1 or 9 | optional cluster id |
 //! | 8 | logical clock of the sessions |
@@ -24,7 +24,7 @@
 //! | 21 each | sequence number (8), operation checksum (4), kind (1), detail (8) |
 //!
 //! An outcome has kind 1 for a set, 2 for a deletion, and 3 for a failed condition. Its detail is the new version for a set, 1 for the
-//! deletion of an existing key, and otherwise 0.
+//! deletion of an existing key, and otherwise 0. Format 3 has more kinds, and an [extension](super::extension).
 //!
 //! The [names of evicted clients](super::forgotten) follow as 8-byte hashes, in sorted batches. The keys come last, in ascending order:
 //!
@@ -39,15 +39,21 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut, TryGetError};
 use thiserror::Error;
 
+use super::codec::{self, Field};
 use super::command::Versioned;
+use super::extension::{self, Extension, ExtensionReader};
 use super::forgotten::{FORGOTTEN_GENERATION, FORGOTTEN_GENERATIONS};
-use super::sessions::{AppliedRequest, Client, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
-use super::store::Store;
+use super::leases::LeaseId;
+use super::record::Record;
+use super::sessions::{AppliedRequest, Client, Effect, MAX_CLIENTS, SESSION_WINDOW, Sessions, StoredOutcome};
 use crate::defaults::{MAX_CLIENT_BYTES, MAX_KEY_BYTES, MAX_VALUE_BYTES};
-use crate::wire::{put_sized, take};
+use crate::wire::{WireError, put_sized, take};
 
 /// The newest snapshot format. The format is the first byte of a snapshot.
-pub const FORMAT: u8 = 2;
+pub const FORMAT: u8 = 3;
+
+/// The format of replica-node, of backups, and of raft-node before the switch.
+const WITHOUT_HISTORY: u8 = 2;
 
 /// The older snapshot format, which does not record the names of evicted clients.
 const WITHOUT_FORGOTTEN: u8 = 1;
@@ -95,12 +101,21 @@ impl From<TryGetError> for SnapshotError {
     }
 }
 
+pub(super) fn damage(error: WireError) -> SnapshotError {
+    match error {
+        WireError::Truncated => SnapshotError::Truncated,
+        WireError::TooLong(bytes) => SnapshotError::TooLong(bytes),
+        WireError::Unknown { what, .. } | WireError::Bad(what) => SnapshotError::Bad(what),
+    }
+}
+
 /// A decoder that reads a snapshot chunk by chunk. It collects the client sessions, but passes each key-value pair to a callback.
 #[derive(Debug, Default)]
 pub struct Reader {
     header: Option<Header>,
     pub(super) clients: Vec<(Bytes, Client)>,
     pub(super) forgotten: Vec<u64>,
+    pub(super) extension: Option<ExtensionReader>,
     keys: u64,
     last_key: Vec<u8>,
 }
@@ -129,10 +144,24 @@ impl Header {
 
 impl Reader {
     /// Decodes the next chunk, and calls `take` with each key and its value. The reader must not be used after an error.
-    pub fn read(&mut self, mut chunk: Bytes, mut take: impl FnMut(Bytes, Versioned)) -> Result<(), SnapshotError> {
+    pub fn read(&mut self, chunk: Bytes, mut take: impl FnMut(Bytes, Versioned)) -> Result<(), SnapshotError> {
+        self.read_records(chunk, |key, record| take(key, record.current))
+    }
+
+    pub(super) fn read_records(
+        &mut self,
+        mut chunk: Bytes,
+        mut take: impl FnMut(Bytes, Record),
+    ) -> Result<(), SnapshotError> {
         let header = match self.header {
             Some(header) => header,
-            None => *self.header.insert(take_header(&mut chunk)?),
+            None => {
+                let (is_extended, header) = (chunk.first() == Some(&FORMAT), take_header(&mut chunk)?);
+                let extension =
+                    is_extended.then(|| Extension::take(&mut chunk, header.version)).transpose().map_err(damage)?;
+                self.extension = extension.map(|extension| ExtensionReader::new(extension, header.version));
+                *self.header.insert(header)
+            }
         };
         while !chunk.is_empty() {
             if self.clients.len() < header.clients {
@@ -148,15 +177,20 @@ impl Reader {
                     return Err(SnapshotError::Bad("order of forgotten names"));
                 }
                 self.forgotten.push(fingerprint);
+            } else if let Some(extension) = self.extension.as_mut().filter(|extension| !extension.is_complete()) {
+                extension.take_next(&mut chunk).map_err(damage)?;
             } else if self.keys < header.keys {
-                let (key, versioned) = take_item(&mut chunk, header.version)?;
+                let (key, record) = match self.extension {
+                    Some(_) => extension::take_item(&mut chunk, header.version).map_err(damage)?,
+                    None => take_item(&mut chunk, header.version).map(|(key, versioned)| (key, versioned.into()))?,
+                };
                 if *key <= *self.last_key {
                     return Err(SnapshotError::Bad("order of keys"));
                 }
                 self.keys += 1;
                 self.last_key.clear();
                 self.last_key.extend_from_slice(&key);
-                take(key, versioned);
+                take(key, record);
             } else {
                 return Err(SnapshotError::TooLong(chunk.len()));
             }
@@ -172,29 +206,37 @@ impl Reader {
     pub(super) fn check_complete(&self) -> Result<Header, SnapshotError> {
         let header = self.header.ok_or(SnapshotError::Truncated)?;
         let has_all = self.clients.len() == header.clients && self.forgotten.len() == header.forgotten_names();
-        if !has_all || self.keys < header.keys {
+        if !has_all || !self.extension.as_ref().is_none_or(ExtensionReader::is_complete) || self.keys < header.keys {
             return Err(SnapshotError::Incomplete { keys: self.keys, all: header.keys });
         }
         Ok(header)
     }
 }
 
-pub(super) fn put_header(out: &mut BytesMut, store: &Store, sessions: &Sessions, cluster: Option<u64>) {
-    out.put_u8(if sessions.keeps_forgotten() { FORMAT } else { WITHOUT_FORGOTTEN });
-    out.put_u64(store.version());
+pub(super) fn put_header(
+    out: &mut BytesMut,
+    (version, keys): (u64, usize),
+    sessions: &Sessions,
+    cluster: Option<u64>,
+    extension: Option<&Extension>,
+) {
+    let older = if sessions.keeps_forgotten() { WITHOUT_HISTORY } else { WITHOUT_FORGOTTEN };
+    out.put_u8(extension.map_or(older, |_| FORMAT));
+    out.put_u64(version);
     put_option(out, cluster);
     out.put_u64(sessions.clock());
     out.put_u32(u32::try_from(sessions.len()).expect("there are at most MAX_CLIENTS clients"));
-    out.put_u64(store.len() as u64);
+    out.put_u64(keys as u64);
     if let Some(forgotten) = sessions.forgotten() {
         put_option(out, forgotten.since());
         out.put_u32(u32::try_from(forgotten.len()).expect("there are at most MAX_FORGOTTEN names"));
     }
+    extension.inspect(|extension| extension.put(out));
 }
 
 fn take_header(from: &mut Bytes) -> Result<Header, SnapshotError> {
     let format = from.try_get_u8()?;
-    if format != FORMAT && format != WITHOUT_FORGOTTEN {
+    if !(WITHOUT_FORGOTTEN..=FORMAT).contains(&format) {
         return Err(SnapshotError::Format(format));
     }
     let version = from.try_get_u64()?;
@@ -234,6 +276,16 @@ pub(super) fn put_client(out: &mut BytesMut, name: &Bytes, client: &Client) {
             StoredOutcome::Set { version } => (1, version),
             StoredOutcome::Deleted { existed } => (2, u64::from(existed)),
             StoredOutcome::ConditionFailed => (3, 0),
+            StoredOutcome::Effect(Effect::Txn { version, succeeded, has_changed }) => {
+                (4 + u8::from(succeeded) + 2 * u8::from(has_changed), version)
+            }
+            StoredOutcome::Effect(Effect::Granted(id)) => (8, id.get().cast_unsigned()),
+            StoredOutcome::Effect(Effect::Done { version }) => (9, version),
+            StoredOutcome::Effect(Effect::Rejected(why)) => {
+                let mut tag = BytesMut::new();
+                why.put(&mut tag);
+                (10, tag[0].into())
+            }
         };
         out.put_u8(kind);
         out.put_u64(detail);
@@ -265,6 +317,14 @@ fn take_client(from: &mut Bytes, clock: u64) -> Result<(Bytes, Client), Snapshot
             (1, version) => StoredOutcome::Set { version },
             (2, existed @ (0 | 1)) => StoredOutcome::Deleted { existed: existed == 1 },
             (3, 0) => StoredOutcome::ConditionFailed,
+            (kind @ 4..=7, version) => {
+                StoredOutcome::Effect(Effect::Txn { version, succeeded: kind & 1 != 0, has_changed: kind & 2 != 0 })
+            }
+            (8, id) if let Some(id) = LeaseId::new(id.cast_signed()) => StoredOutcome::Effect(Effect::Granted(id)),
+            (9, version) => StoredOutcome::Effect(Effect::Done { version }),
+            (10, tag @ ..=255) => {
+                StoredOutcome::Effect(Effect::Rejected(codec::decode(vec![tag as u8].into()).map_err(damage)?))
+            }
             _ => return Err(SnapshotError::Bad("outcome")),
         };
         outcomes.push(AppliedRequest { sequence, checksum, outcome });

@@ -6,10 +6,11 @@ use std::collections::BTreeMap;
 use bytes::Bytes;
 
 use super::changes::Change;
-use super::command::{EncodedRequest, Operation, Outcome, SessionRequest, Versioned};
+use super::command::{Operation, Outcome, SessionRequest, Versioned};
+use super::extension::{EXTENSION_BYTES, EXTRA_ITEM_BYTES, LEASE_BYTES};
 use super::sessions::{Known, Sessions};
 use super::snapshot::{CLIENT_BYTES, HEADER_BYTES, ITEM_BYTES};
-use super::store::{KEY_MEMORY, Store};
+use super::store::Store;
 use super::versions::GAP;
 use super::view::{View, ViewId};
 use crate::mutant;
@@ -17,8 +18,8 @@ use crate::mutant;
 /// The replicated state, and this node's open views of it. A view freezes the state while a snapshot or backup is written.
 #[derive(Clone, Debug, Default)]
 pub struct State {
-    store: Store,
-    sessions: Sessions,
+    pub(super) store: Store,
+    pub(super) sessions: Sessions,
     cluster: Option<u64>,
     views: BTreeMap<ViewId, View>,
     next_view: u64,
@@ -63,8 +64,8 @@ impl State {
             Operation::InitCluster { cluster, keep_forgotten } => {
                 match self.cluster {
                     _ if keep_forgotten => self.sessions.keep_forgotten(),
-                    None => self.sessions.forget_names(), // an older version of netbelt initialised the cluster
-                    Some(_) => {}
+                    None if self.store.switch.is_none() => self.sessions.forget_names(), // an older version of netbelt initialised the cluster
+                    Some(_) | None => {}
                 }
                 let cluster = *self.cluster.get_or_insert(cluster);
                 (Outcome::ClusterInitialized { cluster }, None)
@@ -87,7 +88,7 @@ impl State {
     }
 
     /// Runs `write`, which may change `key`, without affecting the views.
-    fn change<T>(&mut self, key: &[u8], write: impl FnOnce(&mut Store) -> T) -> T {
+    pub(super) fn change<T>(&mut self, key: &[u8], write: impl FnOnce(&mut Store) -> T) -> T {
         self.views.values_mut().for_each(|view| view.save_old_value(key, &self.store));
         let result = write(&mut self.store);
         self.views.values_mut().for_each(|view| view.forget_if_absent(key, &self.store));
@@ -111,20 +112,11 @@ impl State {
     pub fn snapshot_bytes(&self) -> u64 {
         let names = self.sessions.forgotten_names() * size_of::<u64>();
         let items = self.store.bytes() + self.store.len() * ITEM_BYTES;
-        (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64
-    }
-
-    /// Returns true if `request` would grow the memory of the store beyond `limit`. The retry of an applied request never does.
-    #[doc(hidden)]
-    pub fn would_exceed(&self, request: &EncodedRequest, limit: u64) -> bool {
-        let (bytes, room) = (request.as_bytes(), limit.saturating_sub(self.store.memory()));
-        if (bytes.len() + KEY_MEMORY) as u64 <= room {
-            return false;
-        }
-        let Ok(SessionRequest { session, operation }) = SessionRequest::decode(bytes.clone()) else { return false };
-        let Operation::Set { key, value, .. } = &operation else { return false };
-        let is_new = |id| self.sessions.look_up(&id, operation.checksum(), self.store.version()) == Known::New;
-        self.store.growth(key, value.len()) > room && session.is_none_or(is_new)
+        let extension = self.store.switch.map_or(0, |_| {
+            let bytes = EXTENSION_BYTES + self.store.len() * EXTRA_ITEM_BYTES + self.store.leases.count() * LEASE_BYTES;
+            bytes as u64 + self.store.changes.memory()
+        });
+        (items + self.sessions.len() * CLIENT_BYTES + names + HEADER_BYTES) as u64 + extension
     }
 
     /// Returns this state with a new cluster id. The store's version jumps far ahead, so that no new write gets a version number that the
@@ -145,9 +137,19 @@ impl State {
 
     /// Opens a point-in-time view of the state, which later writes do not affect. The view uses memory until it is closed.
     pub fn open_view(&mut self) -> ViewId {
+        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, false))
+    }
+
+    /// Like [`Self::open_view`], without the history, the leases and their keys.
+    #[doc(hidden)]
+    pub fn open_backup(&mut self) -> ViewId {
+        self.insert_view(View::open(&self.store, &self.sessions, self.cluster, true))
+    }
+
+    fn insert_view(&mut self, view: View) -> ViewId {
         let id = ViewId(self.next_view);
         self.next_view += 1;
-        self.views.insert(id, View::open(&self.store, &self.sessions, self.cluster));
+        self.views.insert(id, view);
         id
     }
 
@@ -157,6 +159,12 @@ impl State {
         self.views.get_mut(&id)?.next_chunk(&self.store)
     }
 
+    /// Records changes, within `limit` bytes. After the switch, the log sets the limit instead.
+    #[doc(hidden)]
+    pub fn keep_history(&mut self, limit: u64) {
+        self.store.keep_history(limit);
+    }
+
     pub(crate) const fn limit_clients(&mut self, max_clients: usize) {
         self.sessions.set_max_clients(max_clients);
     }
@@ -164,6 +172,7 @@ impl State {
     /// Replaces this state with `restored`. All open views are closed, and their ids are not reused.
     pub fn replace(&mut self, mut restored: Self) {
         restored.limit_clients(self.sessions.max_clients());
+        self.store.history_limit.inspect(|limit| restored.keep_history(*limit));
         *self = Self { next_view: self.next_view, views: BTreeMap::new(), ..restored };
     }
 

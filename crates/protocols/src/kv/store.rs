@@ -1,26 +1,54 @@
-//! The store: a deterministic ordered map in which each key has a value and a version.
+//! The store: a deterministic ordered map of [records](Record), with their history and their leases.
 
 use std::collections::BTreeMap;
 use std::ops::Bound;
 
 use bytes::Bytes;
 
-use super::changes::Change;
+use super::changes::{Change, Changes, Position, Step};
 use super::command::{Condition, Outcome, Versioned};
 use super::key::{Key, Keyed, Probe};
+use super::leases::{LeaseId, Leases};
+use super::record::Record;
 use crate::defaults::MAX_LIST_BYTES;
+use crate::memory::MAX_HISTORY_BYTES;
+use crate::mutant;
 
 /// Memory of a key beyond its bytes and those of its value: its share of a half-full tree node, and three small allocations.
 #[doc(hidden)]
-pub const KEY_MEMORY: usize = 256;
+pub const KEY_MEMORY: usize = 320;
 
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Store {
-    map: BTreeMap<Key, Versioned>,
-    /// Version of the latest change. Each change increments it.
+    pub(super) map: BTreeMap<Key, Slot>,
+    /// Version of the latest change. Each command that changes keys increments it.
     version: u64,
     /// Total length of all keys and values.
     bytes: usize,
+    pub(super) changes: Changes,
+    /// The latest step of each deleted key, while that step is in the history.
+    pub(super) deleted: BTreeMap<Key, Position>,
+    /// The memory for the history. `None` in replica-node, which has no history.
+    pub(super) history_limit: Option<u64>,
+    /// `None` until the store has switched to data format 3.
+    pub(super) switch: Option<Switch>,
+    pub(super) leases: Leases,
+}
+
+#[derive(Clone, Debug)]
+pub(super) struct Slot {
+    pub(super) record: Record,
+    /// The latest step of this key, which may have been trimmed.
+    pub(super) step: Position,
+}
+
+/// From the switch on, the history and its limit are replicated. A node can also have older steps, which only serve its own clients.
+#[derive(Clone, Copy, Debug)]
+pub(super) struct Switch {
+    /// No step up to this version is replicated.
+    pub(super) version: u64,
+    /// The version of the latest compaction by a client.
+    pub(super) compacted: Option<u64>,
 }
 
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -31,11 +59,13 @@ pub struct Page {
     pub more: bool,
 }
 
+/// Writes.
 impl Store {
     /// Builds a store at `version` from `items`, which are sorted by key.
-    pub(super) fn restore(version: u64, items: Vec<(Key, Versioned)>) -> Self {
-        let bytes = items.iter().map(|(key, versioned)| key.get().len() + versioned.value.len()).sum();
-        Self { map: items.into_iter().collect(), version, bytes }
+    pub(super) fn restore(version: u64, items: Vec<(Key, Record)>) -> Self {
+        let bytes = items.iter().map(|(key, record)| key.get().len() + record.current.value.len()).sum();
+        let map = items.into_iter().map(|(key, record)| (key, Slot { record, step: 0 })).collect();
+        Self { map, version, bytes, changes: Changes::starting_after(version), ..Self::default() }
     }
 
     /// Sets a key if the condition holds. Returns the outcome and the change, if any.
@@ -43,19 +73,11 @@ impl Store {
         if let Some(failed) = self.check(key, condition) {
             return (failed, None);
         }
-        self.version += 1;
         // Copy the value, because a reference would keep the whole buffer of received requests alive.
-        let (version, value) = (self.version, Bytes::copy_from_slice(value));
-        let versioned = Versioned { value: value.clone(), version };
-        self.bytes += value.len();
-        match self.map.get_mut::<dyn Keyed>(&Probe::new(key)) {
-            Some(current) => self.bytes -= std::mem::replace(current, versioned).value.len(),
-            None => {
-                self.bytes += key.len();
-                self.map.insert(Key::new(Bytes::copy_from_slice(key)), versioned);
-            }
-        }
-        (Outcome::Set { version }, Some(Change { version, key: Bytes::copy_from_slice(key), value: Some(value) }))
+        let (version, key, value) = (self.version + 1, Bytes::copy_from_slice(key), Bytes::copy_from_slice(value));
+        self.put(version, &key, value.clone(), None);
+        self.end_command();
+        (Outcome::Set { version }, Some(Change { version, key, value: Some(value) }))
     }
 
     /// Removes a key if the condition holds. Returns the outcome and the change, if any.
@@ -63,31 +85,101 @@ impl Store {
         if let Some(failed) = self.check(key, condition) {
             return (failed, None);
         }
-        let Some((key, versioned)) = self.map.remove_entry::<dyn Keyed>(&Probe::new(key)) else {
-            return (Outcome::Deleted { existed: false }, None);
+        let version = self.version + 1;
+        let change = self.remove(version, key).map(|key| Change { version, key, value: None });
+        self.end_command();
+        (Outcome::Deleted { existed: change.is_some() }, change)
+    }
+
+    /// Writes a key as a part of `version`.
+    pub(super) fn put(&mut self, version: u64, key: &[u8], value: Bytes, lease: Option<LeaseId>) {
+        (self.version, self.bytes) = (version, self.bytes + value.len());
+        let mut record = Record { lease, ..Versioned { value, version }.into() };
+        let (probe, step) = (Probe::new(key), self.changes.end());
+        let (previous, earlier) = if let Some(slot) = self.map.get_mut::<dyn Keyed>(&probe) {
+            if self.switch.is_some() {
+                (record.created, record.writes) = (slot.record.created, slot.record.writes + 1);
+            }
+            let old = std::mem::replace(slot, Slot { record: record.clone(), step });
+            self.bytes -= old.record.current.value.len();
+            (Some(old.record), old.step)
+        } else {
+            self.bytes += key.len();
+            self.map.insert(Key::new(Bytes::copy_from_slice(key)), Slot { record: record.clone(), step });
+            (None, self.deleted.remove::<dyn Keyed>(&probe).unwrap_or(0))
         };
-        self.bytes -= key.get().len() + versioned.value.len();
-        self.version += 1;
-        (Outcome::Deleted { existed: true }, Some(Change { version: self.version, key: key.into_bytes(), value: None }))
+        self.leases.move_key(key, previous.as_ref().and_then(|old| old.lease), lease);
+        if self.history_limit.is_some() {
+            self.changes.push_step(Step::new(version, Bytes::copy_from_slice(key), Some(record), previous, earlier));
+        }
     }
 
-    /// Raises the version to at least `version`, without changing any key.
+    /// Deletes a key as a part of `version`. Returns the key if it existed.
+    pub(super) fn remove(&mut self, version: u64, key: &[u8]) -> Option<Bytes> {
+        let (key, Slot { record, step }) = self.map.remove_entry::<dyn Keyed>(&Probe::new(key))?;
+        (self.version, self.bytes) = (version, self.bytes - key.get().len() - record.current.value.len());
+        self.leases.move_key(key.get(), record.lease, None);
+        if self.history_limit.is_some() {
+            self.deleted.insert(key.clone(), self.changes.end());
+            self.changes.push_step(Step::new(version, key.get().clone(), None, Some(record), step));
+        }
+        Some(key.into_bytes())
+    }
+
+    /// Must follow the writes of each command.
+    pub(super) fn end_command(&mut self) {
+        self.leases.end_command();
+        if let Some(limit) = self.history_limit {
+            self.changes.trim(limit, |position, step| forget_deletion(&mut self.deleted, position, step));
+        }
+    }
+
+    /// Discards the steps before `version`. Those of `version` stay, because a watch can start with them.
+    pub(super) fn drop_history_before(&mut self, version: u64) {
+        let through = if mutant!("compaction_drops_own_version") { version } else { version.saturating_sub(1) };
+        self.changes.drop_through(through, |position, step| forget_deletion(&mut self.deleted, position, step));
+    }
+
+    /// Raises the version to at least `version`, without changing any key. That is a gap for every watcher.
     pub(super) fn skip_to(&mut self, version: u64) {
-        self.version = self.version.max(version);
+        if version > self.version {
+            self.version = version;
+            self.drop_history_before(version);
+            self.changes.skip_to(version);
+        }
     }
 
-    /// Undoes the latest change: restores `key` to `before`, and resets the store to `version`.
+    /// Starts a history, or changes its limit. After the switch, only the log does that.
+    pub(super) fn keep_history(&mut self, limit: u64) {
+        if self.switch.is_none() {
+            self.history_limit = Some(limit);
+        }
+    }
+
+    pub(super) fn switch(&mut self) {
+        self.keep_history(MAX_HISTORY_BYTES);
+        self.switch.get_or_insert(Switch { version: self.version, compacted: None });
+    }
+
+    /// Undoes the latest change of a store without a history: restores `key` to `before`, and resets the store to `version`.
     pub(super) fn take_back(&mut self, key: &[u8], before: Option<Versioned>, version: u64) {
+        match before {
+            Some(before) => self.put(before.version, key, before.value, None),
+            None => drop(self.remove(version, key)),
+        }
         self.version = version;
-        if let Some((key, versioned)) = self.map.remove_entry::<dyn Keyed>(&Probe::new(key)) {
-            self.bytes -= key.get().len() + versioned.value.len();
-        }
-        if let Some(before) = before {
-            self.bytes += key.len() + before.value.len();
-            self.map.insert(Key::new(Bytes::copy_from_slice(key)), before);
-        }
     }
+}
 
+fn forget_deletion(deleted: &mut BTreeMap<Key, Position>, position: Position, step: &Step) {
+    let Change { key, value: None, .. } = step.change() else { return };
+    if deleted.get::<dyn Keyed>(&Probe::new(key)) == Some(&position) {
+        deleted.remove::<dyn Keyed>(&Probe::new(key));
+    }
+}
+
+/// Reads of the current state.
+impl Store {
     /// Returns the failure outcome if `condition` does not hold for `key`, and `None` otherwise.
     pub fn check(&self, key: &[u8], condition: Option<&Condition>) -> Option<Outcome> {
         let condition = condition?;
@@ -102,7 +194,12 @@ impl Store {
     }
 
     pub fn get(&self, key: &[u8]) -> Option<&Versioned> {
-        self.map.get::<dyn Keyed>(&Probe::new(key))
+        self.record(key).map(|record| &record.current)
+    }
+
+    #[doc(hidden)]
+    pub fn record(&self, key: &[u8]) -> Option<&Record> {
+        self.map.get::<dyn Keyed>(&Probe::new(key)).map(|slot| &slot.record)
     }
 
     /// Returns the items whose keys start with `prefix` and sort after `after`, in order.
@@ -115,7 +212,9 @@ impl Store {
             Some(after) if after >= prefix => Bound::Excluded(after),
             Some(_) | None => Bound::Included(prefix),
         };
-        self.range_from(from).take_while(move |(key, _)| key.starts_with(prefix))
+        self.range_from(from)
+            .take_while(move |(key, _)| key.starts_with(prefix))
+            .map(|(key, record)| (key, &record.current))
     }
 
     /// Returns one page of the items whose keys start with `prefix` and sort after `after`. A page holds at most `limit` items and about
@@ -133,14 +232,14 @@ impl Store {
     }
 
     /// Returns the items whose keys sort after `key`, in order. Returns all items if `key` is `None`.
-    pub(super) fn after(&self, key: Option<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
+    pub(super) fn after(&self, key: Option<&[u8]>) -> impl Iterator<Item = (&Bytes, &Record)> {
         self.range_from(key.map_or(Bound::Unbounded, Bound::Excluded))
     }
 
-    fn range_from(&self, bound: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Versioned)> {
+    fn range_from(&self, bound: Bound<&[u8]>) -> impl Iterator<Item = (&Bytes, &Record)> {
         let probe = bound.map(Probe::new);
         let from = probe.as_ref().map(|probe| probe as &dyn Keyed);
-        self.map.range::<dyn Keyed, _>((from, Bound::Unbounded)).map(|(key, versioned)| (key.get(), versioned))
+        self.map.range::<dyn Keyed, _>((from, Bound::Unbounded)).map(|(key, slot)| (key.get(), &slot.record))
     }
 
     pub fn first_keys(&self, most: usize) -> impl Iterator<Item = &Bytes> {
@@ -159,10 +258,10 @@ impl Store {
         self.bytes
     }
 
-    /// Returns the memory that the keys and values take.
+    /// Returns the memory that the keys, values and leases take.
     #[doc(hidden)]
     pub fn memory(&self) -> u64 {
-        (self.bytes + self.map.len() * KEY_MEMORY) as u64
+        (self.bytes + self.map.len() * KEY_MEMORY + self.leases.memory()) as u64
     }
 
     /// Returns by how much [`Self::memory`] grows if `key` is set to a value of `len` bytes.
@@ -173,7 +272,49 @@ impl Store {
     pub const fn version(&self) -> u64 {
         self.version
     }
+
+    #[doc(hidden)]
+    pub const fn changes(&self) -> &Changes {
+        &self.changes
+    }
+
+    #[doc(hidden)]
+    pub const fn leases(&self) -> &Leases {
+        &self.leases
+    }
+
+    pub(crate) const fn history_limit(&self) -> Option<u64> {
+        self.history_limit
+    }
+
+    /// Returns the version after which all nodes have the steps.
+    pub(super) fn shared_base(&self) -> u64 {
+        self.switch.map_or(self.version, |switch| switch.version.max(self.changes.base_version()))
+    }
+
+    /// Returns the version of the latest compaction by a client.
+    #[doc(hidden)]
+    pub fn compacted(&self) -> Option<u64> {
+        self.switch?.compacted
+    }
 }
+
+/// Compares only the replicated data.
+impl PartialEq for Store {
+    fn eq(&self, other: &Self) -> bool {
+        let scalars = |store: &Self| {
+            (store.version, store.shared_base(), store.compacted(), store.switch.and(store.history_limit))
+        };
+        let steps = [self, other].map(|store| store.changes.steps_after(store.shared_base()).into_iter().flatten());
+        let [own_steps, other_steps] = steps;
+        scalars(self) == scalars(other)
+            && self.after(None).eq(other.after(None))
+            && own_steps.eq(other_steps)
+            && self.leases == other.leases
+    }
+}
+
+impl Eq for Store {}
 
 #[cfg(test)]
 mod tests {

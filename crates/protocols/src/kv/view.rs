@@ -1,6 +1,6 @@
 //! A view is a frozen image of the replicated state. It is read one chunk at a time while writes continue.
 //!
-//! Opening a view copies little data: the client sessions, and the names of the most recent batch of evicted clients. Keys are copied on
+//! Opening a view copies little data: the sessions, the leases, and the names of the latest evicted clients. Keys are copied on
 //! write. Before a key changes, each view saves the old value, unless its reader has already passed that key. A view therefore never holds
 //! more than the data that the state had when the view was opened, and the names of the keys that it has gained since.
 
@@ -9,7 +9,9 @@ use std::collections::{BTreeMap, VecDeque};
 
 use bytes::{BufMut, Bytes, BytesMut};
 
-use super::command::Versioned;
+use super::codec::Field;
+use super::extension::{self, Extension, FrozenSteps};
+use super::record::Record;
 use super::sessions::Sessions;
 use super::snapshot::{put_client, put_header, put_item};
 use super::store::Store;
@@ -22,12 +24,15 @@ pub struct ViewId(pub u64);
 
 #[derive(Clone, Debug)]
 pub(super) struct View {
-    /// The unread chunks that precede the keys. These chunks contain the header, the client sessions and the names of evicted clients.
+    /// The unread chunks that precede the keys. They have the header, the sessions, the names of evicted clients and the leases.
     head: VecDeque<Bytes>,
+    steps: Option<FrozenSteps>,
+    /// True for format 3. The older formats have no keys with a lease.
+    is_extended: bool,
     cursor: Cursor,
     /// Original values of the keys that changed after the view was opened, but before its reader reached them. `None` means that the key
     /// did not exist.
-    old_values: BTreeMap<Bytes, Option<Versioned>>,
+    old_values: BTreeMap<Bytes, Option<Record>>,
 }
 
 /// The read position of a view among the keys.
@@ -39,11 +44,14 @@ enum Cursor {
 }
 
 impl View {
-    pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>) -> Self {
-        let none = Sessions::default();
-        let sessions = if mutant!("snapshot_forgets_sessions") { &none } else { sessions };
+    /// A backup has only what a restore uses. It needs no format 3, so every release can read it.
+    pub(super) fn open(store: &Store, sessions: &Sessions, cluster: Option<u64>, is_backup: bool) -> Self {
+        let (none, is_switched) = (Sessions::default(), store.switch.is_some());
+        let sessions = if is_backup && is_switched || mutant!("snapshot_forgets_sessions") { &none } else { sessions };
+        let extension = (is_switched && !is_backup).then(|| Extension::of(store));
+        let keys = store.len() - if is_backup { store.leases.key_count() } else { 0 };
         let (mut head, mut chunk) = (VecDeque::new(), BytesMut::new());
-        put_header(&mut chunk, store, sessions, cluster);
+        put_header(&mut chunk, (store.version(), keys), sessions, cluster, extension.as_ref());
         for (name, client) in sessions.by_age() {
             if chunk.len() >= CHUNK_BYTES {
                 head.push_back(chunk.split().freeze());
@@ -63,9 +71,16 @@ impl View {
                 }
                 chunk.put_u64(fingerprint);
             }
-            head.extend(Some(chunk.freeze()).filter(|chunk| !chunk.is_empty()));
         }
-        Self { head, cursor: Cursor::Start, old_values: BTreeMap::new() }
+        for (id, lease) in store.leases.after(None).take_while(|_| extension.is_some()) {
+            if chunk.len() >= CHUNK_BYTES {
+                head.push_back(chunk.split().freeze());
+            }
+            (*id, *lease).put(&mut chunk);
+        }
+        head.extend(Some(chunk.freeze()).filter(|chunk| !chunk.is_empty()));
+        let steps = extension.map(|extension| FrozenSteps::of(store, &extension));
+        Self { head, steps, is_extended: extension.is_some(), cursor: Cursor::Start, old_values: BTreeMap::new() }
     }
 
     /// Saves the value of `key` if the view's reader has not reached this key yet. Must be called before the key changes in `store`.
@@ -76,7 +91,7 @@ impl View {
             Cursor::End => false,
         };
         if is_ahead && !self.old_values.contains_key(key) {
-            self.old_values.insert(Bytes::copy_from_slice(key), store.get(key).cloned());
+            self.old_values.insert(Bytes::copy_from_slice(key), store.record(key).cloned());
         }
     }
 
@@ -91,13 +106,26 @@ impl View {
         if let Some(chunk) = self.head.pop_front() {
             return Some(chunk);
         }
+        let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
+        while let Some(steps) = &mut self.steps {
+            if chunk.len() >= CHUNK_BYTES {
+                return Some(chunk.freeze());
+            } else if !steps.put_next(&mut chunk) {
+                self.steps = None;
+            }
+        }
+        let is_extended = self.is_extended;
+        let put = |chunk: &mut BytesMut, key: &Bytes, record: &Record| match record.lease {
+            _ if is_extended => extension::put_item(chunk, key, record),
+            None => put_item(chunk, key, &record.current),
+            Some(_) => {}
+        };
         let after = match &self.cursor {
             Cursor::Start => None,
             Cursor::After(last) => Some(last.clone()),
             Cursor::End => return None,
         };
         let mut live = store.after(after.as_deref()).peekable();
-        let mut chunk = BytesMut::with_capacity(CHUNK_BYTES);
         let mut last = Cow::default();
         while chunk.len() < CHUNK_BYTES {
             let changed_first = match (self.old_values.first_key_value(), live.peek()) {
@@ -110,13 +138,13 @@ impl View {
                 }
             };
             if !changed_first {
-                let (key, versioned) = live.next().expect("it has been peeked at");
-                put_item(&mut chunk, key, versioned);
+                let (key, record) = live.next().expect("it has been peeked at");
+                put(&mut chunk, key, record);
                 last = Cow::Borrowed(&key[..]);
             } else if let Some((key, old)) = self.old_values.pop_first() {
                 live.next_if(|(live, _)| **live == key);
-                if let Some(versioned) = old {
-                    put_item(&mut chunk, &key, &versioned);
+                if let Some(record) = old {
+                    put(&mut chunk, &key, &record);
                 }
                 last = Cow::Owned(key.to_vec());
             }

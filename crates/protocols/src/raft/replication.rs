@@ -157,6 +157,15 @@ impl Raft {
         self.send(peer, Body::Append(append), out);
     }
 
+    /// Returns an append that only carries the commit index, if this node leads and `peer` keeps up with its log.
+    pub(crate) fn commit_notice(&self, peer: NodeId) -> Option<Message> {
+        let Role::Leader(leader) = &self.role else { return None };
+        let progress = leader.progress.get(&peer).filter(|progress| matches!(progress.flow, Flow::Replicate { .. }))?;
+        let prev = self.log.position(progress.next_index.prev())?;
+        let append = Append { prev, entries: Vec::new(), commit: self.commit_index, round: leader.reads.round };
+        Some(Message { term: self.term(), body: Body::Append(append) })
+    }
+
     /// Sends heartbeats to all followers. Steps down instead if no majority has responded within the minimum election timeout, because
     /// another leader may then exist (thesis §6.2).
     pub(super) fn on_heartbeat(&mut self, now: Time, out: &mut Effects<Self>) {

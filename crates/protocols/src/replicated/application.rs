@@ -18,6 +18,11 @@ pub trait Application:
 
     fn decode(entry: Bytes) -> Result<Self::Command, Self::DecodeError>;
 
+    /// Like `apply`. Unless the command `is_awaited` at this node, the outcome is dropped.
+    fn execute(&mut self, command: Self::Command, _is_awaited: bool) -> Outcome {
+        self.apply(command)
+    }
+
     /// Returns the command that assigns the cluster id, unless there is one.
     fn init_command(cluster: u64) -> EncodedRequest;
 
@@ -37,6 +42,11 @@ pub trait Application:
 
     /// Freezes the state for a snapshot. Returns `None` if the state cannot be stored, so that the node must keep its log.
     fn open_view(&mut self) -> Option<ViewId>;
+
+    /// Like `open_view`, for a backup.
+    fn open_backup(&mut self) -> Option<ViewId> {
+        self.open_view()
+    }
 
     /// Returns `None` at the end of the view.
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes>;

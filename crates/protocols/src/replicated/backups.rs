@@ -17,7 +17,7 @@ impl<A: Application> Replicated<A> {
         if self.snapshots.backups.len() >= MAX_BACKUPS {
             return Err(RequestError::Overloaded);
         }
-        let id = self.state.open_view().ok_or(RequestError::Overloaded)?;
+        let id = self.state.open_backup().ok_or(RequestError::Overloaded)?;
         let deadline = now + BACKUP_IDLE_TIMEOUT;
         self.snapshots.backups.insert(id, deadline);
         self.deadlines.set(now, deadline, out);

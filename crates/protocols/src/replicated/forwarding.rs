@@ -6,6 +6,8 @@ use super::application::Application;
 use super::message::{Administration, Answer, Forwarding, Message, RequestError, RequestId};
 use super::node::{Origin, Replicated, Stage, Work};
 use crate::kv::command::{EncodedRequest, SessionRequest};
+use crate::kv::entry::Entry;
+use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
 use crate::raft::{RoleName, Term};
@@ -25,7 +27,10 @@ impl<A: Application> Replicated<A> {
         if SessionRequest::is_to_keep_forgotten(&request) {
             return self.on_ready(now, node, term, out);
         }
-        if self.forwards.may_have_seen(term, node, id) {
+        // A tick counts only on the clock of the leader in whose log it follows the previous one.
+        if self.forwards.may_have_seen(term, node, id)
+            || Entry::is_from_leader(&request) && !mutant!("lease_tick_forwarded")
+        {
             return;
         }
         // A correct node forwards only valid requests. An invalid request must not reach the log.

@@ -1,12 +1,13 @@
 //! Sends snapshots to followers, and receives snapshots from the leader.
 
 use super::application::Application;
-use super::message::Event;
+use super::message::{Event, RequestError};
 use super::node::{Origin, Replicated};
 use super::snapshots::{Incoming, Install};
+use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
-use crate::raft::{self, Body, Position};
+use crate::raft::{self, Body, Position, Term};
 
 /// Sending snapshots to followers.
 impl<A: Application> Replicated<A> {
@@ -99,6 +100,12 @@ impl<A: Application> Replicated<A> {
             if let Origin::Local(id) = origin {
                 self.on_unknown_outcome(id, out);
             }
+        }
+        // The snapshot may contain them.
+        for id in
+            self.tagged_before(Term(u64::MAX)).into_iter().filter(|_| !mutant!("lost_write_retried_after_snapshot"))
+        {
+            self.answer(id, Err(RequestError::OutcomeUnknown), out);
         }
         out.emit(Event::Changed { through: self.state.version() });
     }

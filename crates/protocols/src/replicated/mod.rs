@@ -5,6 +5,7 @@
 //!
 //! If the leader changes, the outcome of a write may be unknown. A write with a client session is then retried with the next leader,
 //! because the session prevents a second execution. A write without a session is never retried, and fails with `OutcomeUnknown`.
+//! In data format 3, a follower tags its writes, and finds their outcome in its own log.
 //!
 //! The first leader that commits an entry assigns the cluster id. The table shows which modules cover each topic.
 //!
@@ -17,6 +18,7 @@
 //! | Raft events, applying entries, cluster initialisation | [`raft_events`](self), [`cluster_init`](self) |
 //! | local snapshots, snapshot installs, backups | [`own_snapshot`](self), [`install`](self), [`backups`](self) |
 //! | recovery after a restart, and readiness | [`recovery`](self), [`catch_up`](self) |
+//! | the lease clock, the limit of the history, prompt commits | [`duties`](self) |
 //! | memory | [`limits`](self) |
 
 use crate::node_id::NodeId;
@@ -27,6 +29,7 @@ mod application;
 mod backups;
 mod catch_up;
 mod cluster_init;
+mod duties;
 mod forwarding;
 mod forwards;
 mod install;
@@ -93,6 +96,7 @@ impl<A: Application> Protocol for Replicated<A> {
             Input::Elapsed(Timer::Snapshot) => self.continue_snapshot(now, out),
             Input::Requested(command) => self.on_request(now, command, out),
         }
+        self.do_duties(now, out);
         self.check_catch_up();
         self.drop_abandoned_snapshot();
         self.begin_snapshot_if_due(now, out);

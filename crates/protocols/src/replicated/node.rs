@@ -1,13 +1,14 @@
 //! The state of a replicated node and its accessors.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use super::application::Application;
 use super::forwards::ForwardsSeen;
 use super::message::{Administration, Query, RequestId, Timer};
 use super::snapshots::Snapshots;
 use crate::deadlines::Deadlines;
-use crate::kv::command::EncodedRequest;
+use crate::kv::{EncodedRequest, State};
 use crate::memory::Limits;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Time};
@@ -43,6 +44,7 @@ pub struct Replicated<A: Application> {
     pub(super) ready: UpgradeReadiness,
     pub(super) limits: Limits,
     pub(super) catch_up: CatchUp,
+    pub(super) duties: Duties,
 }
 
 /// How far a node must apply the log before it is ready for clients.
@@ -60,6 +62,8 @@ pub(super) struct Request {
     pub(super) stage: Stage,
     /// True if an earlier attempt of this request may have succeeded. An error response must then not claim that nothing changed.
     pub(super) may_be_done: bool,
+    /// True if the write was forwarded with a tag, so that this node's own log shows its outcome.
+    pub(super) is_tagged: bool,
 }
 
 impl Request {
@@ -80,6 +84,8 @@ pub(super) enum Work {
     Write(EncodedRequest),
     Administer(Administration),
     Read(Query),
+    /// A request of data format 3 that only reads.
+    Look(EncodedRequest),
     OpenView,
 }
 
@@ -106,6 +112,27 @@ pub(super) enum Origin {
         id: RequestId,
         term: Term,
     },
+}
+
+/// The state of the module `duties`.
+#[derive(Debug, Default)]
+pub(super) struct Duties {
+    /// The term in which this node has applied its own no-op, and so all older entries.
+    pub(super) leads_in: Option<Term>,
+    /// Whether this node was such a leader after the previous step.
+    pub(super) was_leading: bool,
+    /// The lease clock after the previous step.
+    pub(super) clock: Duration,
+    /// No earlier than the proposal of the latest tick.
+    pub(super) ticked_at: Time,
+    pub(super) is_tick_in_flight: bool,
+    /// The limit of the history that this leader has proposed.
+    pub(super) proposed_limit: Option<u64>,
+    /// The latest commit index that was sent to each follower.
+    pub(super) sent_commit: BTreeMap<NodeId, Index>,
+    /// The followers whose clients wait for the latest commit.
+    pub(super) waiting: Vec<NodeId>,
+    pub(super) announced_at: Time,
 }
 
 /// A cluster that an older netbelt version created is upgraded only when all members support the upgrade (see `cluster_init`). This struct
@@ -136,6 +163,7 @@ impl<A: Application> Replicated<A> {
             ready: UpgradeReadiness::default(),
             limits: Limits::default(),
             catch_up: CatchUp::Unknown,
+            duties: Duties::default(),
         }
     }
 
@@ -155,6 +183,11 @@ impl<A: Application> Replicated<A> {
     /// Returns the number of pending local requests.
     pub fn requests_in_hand(&self) -> usize {
         self.requests.len()
+    }
+
+    /// Returns the key-value store, if it has switched to data format 3.
+    pub(super) fn switched(&self) -> Option<&State> {
+        self.state.as_store().filter(|state| state.is_switched())
     }
 
     pub(super) fn take_ticket(&mut self, origin: Origin) -> Ticket {

@@ -1,11 +1,15 @@
 //! Handles Raft's effects and events: applies committed entries to the state, and responds to requests.
 
+use bytes::Bytes;
+
 use super::application::Application;
-use super::message::{Answer, Event, Forwarding, Message, RequestError, Timer};
+use super::message::{Answer, Event, Forwarding, Message, RequestError, RequestId, Timer};
 use super::node::{Origin, Replicated, Request, Stage, Work};
+use crate::kv::Outcome;
+use crate::kv::entry::Tag;
 use crate::node_id::NodeId;
 use crate::protocol::{Effect, Effects, Input, Protocol, Time};
-use crate::raft::{self, Entry, Payload, Position, Raft, Refusal, RoleName, Ticket};
+use crate::raft::{self, Body, Entry, Payload, Position, Raft, Refusal, RoleName, Term, Ticket};
 
 /// Work that is deferred until all effects of one Raft step have been handled.
 #[derive(Default)]
@@ -25,7 +29,12 @@ impl<A: Application> Replicated<A> {
         for effect in effects.drain() {
             match effect {
                 Effect::Persist(record) => out.persist(record),
-                Effect::Send { to, message } => out.send(to, Message::Raft(message)),
+                Effect::Send { to, message } => {
+                    if let Body::Append(append) = &message.body {
+                        self.duties.sent_commit.insert(to, append.commit);
+                    }
+                    out.send(to, Message::Raft(message));
+                }
                 Effect::SetTimer(timer, length) => out.set_timer(Timer::Raft(timer), length),
                 Effect::CancelTimer(timer) => out.cancel_timer(Timer::Raft(timer)),
                 Effect::Meanwhile { to, message } => out.meanwhile(to, Message::Raft(message)),
@@ -94,37 +103,16 @@ impl<A: Application> Replicated<A> {
         let (before, mut init, mut should_report) = (self.state.version(), false, false);
         for entry in entries {
             should_report |= Self::should_report_ready(entry.position.index.0, matches!(entry.payload, Payload::Noop));
-            let outcome = match entry.payload {
-                Payload::Noop => {
-                    // A new leader appends a no-op. When it applies this no-op, it has applied all older entries, so it can determine
-                    // whether the cluster still needs to be initialised.
-                    let is_current_term = entry.position.term == self.raft.hard_state().current_term;
-                    init |= is_current_term && self.raft.role() == RoleName::Leader && self.should_init_cluster();
-                    None
-                }
-                Payload::Configuration(_) => None,
-                Payload::Command(bytes) => {
-                    let size = bytes.len();
-                    // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate
-                    // commands before they propose them, so an undecodable command can only come from a newer version of the program.
-                    let request = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {:?}: {e}", entry.position));
-                    self.snapshots.count_applied(size);
-                    Some(self.state.apply(request))
-                }
-            };
-            let Some((position, origin)) = self.proposed.remove(&entry.position.index) else { continue };
-            match (position == entry.position, outcome, origin) {
-                (true, _, Origin::Internal) => {}
-                (true, Some(outcome), Origin::Local(id)) => self.answer(id, Ok(Answer::Written(outcome)), out),
-                (true, Some(outcome), Origin::Peer { node, id, term }) => {
-                    out.send(node, Message::Forwarded { id, term, result: Forwarding::Applied(outcome) });
-                }
-                (true, None, Origin::Local(id)) => self.answer(id, Ok(Answer::Done), out),
-                (true, None, Origin::Peer { node, id, term }) => {
-                    out.send(node, Message::Forwarded { id, term, result: Forwarding::Done });
-                }
-                // Another leader's entry was committed at the index of this node's proposal, so the proposal can never take effect.
-                (_, _, origin) => self.on_lost(origin, out),
+            let proposal = self.proposed.remove(&entry.position.index);
+            let origin = proposal.filter(|(position, _)| *position == entry.position).map(|(_, origin)| origin);
+            match entry.payload {
+                Payload::Noop => init |= self.on_noop(entry.position.term, out),
+                Payload::Configuration(_) => origin.into_iter().for_each(|origin| self.respond(origin, None, out)),
+                Payload::Command(bytes) => self.apply_command(bytes, entry.position, origin, out),
+            }
+            // Another leader's entry was committed at the index of this node's proposal, so the proposal can never take effect.
+            if let (Some((_, lost)), None) = (proposal, origin) {
+                self.on_lost(lost, out);
             }
         }
         self.limit_log();
@@ -138,11 +126,56 @@ impl<A: Application> Replicated<A> {
         init
     }
 
+    /// Handles the first entry of the leader of `term`, which follows all entries of older terms that will ever be committed. Returns true
+    /// if this node is that leader and should initialise the cluster.
+    fn on_noop(&mut self, term: Term, out: &mut Effects<Self>) -> bool {
+        for id in self.tagged_before(term) {
+            self.on_lost(Origin::Local(id), out);
+        }
+        let is_own = term == self.raft.hard_state().current_term && self.raft.role() == RoleName::Leader;
+        self.duties.leads_in = is_own.then_some(term);
+        is_own && self.should_init_cluster()
+    }
+
+    /// `origin` is set if this node has proposed the command.
+    fn apply_command(&mut self, bytes: Bytes, position: Position, mut origin: Option<Origin>, out: &mut Effects<Self>) {
+        // The follower that tagged a write answers it after its own apply, so its client can read the write there.
+        if let Some(tag) = Tag::of(&bytes) {
+            if let Some(Origin::Peer { node, .. }) = origin {
+                self.duties.waiting.push(node);
+            }
+            origin = (tag.boot_nonce == self.raft.config().boot_nonce).then_some(Origin::Local(RequestId(tag.request)));
+        }
+        self.snapshots.count_applied(bytes.len());
+        // Panic if the command cannot be decoded, because skipping it would make this node's state diverge. Leaders validate commands before
+        // they propose them, so an undecodable command can only come from a newer version of the program.
+        let command = A::decode(bytes).unwrap_or_else(|e| panic!("cannot apply {position:?}: {e}"));
+        let outcome = self.state.execute(command, origin.is_some());
+        if let Some(origin) = origin {
+            self.respond(origin, Some(outcome), out);
+        }
+    }
+
+    /// Reports that an entry is applied. A change of the members has no `outcome`.
+    fn respond(&mut self, origin: Origin, outcome: Option<Outcome>, out: &mut Effects<Self>) {
+        match origin {
+            Origin::Internal => {}
+            Origin::Local(id) => self.answer(id, Ok(outcome.map_or(Answer::Done, Answer::Written)), out),
+            Origin::Peer { node, id, term } => {
+                out.send(
+                    node,
+                    Message::Forwarded { id, term, result: outcome.map_or(Forwarding::Done, Forwarding::Applied) },
+                );
+            }
+        }
+    }
+
     pub(super) fn serve_reads(&mut self, now: Time, tickets: &[Ticket], out: &mut Effects<Self>) {
         for ticket in tickets {
             let Some(Origin::Local(id)) = self.tickets.remove(ticket) else { continue };
             let answer = match self.requests.get(&id) {
                 Some(Request { work: Work::Read(query), .. }) => Ok(self.state.query(query)),
+                Some(Request { work: Work::Look(request), .. }) => Ok(self.look(request)),
                 Some(Request { work: Work::OpenView, .. }) => self.open_backup(now, out),
                 Some(_) | None => continue,
             };

@@ -5,6 +5,9 @@ use super::message::{Administration, Answer, Ask, Command, Event, Message, Reque
 use super::node::{Origin, Replicated, Request, Stage, Work};
 use crate::defaults::MAX_REQUESTS;
 use crate::kv::command::{EncodedRequest, Outcome};
+use crate::kv::entry::{Entry, Tag};
+use crate::kv::request::{self, Rejection, Reply};
+use crate::mutant;
 use crate::node_id::NodeId;
 use crate::protocol::{Effects, Input, Time};
 use crate::raft::{self, Refusal, Term};
@@ -13,13 +16,25 @@ use crate::raft::{self, Refusal, Term};
 impl<A: Application> Replicated<A> {
     pub(super) fn on_request(&mut self, now: Time, command: Command, out: &mut Effects<Self>) {
         let Command { id, ask, timeout } = command;
-        let is_write = matches!(ask, Ask::Write(_) | Ask::Administer(_));
+        let is_write = matches!(&ask, Ask::Write(request) if !request.is_read()) || matches!(ask, Ask::Administer(_));
         let must_reject = if is_write { !self.accepts_writes(now) } else { self.is_overloaded() };
         if must_reject && !matches!(ask, Ask::CloseView(_)) {
             return out.emit_at_once(Event::Answered { id, answer: Err(RequestError::Overloaded) });
         }
         let work = match ask {
-            Ask::Write(request) => Work::Write(request),
+            Ask::Write(request) if request.is_read() => {
+                self.counters.reads += 1;
+                if request.is_stale_read() {
+                    return out.emit(Event::Answered { id, answer: Ok(self.look(&request)) });
+                }
+                Work::Look(request)
+            }
+            Ask::Write(request) => match self.answer_without_log(&request) {
+                Some(reply) => {
+                    return out.emit(Event::Answered { id, answer: Ok(Answer::Written(reply.to_outcome())) });
+                }
+                None => Work::Write(request),
+            },
             Ask::Administer(what) => Work::Administer(what),
             Ask::Read(query) => {
                 self.counters.reads += 1;
@@ -43,9 +58,27 @@ impl<A: Application> Replicated<A> {
             Ask::CloseView(view) => return self.close_backup(id, view, out),
         };
         let (deadline, stage) = (now + timeout, Stage::Waiting { after: None });
-        self.requests.insert(id, Request { work, deadline, stage, may_be_done: false });
+        self.requests.insert(id, Request { work, deadline, stage, may_be_done: false, is_tagged: false });
         self.deadlines.set(now, deadline, out);
         self.submit(now, id, out);
+    }
+
+    pub(super) fn look(&self, request: &EncodedRequest) -> Answer {
+        self.state.as_store().map_or(Answer::Done, |state| Answer::Written(state.read(&request.to_read()).to_outcome()))
+    }
+
+    /// Rejects a write that an older member could not apply.
+    fn answer_without_log(&self, write: &EncodedRequest) -> Option<Reply> {
+        let state =
+            self.state.as_store().filter(|state| !state.is_switched() || mutant!("lease_keep_alive_without_quorum"))?;
+        let Ok(Entry::Request(_, request)) = Entry::decode(write.as_bytes().clone()) else { return None };
+        if !state.is_switched() {
+            return (request != request::Request::Switch).then(|| state.rejection(Rejection::NotSwitched));
+        }
+        // The known bug: a leader that may have been deposed answers from its own state.
+        let request::Request::KeepAlive(ids) = request else { return None };
+        let lease = request::Request::Lease { id: *ids.first()?, with_keys: false };
+        (self.raft.progress()?.values().all(|follower| !follower.reachable)).then(|| state.read(&lease))
     }
 
     /// Returns true if too many requests are pending. Requests that have timed out still count while they are pending in Raft.
@@ -70,15 +103,18 @@ impl<A: Application> Replicated<A> {
     pub(super) fn submit(&mut self, now: Time, id: RequestId, out: &mut Effects<Self>) {
         let term = self.raft.hard_state().current_term;
         let Some(leader) = self.raft.leader() else { return };
+        let may_tag = self.switched().is_some() && !mutant!("follower_answers_before_apply");
         let Some(request) = self.requests.get_mut(&id) else { return };
         if !matches!(request.stage, Stage::Waiting { after } if after.is_none_or(|after| term > after)) {
             return;
         }
         match &request.work {
             Work::Write(write) if leader != self.raft.config().id => {
-                request.stage = Stage::Forwarded(term);
+                (request.stage, request.is_tagged) = (Stage::Forwarded(term), may_tag);
                 self.counters.forwarded += 1;
-                out.send(leader, Message::Forward { id, term, request: write.clone().into_bytes() });
+                let tag = Tag { boot_nonce: self.raft.config().boot_nonce, request: id.0 };
+                let request = if may_tag { tag.attach_to(write.as_bytes()) } else { write.clone().into_bytes() };
+                out.send(leader, Message::Forward { id, term, request });
             }
             Work::Write(write) => {
                 request.stage = Stage::InRaft;
@@ -100,7 +136,7 @@ impl<A: Application> Replicated<A> {
                     out.send(leader, Message::Administer { id, term, what: administration });
                 }
             }
-            Work::Read(_) | Work::OpenView => {
+            Work::Read(_) | Work::Look(_) | Work::OpenView => {
                 request.stage = Stage::InRaft;
                 let ticket = self.take_ticket(Origin::Local(id));
                 self.step_raft(now, Input::Requested(raft::Command::Read { ticket }), out);
@@ -168,7 +204,7 @@ impl<A: Application> Replicated<A> {
         }
         let is_other = leader != Some(self.raft.config().id);
         let lost = |request: &Request| match request.stage {
-            Stage::Forwarded(then) => then < term,
+            Stage::Forwarded(then) => then < term && !request.is_tagged,
             Stage::Proposed => is_other && request.has_session(),
             Stage::Waiting { .. } | Stage::InRaft => false,
         };
@@ -184,6 +220,13 @@ impl<A: Application> Replicated<A> {
                 _ => self.on_unknown_outcome(id, out),
             }
         }
+    }
+
+    /// Returns the tagged writes that were forwarded before `term`, and have not appeared in the log.
+    pub(super) fn tagged_before(&self, term: Term) -> Vec<RequestId> {
+        let is_older =
+            |request: &Request| request.is_tagged && matches!(request.stage, Stage::Forwarded(then) if then < term);
+        self.requests.iter().filter(|(_, request)| is_older(request)).map(|(id, _)| *id).collect()
     }
 
     /// Handles a write whose outcome is unknown. A write with a client session is retried, and any other write fails.

@@ -3,12 +3,15 @@
 use bytes::Bytes;
 
 use super::application::Application;
-use super::message::{Answer, Query};
+use super::message::{Answer, Ask, Query};
 use super::node::Replicated;
 use super::recovery::Replay;
 use crate::kv::command::DecodeError;
+use crate::kv::entry::Entry;
+use crate::kv::request::{Rejection, Reply, Request};
 use crate::kv::{
-    Changes, EncodedRequest, Operation, Outcome, Restorer, SessionRequest, SnapshotError, State, Store, ViewId,
+    Changes, EncodedRequest, Operation, Outcome, Restorer, SessionId, SessionRequest, SnapshotError, State, Store,
+    ViewId,
 };
 use crate::memory::MAX_HISTORY_BYTES;
 use crate::raft::{Index, Payload};
@@ -18,34 +21,44 @@ use crate::state_machine::StateMachine;
 pub type RaftKv = Replicated<KeyValue>;
 pub type Recovery = Replay<KeyValue>;
 
-/// The store, and its latest changes for watchers.
+/// A state that keeps its history.
 #[derive(Debug)]
 pub struct KeyValue {
     state: State,
-    changes: Changes,
-    history_limit: u64,
 }
 
 impl Default for KeyValue {
     fn default() -> Self {
-        Self { state: State::default(), changes: Changes::default(), history_limit: MAX_HISTORY_BYTES }
+        let mut state = State::default();
+        state.keep_history(MAX_HISTORY_BYTES);
+        Self { state }
+    }
+}
+
+impl Request {
+    /// Validates the request. `session` applies to writes, and `stale` to reads.
+    #[expect(clippy::needless_pass_by_value, reason = "like the other requests, which own their session")]
+    pub fn into_ask(self, session: Option<SessionId>, stale: bool) -> Result<Ask, Rejection> {
+        self.encode(session.as_ref(), stale).map(Ask::Write)
+    }
+}
+
+impl Reply {
+    /// Fails if the cluster has rejected the request's session.
+    pub fn from_answer(answer: Answer) -> Result<Self, Answer> {
+        if let Answer::Written(outcome) = &answer { Self::in_outcome(outcome) } else { None }.ok_or(answer)
     }
 }
 
 impl StateMachine for KeyValue {
-    type Command = SessionRequest;
+    type Command = Entry;
     type Output = Outcome;
     type Query = Query;
     type Reply = Answer;
     type Snapshot = State;
 
-    fn apply(&mut self, request: SessionRequest) -> Outcome {
-        let (outcome, change) = self.state.apply(request);
-        change.into_iter().for_each(|change| self.changes.push_within(change, self.history_limit));
-        if self.changes.latest() < self.version() {
-            self.changes = Changes::starting_after(self.version()); // a skip of versions is a gap for every watcher
-        }
-        outcome
+    fn apply(&mut self, entry: Entry) -> Outcome {
+        self.state.apply_entry(entry, true)
     }
 
     fn query(&self, query: &Query) -> Answer {
@@ -63,7 +76,6 @@ impl StateMachine for KeyValue {
 
     fn restore(&mut self, state: State) {
         self.state.replace(state);
-        self.changes = Changes::starting_after(self.version());
     }
 }
 
@@ -71,8 +83,12 @@ impl Application for KeyValue {
     type Reader = Restorer;
     type DecodeError = DecodeError;
 
-    fn decode(entry: Bytes) -> Result<SessionRequest, DecodeError> {
-        SessionRequest::decode(entry)
+    fn decode(entry: Bytes) -> Result<Entry, DecodeError> {
+        Entry::decode(entry)
+    }
+
+    fn execute(&mut self, entry: Entry, is_awaited: bool) -> Outcome {
+        self.state.apply_entry(entry, is_awaited)
     }
 
     fn init_command(cluster: u64) -> EncodedRequest {
@@ -96,12 +112,16 @@ impl Application for KeyValue {
     }
 
     fn limit_history(&mut self, bytes: u64) {
-        self.history_limit = bytes;
+        self.state.keep_history(bytes);
     }
 
     /// Copies keys only when they change, unlike `snapshot`.
     fn open_view(&mut self) -> Option<ViewId> {
         Some(self.state.open_view())
+    }
+
+    fn open_backup(&mut self) -> Option<ViewId> {
+        Some(self.state.open_backup())
     }
 
     fn next_chunk(&mut self, view: ViewId) -> Option<Bytes> {
@@ -141,7 +161,7 @@ impl RaftKv {
 
     /// Returns the recent changes of the store. Changes newer than the last [`Event::Changed`](super::Event::Changed) may not be durable.
     pub const fn changes(&self) -> &Changes {
-        &self.state.changes
+        self.store().changes()
     }
 
     /// Runs a query without waiting for the disk. Returns `None` if the result may depend on a change that is not durable yet. `announced`
@@ -162,10 +182,10 @@ impl RaftKv {
     /// Applies all entries up to `through`, even uncommitted ones, and returns the resulting state. This rescues the data of a cluster that
     /// has lost its majority and cannot determine which entries are committed.
     pub fn into_state(self, through: Index) -> Result<State, DecodeError> {
-        let Self { raft, state: KeyValue { mut state, .. }, .. } = self;
+        let Self { raft, state: KeyValue { mut state }, .. } = self;
         for entry in raft.log().between(raft.last_applied(), through.max(raft.last_applied())) {
             if let Payload::Command(bytes) = entry.payload {
-                state.apply(SessionRequest::decode(bytes)?);
+                state.apply_entry(Entry::decode(bytes)?, false);
             }
         }
         Ok(state)

@@ -180,7 +180,7 @@ fn first_leader_sets_permanent_cluster_id() {
     acknowledge(&mut node, 2);
     assert_eq!(flush_and_count_entries(&mut node), 2);
     let other = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE + 1, keep_forgotten: false });
-    let outcome = node.state.apply(other);
+    let outcome = node.state.apply(other.into());
     assert_eq!(outcome, Outcome::ClusterInitialized { cluster: BOOT_NONCE });
 }
 
@@ -188,7 +188,7 @@ fn first_leader_sets_permanent_cluster_id() {
 #[test]
 fn cluster_upgrade_waits_until_all_members_are_ready() {
     let mut node = leader();
-    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
+    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into());
     acknowledge(&mut node, 2);
     assert_eq!(flush_and_count_entries(&mut node), 1, "n2 and n3 have not said that they know");
     let request = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
@@ -212,7 +212,7 @@ fn cluster_upgrade_waits_until_all_members_are_ready() {
 #[test]
 fn leader_accepts_truncated_upgrade_message() {
     let mut node = leader();
-    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }));
+    node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten: false }).into());
     acknowledge(&mut node, 2);
     let whole = SessionRequest::once(Operation::InitCluster { cluster: BOOT_NONCE, keep_forgotten: true })
         .encode()
@@ -229,7 +229,7 @@ fn leader_accepts_truncated_upgrade_message() {
 fn follower_reports_that_it_is_ready_for_cluster_upgrade() {
     for (keep_forgotten, expected_reports) in [(false, 1), (true, 0)] {
         let mut node = leader();
-        node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }));
+        node.state.apply(SessionRequest::once(Operation::InitCluster { cluster: 5, keep_forgotten }).into());
         let append = raft::Append {
             prev: Position::ORIGIN,
             entries: vec![Entry { position: Position { term: Term(3), index: Index(1) }, payload: Payload::Noop }],

@@ -1,0 +1,171 @@
+//! The binary encoding of the requests and replies of data format 3. Logs keep it, so tags and the order of fields must not change.
+//!
+//! Numbers are big-endian, and durations are microseconds. Bytes and lists start with a 4-byte length, options and enums with a 1-byte tag.
+
+use std::time::Duration;
+
+use bytes::{Buf, BufMut, Bytes, BytesMut};
+
+use super::command::Versioned;
+use super::leases::{Lease, LeaseId};
+use super::record::{Item, Record};
+use super::request::{LeaseInfo, OpResult, Rejection, Reply, Request};
+use super::txn::{Compare, Delete, Get, Lifetime, MAX_OPERATIONS, Op, Order, Put, Relation, Span, Target, Txn};
+use crate::wire::{WireError, at_end, put_sized, take_bool, take_sized};
+
+/// Maximum nesting of lists. Each level of a valid transaction uses one of its operations, and a result adds a list of items.
+const MAX_DEPTH: usize = MAX_OPERATIONS + 2;
+
+pub(super) trait Field: Sized {
+    fn put(&self, out: &mut BytesMut);
+
+    /// Decoded bytes share the memory of `from`. `depth` is the number of enclosing lists.
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError>;
+}
+
+/// Decodes a value that fills `bytes`.
+pub(super) fn decode<T: Field>(mut bytes: Bytes) -> Result<T, WireError> {
+    let value = T::take(&mut bytes, 0)?;
+    at_end(&bytes).map(|()| value)
+}
+
+macro_rules! scalars {
+    ($($type:ty: |$value:ident, $out:ident| $put:expr, |$from:ident| $take:expr;)*) => {$(
+        impl Field for $type {
+            fn put(&self, $out: &mut BytesMut) {
+                let $value = self;
+                $put;
+            }
+
+            fn take($from: &mut Bytes, _: usize) -> Result<Self, WireError> {
+                Ok($take)
+            }
+        }
+    )*};
+}
+
+scalars! {
+    bool: |value, out| out.put_u8((*value).into()), |from| take_bool(from)?;
+    u64: |value, out| out.put_u64(*value), |from| from.try_get_u64()?;
+    i64: |value, out| out.put_i64(*value), |from| from.try_get_i64()?;
+    Bytes: |value, out| put_sized(out, value), |from| take_sized(from)?;
+    LeaseId: |value, out| out.put_i64(value.get()), |from| Self::new(from.try_get_i64()?).ok_or(WireError::Bad("lease id"))?;
+    Duration: |value, out| out.put_u64(value.as_micros().try_into().unwrap_or(u64::MAX)), |from| Self::from_micros(from.try_get_u64()?);
+}
+
+impl<T: Field> Field for Option<T> {
+    fn put(&self, out: &mut BytesMut) {
+        self.is_some().put(out);
+        self.iter().for_each(|value| value.put(out));
+    }
+
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+        take_bool(from)?.then(|| T::take(from, depth)).transpose()
+    }
+}
+
+impl<A: Field, B: Field> Field for (A, B) {
+    fn put(&self, out: &mut BytesMut) {
+        self.0.put(out);
+        self.1.put(out);
+    }
+
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+        Ok((A::take(from, depth)?, B::take(from, depth)?))
+    }
+}
+
+impl<T: Field> Field for Vec<T> {
+    fn put(&self, out: &mut BytesMut) {
+        out.put_u32(u32::try_from(self.len()).expect("a list in memory has fewer than 2^32 items"));
+        self.iter().for_each(|value| value.put(out));
+    }
+
+    fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+        if depth > MAX_DEPTH {
+            return Err(WireError::Bad("nesting"));
+        }
+        let len = from.try_get_u32()? as usize;
+        let mut list = Self::with_capacity(len.min(MAX_OPERATIONS));
+        for _ in 0..len {
+            list.push(T::take(from, depth + 1)?);
+        }
+        Ok(list)
+    }
+}
+
+macro_rules! structs {
+    ($($type:ident { $($field:ident),* })*) => {$(
+        impl Field for $type {
+            fn put(&self, out: &mut BytesMut) {
+                $(Field::put(&self.$field, out);)*
+            }
+
+            fn take(from: &mut Bytes, depth: usize) -> Result<Self, WireError> {
+                Ok(Self { $($field: Field::take(from, depth)?),* })
+            }
+        }
+    )*};
+}
+
+macro_rules! enums {
+    ($($type:ident { $($tag:literal $variant:ident $({ $($field:ident),* })? $(($($item:ident),*))?),* })*) => {$(
+        impl Field for $type {
+            fn put(&self, out: &mut BytesMut) {
+                match self {$(
+                    Self::$variant $({ $($field),* })? $(($($item),*))? => {
+                        out.put_u8($tag);
+                        $($(Field::put($field, out);)*)?
+                        $($(Field::put($item, out);)*)?
+                    }
+                )*}
+            }
+
+            fn take(from: &mut Bytes, _depth: usize) -> Result<Self, WireError> {
+                match from.try_get_u8()? {
+                    $($tag => {
+                        $($(let $field = Field::take(from, _depth)?;)*)?
+                        $($(let $item = Field::take(from, _depth)?;)*)?
+                        Ok(Self::$variant $({ $($field),* })? $(($($item),*))?)
+                    })*
+                    value => Err(WireError::Unknown { what: stringify!($type), value }),
+                }
+            }
+        }
+    )*};
+}
+
+structs! {
+    Txn { compares, success, failure }
+    Compare { span, relation, target }
+    Put { key, value, lifetime, previous }
+    Delete { span, previous }
+    Get { span, at, limit, max_bytes, keys_only, count, order, descending, versions, created }
+    Versioned { value, version }
+    Record { current, created, writes, lease }
+    Item { key, record }
+    Lease { ttl, end, ends_with_keys }
+    LeaseInfo { id, ttl, remaining, keys }
+}
+
+enums! {
+    Request {
+        0 Txn(txn), 1 Grant { id, ttl }, 2 KeepAlive(ids), 3 Revoke(id), 4 Lease { id, with_keys }, 5 Leases { after, limit },
+        6 Compact(version), 7 Switch
+    }
+    Op { 0 Put(put), 1 Delete(delete), 2 Get(get), 3 Txn(txn) }
+    Span { 0 Key(key), 1 Between(start, end), 2 From(start) }
+    Relation { 0 Equal, 1 NotEqual, 2 Greater, 3 Less }
+    Target { 0 Value(value), 1 Version(version), 2 Created(version), 3 Writes(count), 4 Lease(id) }
+    Lifetime { 0 Unlimited, 1 Unchanged, 2 Lease(id), 3 Ttl(ttl) }
+    Order { 0 Key, 1 Version, 2 Created, 3 Writes, 4 Value }
+    Reply { 0 Txn { version, succeeded, results }, 1 Leases { version, leases }, 2 Done { version }, 3 Rejected { version, oldest, why } }
+    OpResult {
+        0 Put { version, lease, items, more }, 1 Delete { version, deleted, items, more }, 2 Get { version, count, items, more },
+        3 Txn { succeeded, results }
+    }
+    Rejection {
+        0 KeySize, 1 ValueSize, 2 RequestSize, 3 TooManyOperations, 4 DuplicateKey, 5 TtlRange, 6 NoLease, 7 LeaseExists, 8 NoKey,
+        9 Compacted, 10 Future, 11 NotSwitched
+    }
+}

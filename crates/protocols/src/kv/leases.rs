@@ -1,0 +1,213 @@
+//! Leases, and the replicated clock on which they end.
+//!
+//! The leader logs ticks with the time that has passed on its own clock. Grants and keep-alives are log entries too, so the order of the log
+//! decides every race between a keep-alive and an expiry, and an election neither shortens nor renews a lease.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fmt;
+use std::num::NonZeroI64;
+use std::str::FromStr;
+use std::time::Duration;
+
+use bytes::Bytes;
+
+use super::rejection::Rejection;
+use crate::mutant;
+
+/// The longest time between two ticks. A failover loses the part that was not logged yet.
+pub const TICK_INTERVAL: Duration = Duration::from_millis(200);
+/// The shortest time between two ticks, which leaves time for other work while many leases end.
+pub const MIN_TICK_INTERVAL: Duration = Duration::from_millis(5);
+/// The most that one tick adds to the clock, so that a pause of the leader ends no lease whose keep-alive waits in a socket. Each lease gets
+/// this much more than its time, because the next tick includes time from before the keep-alive.
+pub const MAX_TICK: Duration = Duration::from_millis(250);
+/// A tick stops ending leases after this many leases and keys, which take about two milliseconds.
+pub const MAX_ENDS_PER_TICK: usize = 2000;
+/// The limit of etcd.
+pub const MAX_TTL: Duration = Duration::from_secs(9_000_000_000);
+/// Memory of a lease in its two trees.
+pub(super) const LEASE_MEMORY: usize = 128;
+/// Memory that a key with a lease takes in addition, beyond a copy of its bytes.
+pub(super) const ATTACHMENT_MEMORY: usize = 112;
+
+/// Is displayed as 16 hexadecimal digits, like etcdctl does.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub struct LeaseId(pub NonZeroI64);
+
+impl LeaseId {
+    /// Returns `None` for 0, which means "no lease".
+    pub fn new(id: i64) -> Option<Self> {
+        NonZeroI64::new(id).map(Self)
+    }
+
+    pub const fn get(self) -> i64 {
+        self.0.get()
+    }
+}
+
+impl fmt::Display for LeaseId {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{:016x}", self.get())
+    }
+}
+
+impl FromStr for LeaseId {
+    type Err = &'static str;
+
+    fn from_str(text: &str) -> Result<Self, Self::Err> {
+        let id = u64::from_str_radix(text, 16).ok().filter(|_| !text.starts_with('+'));
+        id.and_then(|id| Self::new(id.cast_signed())).ok_or("a lease id has up to 16 hexadecimal digits, and is not 0")
+    }
+}
+
+pub(super) fn check_ttl(ttl: Duration) -> Result<(), Rejection> {
+    if (Duration::from_millis(1)..=MAX_TTL).contains(&ttl) { Ok(()) } else { Err(Rejection::TtlRange) }
+}
+
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub(super) struct Lease {
+    pub(super) ttl: Duration,
+    /// On the replicated clock.
+    pub(super) end: Duration,
+    /// True for the lease of a put with a time to live.
+    pub(super) ends_with_keys: bool,
+}
+
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct Leases {
+    clock: Duration,
+    /// Number of ids that the store has chosen.
+    chosen: u64,
+    by_id: BTreeMap<LeaseId, Lease>,
+    by_end: BTreeSet<(Duration, LeaseId)>,
+    keys: BTreeSet<(LeaseId, Bytes)>,
+    key_bytes: usize,
+    /// The leases that have lost a key in the current command. A later operation of the command may still use them.
+    detached: Vec<LeaseId>,
+}
+
+impl Leases {
+    pub(super) fn restore(clock: Duration, chosen: u64, leases: Vec<(LeaseId, Lease)>) -> Self {
+        let by_end = leases.iter().map(|(id, lease)| (lease.end, *id)).collect();
+        Self { clock, chosen, by_id: leases.into_iter().collect(), by_end, ..Self::default() }
+    }
+
+    /// Returns an unused id. It depends on the `cluster`, so that a client of an earlier cluster does not renew another client's lease.
+    pub(super) fn choose_id(&mut self, cluster: u64) -> LeaseId {
+        loop {
+            self.chosen = self.chosen.wrapping_add(1);
+            // The odd factor makes the low 60 bits a permutation. The bit above them gives every id 16 digits.
+            let id = cluster.wrapping_add(self.chosen).wrapping_mul(0x9e37_79b9_7f4a_7c15) % (1 << 60) + (1 << 60);
+            if let Some(id) = LeaseId::new(id.cast_signed()).filter(|id| !self.contains(*id)) {
+                return id;
+            }
+        }
+    }
+
+    pub(super) fn grant(&mut self, id: LeaseId, ttl: Duration, ends_with_keys: bool) {
+        let margin = if mutant!("lease_ignores_tick_margin") { Duration::ZERO } else { MAX_TICK };
+        let end = self.clock + ttl + margin;
+        self.by_id.insert(id, Lease { ttl, end, ends_with_keys });
+        self.by_end.insert((end, id));
+    }
+
+    pub(super) fn renew(&mut self, id: LeaseId) {
+        if let Some(&Lease { ttl, end, ends_with_keys }) = self.by_id.get(&id) {
+            self.by_end.remove(&(end, id));
+            self.grant(id, ttl, ends_with_keys);
+        }
+    }
+
+    /// The caller must have deleted the lease's keys.
+    pub(super) fn remove(&mut self, id: LeaseId) {
+        if let Some(lease) = self.by_id.remove(&id) {
+            self.by_end.remove(&(lease.end, id));
+        }
+    }
+
+    /// Records that `key` has moved from one lease to another.
+    pub(super) fn move_key(&mut self, key: &[u8], from: Option<LeaseId>, to: Option<LeaseId>) {
+        if from == to {
+            return;
+        }
+        let key = Bytes::copy_from_slice(key);
+        if let Some(id) = from {
+            self.key_bytes -= key.len();
+            self.keys.remove(&(id, key.clone()));
+            self.detached.push(id);
+        }
+        if let Some(id) = to {
+            self.key_bytes += key.len();
+            self.keys.insert((id, key));
+        }
+    }
+
+    /// Removes the leases that end with their keys, and have lost the last one.
+    pub(super) fn end_command(&mut self) {
+        for id in std::mem::take(&mut self.detached) {
+            if self.by_id.get(&id).is_some_and(|lease| lease.ends_with_keys) && self.keys_of(id).next().is_none() {
+                self.remove(id);
+            }
+        }
+    }
+
+    pub(super) fn advance(&mut self, elapsed: Duration) {
+        self.clock += elapsed;
+    }
+
+    pub(super) fn first_due(&self) -> Option<LeaseId> {
+        self.by_end.first().filter(|(end, _)| *end <= self.clock).map(|(_, id)| *id)
+    }
+
+    /// Returns the time until the first lease ends, if there is a lease.
+    pub(crate) fn until_first_end(&self) -> Option<Duration> {
+        self.by_end.first().map(|(end, _)| end.saturating_sub(self.clock))
+    }
+
+    /// Returns how long the holder of `lease` can still rely on it.
+    pub(super) fn remaining(&self, lease: &Lease) -> Duration {
+        lease.end.saturating_sub(self.clock + MAX_TICK)
+    }
+
+    pub fn contains(&self, id: LeaseId) -> bool {
+        self.by_id.contains_key(&id)
+    }
+
+    pub(super) fn get(&self, id: LeaseId) -> Option<&Lease> {
+        self.by_id.get(&id)
+    }
+
+    pub(super) fn after(&self, id: Option<LeaseId>) -> impl Iterator<Item = (&LeaseId, &Lease)> {
+        use std::ops::Bound::{Excluded, Unbounded};
+        self.by_id.range((id.map_or(Unbounded, Excluded), Unbounded))
+    }
+
+    pub fn ids(&self) -> impl Iterator<Item = LeaseId> {
+        self.by_id.keys().copied()
+    }
+
+    pub(super) fn keys_of(&self, id: LeaseId) -> impl Iterator<Item = &Bytes> {
+        self.keys.range((id, Bytes::new())..).take_while(move |(of, _)| *of == id).map(|(_, key)| key)
+    }
+
+    pub const fn clock(&self) -> Duration {
+        self.clock
+    }
+
+    pub(super) const fn chosen(&self) -> u64 {
+        self.chosen
+    }
+
+    pub fn count(&self) -> usize {
+        self.by_id.len()
+    }
+
+    /// Returns the number of keys that have a lease.
+    pub fn key_count(&self) -> usize {
+        self.keys.len()
+    }
+
+    pub(super) fn memory(&self) -> usize {
+        self.by_id.len() * LEASE_MEMORY + self.keys.len() * ATTACHMENT_MEMORY + self.key_bytes
+    }
+}

@@ -1,0 +1,124 @@
+//! Reads the store as it was at a position of its history. Only a key that has changed since then is traced back.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use bytes::Bytes;
+
+use super::changes::Position;
+use super::key::{Key, Keyed, Probe};
+use super::record::Record;
+use super::store::Store;
+use super::txn::{Compare, Relation, Span, Target, Txn};
+
+/// The store before the step at `position`. The history must have all steps from there on.
+#[derive(Clone, Copy)]
+pub(super) struct Past<'a> {
+    pub(super) store: &'a Store,
+    pub(super) position: Position,
+}
+
+/// A key with its current record and its latest step.
+type Latest<'a> = (&'a Key, Option<&'a Record>, Position);
+
+impl<'a> Past<'a> {
+    pub(super) const fn present(store: &'a Store) -> Self {
+        Self { store, position: store.changes.end() }
+    }
+
+    pub(super) fn at_version(store: &'a Store, version: u64) -> Self {
+        Self { store, position: store.changes.position_after(version) }
+    }
+
+    /// Passes the records of `span` to `take`, in the order of their keys.
+    pub(super) fn visit(
+        self,
+        span: &Span,
+        descending: bool,
+        mut take: impl FnMut(&'a Bytes, &'a Record) -> ControlFlow<()>,
+    ) {
+        let take = |(key, record, step): Latest<'a>| {
+            self.trace_back(record, step).map_or(ControlFlow::Continue(()), |record| take(key.get(), record))
+        };
+        let live = range(&self.store.map, span).map(|(key, slot)| (key, Some(&slot.record), slot.step));
+        let deleted = (self.position < self.store.changes.end()).then(|| range(&self.store.deleted, span));
+        let deleted = deleted.into_iter().flatten().map(|(key, step)| (key, None, *step));
+        let _ = if descending {
+            merge(live.rev(), deleted.rev(), |live, deleted| live > deleted).try_for_each(take)
+        } else {
+            merge(live, deleted, |live, deleted| live < deleted).try_for_each(take)
+        };
+    }
+
+    fn trace_back(self, mut record: Option<&'a Record>, mut latest: Position) -> Option<&'a Record> {
+        while latest >= self.position
+            && let Some(step) = self.store.changes.get(latest)
+        {
+            (record, latest) = (step.previous(), step.earlier);
+        }
+        record
+    }
+
+    /// Returns true if all compares of `txn` hold.
+    pub(super) fn satisfies(self, txn: &Txn) -> bool {
+        txn.compares.iter().all(|compare| {
+            let mut verdict = None;
+            self.visit(&compare.span, false, |_, record| {
+                if *verdict.insert(holds(compare, Some(record))) {
+                    ControlFlow::Continue(())
+                } else {
+                    ControlFlow::Break(())
+                }
+            });
+            verdict.unwrap_or_else(|| holds(compare, None))
+        })
+    }
+}
+
+fn holds(compare: &Compare, record: Option<&Record>) -> bool {
+    let number = |field: fn(&Record) -> u64| record.map_or(0, field).cast_signed();
+    let order = match &compare.target {
+        Target::Value(value) => match record {
+            Some(record) => record.current.value.cmp(value),
+            None => return false,
+        },
+        Target::Version(version) => number(|record| record.current.version).cmp(version),
+        Target::Created(version) => number(|record| record.created).cmp(version),
+        Target::Writes(count) => number(|record| record.writes).cmp(count),
+        Target::Lease(id) => record.and_then(|record| record.lease).map_or(0, |lease| lease.get()).cmp(id),
+    };
+    match compare.relation {
+        Relation::Equal => order.is_eq(),
+        Relation::NotEqual => order.is_ne(),
+        Relation::Greater => order.is_gt(),
+        Relation::Less => order.is_lt(),
+    }
+}
+
+fn range<'a, T>(
+    map: &'a BTreeMap<Key, T>,
+    span: &Span,
+) -> impl DoubleEndedIterator<Item = (&'a Key, &'a T)> + use<'a, T> {
+    let (only, many) = if let Span::Key(key) = span {
+        (map.get_key_value::<dyn Keyed>(&Probe::new(key)), None) // one search instead of two
+    } else {
+        let (start, end) = span.bounds();
+        let probes = [start, end].map(|bound| bound.map(Probe::new));
+        let [start, end] = probes.each_ref().map(|bound| bound.as_ref().map(|probe| probe as &dyn Keyed));
+        (None, Some(map.range::<dyn Keyed, _>((start, end))))
+    };
+    only.into_iter().chain(many.into_iter().flatten())
+}
+
+/// Merges two sorted sequences that have no key in common.
+fn merge<'a>(
+    live: impl Iterator<Item = Latest<'a>>,
+    deleted: impl Iterator<Item = Latest<'a>>,
+    is_before: fn(&Key, &Key) -> bool,
+) -> impl Iterator<Item = Latest<'a>> {
+    let (mut live, mut deleted) = (live.peekable(), deleted.peekable());
+    std::iter::from_fn(move || match deleted.peek() {
+        Some((next, ..)) => live.next_if(|(key, ..)| is_before(key, next)).or_else(|| deleted.next()),
+        None => live.next(),
+    })
+}
