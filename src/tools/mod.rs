@@ -9,6 +9,7 @@ mod dht;
 pub mod dht_get;
 pub mod dht_node;
 pub mod dht_put;
+mod guard;
 mod health;
 mod invocation;
 mod key_options;

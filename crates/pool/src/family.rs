@@ -32,6 +32,8 @@ pub struct Process {
     group: i32,
     /// Session ID. It is 0 if this program runs in a container and the session was created outside it.
     session: i32,
+    /// The foreground process group of the controlling terminal, or -1.
+    foreground: i32,
     /// Start time in kernel ticks. Distinguishes this process from a later process with the same PID.
     start_time: u64,
     /// The marks of the jobs that this process belongs to, separated by commas.
@@ -140,7 +142,7 @@ impl Process {
     }
 
     /// Parses `/proc/PID/stat` (proc(5)). The process name is in parentheses and can contain any character. The fields after the name begin
-    /// with state, parent, group and session. The 20th of these fields is the start time.
+    /// with state, parent, group, session, terminal and foreground group. The 20th of these fields is the start time.
     fn parse(pid: Pid, stat: &[u8]) -> Option<Self> {
         let end = stat.iter().rposition(|byte| *byte == b')')?;
         let fields = String::from_utf8_lossy(&stat[end + 1..]);
@@ -149,7 +151,12 @@ impl Process {
         let number = |at: usize| fields.get(at)?.parse().ok();
         let (parent, group, session) = (number(1)?, number(2)?, number(3)?);
         let start_time = fields.get(19)?.parse().ok()?;
-        alive.then_some(Self { pid, parent, group, session, start_time, marks: Vec::new() })
+        alive.then_some(Self { pid, parent, group, session, foreground: number(5)?, start_time, marks: Vec::new() })
+    }
+
+    /// Returns true if Ctrl-C in the controlling terminal reaches this process.
+    pub const fn is_in_foreground(&self) -> bool {
+        self.group == self.foreground
     }
 
     pub fn is_in(&self, group: Pid) -> bool {

@@ -39,6 +39,12 @@ pub(super) struct Family {
 }
 
 impl Family {
+    /// Sets the process ID of the command, which is also its group unless `shares_group` is true.
+    pub(super) fn set_command(&mut self, command: Pid) {
+        self.group = Some(command);
+        self.signalled.extend(self.shares_group.then_some(command)); // `ask_to_exit` signals it
+    }
+
     /// Sends SIGTERM immediately and SIGKILL at `kill_at`. Returns when all processes have exited.
     pub(super) async fn terminate(&mut self, kill_at: Instant) {
         let (mut backoff, mut is_logged, mut empty_scans) = (Backoff::new(GROUP_PAUSE..=MAX_LEADER_PAUSE), false, 0);

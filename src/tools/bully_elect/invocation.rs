@@ -3,10 +3,10 @@
 use clap::Subcommand;
 
 use super::args::{Args, NAME};
-use super::guard::{self, GuardOptions, LaunchOptions};
 use super::{serve, status};
 use crate::command::{Common, Failure, Output, Tool};
 use crate::pool::guard::watchdog::{GUARD, LAUNCH};
+use crate::tools::guard::{self, GuardOptions, LaunchOptions};
 use crate::tools::invocation::node_invocation;
 use crate::tools::{keygen, status_table};
 
@@ -43,7 +43,7 @@ impl Tool for Invocation {
             Action::Keygen(options) => keygen::run(&options, output),
             Action::Status(options) => status::TABLE.print(NAME, &options, output).await,
             Action::Wait(options) => status::wait(&options, output).await,
-            Action::Guard(options) => guard::run(options).await,
+            Action::Guard(options) => guard::run(NAME, options).await,
             Action::Launch(options) => Err(guard::launch(&options)),
         }
     }

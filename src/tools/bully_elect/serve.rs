@@ -5,13 +5,14 @@ use netbelt_net::node::{Error, Site};
 use tokio::sync::{mpsc, oneshot, watch};
 
 use super::args::{Args, NAME};
-use super::guard::{check_program, command_spec};
+use super::guard::command_spec;
 use super::report::Reporter;
 use crate::bully::{Event, Term};
 use crate::command::{Failure, Kind, Output, origin, ready, signals};
 use crate::defaults::DRAIN;
 use crate::http::bully::name_of;
 use crate::pool::guard::supervisor::{Supervisor, SupervisorContext};
+use crate::tools::guard::check_program;
 use crate::tools::node::{Listen, node_failure};
 
 /// Runs a node until it receives a stop signal or its command exits.

@@ -1,6 +1,7 @@
 //! An elector's handle to the user's command and to the guard process that supervises the command.
 
 use std::ffi::OsString;
+use std::fs::File;
 use std::io::{self, Write};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net;
@@ -9,7 +10,7 @@ use std::process::{Child, Stdio};
 use std::time::Duration;
 
 use nix::sys::wait::{WaitPidFlag, WaitStatus, waitpid};
-use rustix::process::{Pid, getpid, set_child_subreaper};
+use rustix::process::{Pid, Signal, getpid, kill_process, kill_process_group, set_child_subreaper};
 use tokio::net::unix::OwnedWriteHalf;
 use tokio::time::{Instant, sleep_until, timeout_at};
 
@@ -36,6 +37,10 @@ pub struct CommandSpec {
     pub ack_timeout: Duration,
     /// True if the command's stdout is redirected to stderr, because stdout is reserved for events.
     pub prints_on_stderr: bool,
+    /// True if the command reads the stdin of this process, and false for `/dev/null`.
+    pub reads_stdin: bool,
+    /// True if the command stays in the process group of this process, so that it can use the terminal.
+    pub shares_group: bool,
     /// True if the command starts again after it has exited.
     pub restarts: bool,
 }
@@ -76,15 +81,25 @@ pub(super) enum End {
 
 impl GuardedCommand {
     /// Starts the guard. The guard starts the command unless `until` has already passed.
-    pub(super) fn start(spec: &CommandSpec, term: u64, mark: String, until: Moment, adopts: bool) -> io::Result<Self> {
+    pub(super) fn start(spec: CommandSpec, until: Moment, adopts: bool) -> io::Result<Self> {
+        let mark = format!("{}-{:016x}", spec.tool, getrandom::u64().map_err(io::Error::other)?);
         let (mut ours, theirs) = net::UnixStream::pair()?;
+        if spec.reads_stdin {
+            protocol::send_stdin(&ours, io::stdin())?;
+        } else {
+            protocol::send_stdin(&ours, File::open("/dev/null")?)?;
+        }
         ours.write_all(LeaseEnd(until).line().as_bytes())?;
         let (lines, write) = protocol::split(ours)?;
         let mut command = this_program(spec.tool, GUARD);
         let kill_after = humantime::format_duration(spec.kill_after).to_string();
+        if spec.shares_group {
+            command.arg("--shares-group");
+        } else {
+            command.process_group(0);
+        }
         command.arg("--kill-after").arg(kill_after).arg("--mark").arg(&mark).arg("--").args(&spec.command);
-        command.env("NETBELT_TERM", term.to_string()).envs(spec.variables.clone());
-        command.process_group(0).stdin(Stdio::from(OwnedFd::from(theirs)));
+        command.envs(spec.variables.clone()).stdin(Stdio::from(OwnedFd::from(theirs)));
         if spec.prints_on_stderr {
             command.stdout(Stdio::from(io::stderr().as_fd().try_clone_to_owned()?));
         }
@@ -95,7 +110,7 @@ impl GuardedCommand {
             let _ = guard.kill().and_then(|()| guard.wait()); // the guard has not started the command yet
         })?;
         let roots = if adopts { vec![pid, getpid()] } else { vec![pid] };
-        let (spec, family) = (spec.clone(), Family { mark, roots, excluded: Some(pid), ..Family::default() });
+        let family = Family { mark, roots, excluded: Some(pid), shares_group: spec.shares_group, ..Family::default() };
         let unacknowledged = Some((until, Instant::now()));
         Ok(Self { spec, guard, guard_exit, lines, write, family, lease_end: until, unacknowledged, exit: None })
     }
@@ -134,7 +149,7 @@ impl GuardedCommand {
             };
             match message {
                 Some(GuardMessage::Started(pid)) => {
-                    self.family.group = Pid::from_raw(pid);
+                    Pid::from_raw(pid).into_iter().for_each(|pid| self.family.set_command(pid));
                     return Ok(pid);
                 }
                 Some(GuardMessage::LeaseAck(moment)) => self.on_lease_ack(moment),
@@ -154,6 +169,14 @@ impl GuardedCommand {
                     return Err(End::GuardFailed);
                 }
             }
+        }
+    }
+
+    /// Sends `signal` to the command, if it has started. With `to_group`, also to its process group, unless it shares ours.
+    pub(super) fn signal(&self, signal: Signal, to_group: bool) {
+        let send = if to_group && !self.spec.shares_group { kill_process_group } else { kill_process };
+        if let Some(Err(error)) = self.family.group.map(|command| send(command, signal)) {
+            tracing::warn!("cannot pass signal {} to the command: {error}", signal.as_raw());
         }
     }
 
@@ -184,6 +207,8 @@ impl GuardedCommand {
         if timeout_at(deadline, self.guard_exit.exited()).await.is_err() {
             let _ = self.guard.kill(); // fails if the guard has just exited
             self.guard_exit.exited().await;
+            self.family.group = None; // its ID is no longer reserved
+            self.family.terminate(kill_at).await; // a slow guard may have started the command meanwhile
         }
         let _ = self.guard.wait(); // does not block, because the guard has exited
         // Reap the adopted orphans. This must follow the wait for the guard, because it reaps every child that has exited.

@@ -5,9 +5,10 @@
 //! ```
 //!
 //! `command` is the elector's side, and `protocol` has the messages. The tool must pass its hidden subcommands `guard` and `launch` to
-//! `watchdog`. Only `supervisor` depends on the bully election.
+//! `watchdog`. `supervisor` runs a command under the bully election, and `once` under a lock.
 
 pub mod command;
+pub mod once;
 pub mod protocol;
 pub mod supervisor;
 pub mod watchdog;

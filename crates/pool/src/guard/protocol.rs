@@ -1,8 +1,17 @@
-//! The messages between an elector and the guard process that supervises its command. Each message is one line.
+//! The messages between an elector and the guard process that supervises its command. Each message is one line, except the
+//! first, which carries the command's stdin.
 
+use std::io::{self, IoSlice, IoSliceMut};
+use std::mem::MaybeUninit;
+use std::os::fd::{AsFd, OwnedFd};
 use std::time::Duration;
 
 use netbelt_net::line_reader::{Line, LineReader};
+use rustix::io::retry_on_intr;
+use rustix::net::{
+    RecvAncillaryBuffer, RecvAncillaryMessage, RecvFlags, SendAncillaryBuffer, SendAncillaryMessage, SendFlags,
+    recvmsg, sendmsg,
+};
 use rustix::time::{ClockId, clock_gettime};
 use tokio::io::BufReader;
 use tokio::net::UnixStream;
@@ -16,10 +25,29 @@ pub(super) const GUARD_TIMEOUT: Duration = Duration::from_secs(1);
 
 pub(super) type Lines = LineReader<BufReader<OwnedReadHalf>>;
 
-pub(super) fn split(socket: std::os::unix::net::UnixStream) -> std::io::Result<(Lines, OwnedWriteHalf)> {
+pub(super) fn split(socket: std::os::unix::net::UnixStream) -> io::Result<(Lines, OwnedWriteHalf)> {
     socket.set_nonblocking(true)?;
     let (read, write) = UnixStream::from_std(socket)?.into_split();
     Ok((LineReader::new(BufReader::new(read), MAX_LINE), write))
+}
+
+/// Sends the command's `stdin` to a process whose own stdin is the other end of `socket`.
+pub(super) fn send_stdin(socket: impl AsFd, stdin: impl AsFd) -> io::Result<()> {
+    let (mut space, files) = ([MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))], [stdin.as_fd()]);
+    let mut control = SendAncillaryBuffer::new(&mut space);
+    control.push(SendAncillaryMessage::ScmRights(&files));
+    sendmsg(socket, &[IoSlice::new(&[0])], &mut control, SendFlags::NOSIGNAL)?;
+    Ok(())
+}
+
+/// Blocks until the parent has called [`send_stdin`]. Returns `None` after a disconnect.
+pub(super) fn receive_stdin() -> Option<OwnedFd> {
+    let mut space = [MaybeUninit::uninit(); rustix::cmsg_space!(ScmRights(1))];
+    let mut control = RecvAncillaryBuffer::new(&mut space);
+    retry_on_intr(|| recvmsg(io::stdin(), &mut [IoSliceMut::new(&mut [0])], &mut control, RecvFlags::CMSG_CLOEXEC))
+        .ok()?;
+    let RecvAncillaryMessage::ScmRights(mut files) = control.drain().next()? else { return None };
+    files.next()
 }
 
 /// Returns `None` after a disconnect or an invalid line. Cancel safe.

@@ -240,9 +240,9 @@ impl Supervisor {
         if lease_term != term {
             return EndReason::NewTerm(lease_term);
         }
-        let start =
-            |mark| GuardedCommand::start(spec, term.0, format!("bully-{mark:016x}"), until, self.adopts_orphans);
-        let mut running = match getrandom::u64().map_err(io::Error::other).and_then(start) {
+        let mut spec = spec.clone();
+        spec.variables.push(("NETBELT_TERM", term.0.to_string()));
+        let mut running = match GuardedCommand::start(spec, until, self.adopts_orphans) {
             Ok(running) => running,
             Err(error) => {
                 tracing::error!("cannot start the guard of the command: {error}");

@@ -4,16 +4,18 @@
 //! command and all its descendants. The guard adopts orphans, so that no descendant escapes. If the guard itself is killed, the kernel
 //! sends SIGTERM to the command, and the elector adopts and terminates the remaining processes.
 //!
-//! The guard has its own process group, so that Ctrl-C and Ctrl-Z in a terminal reach only the elector.
+//! The guard has its own process group, so that Ctrl-C and Ctrl-Z in a terminal do not reach it. If the command is to share the
+//! elector's group, the guard leaves that group after it has forked, and before the command runs.
 
 use std::ffi::{OsStr, OsString};
 use std::fs::File;
 use std::io::{self, Write};
-use std::os::fd::AsFd;
+use std::os::fd::{AsFd, OwnedFd};
+use std::os::unix::net;
 use std::os::unix::process::CommandExt;
 use std::path::{Path, PathBuf};
 use std::pin::pin;
-use std::process::{Child, Command, Stdio};
+use std::process::{Child, Command};
 use std::time::Duration;
 
 use netbelt_protocols::defaults::GROUP_PAUSE;
@@ -21,16 +23,17 @@ use nix::sys::wait::{Id, WaitPidFlag, WaitStatus, waitid};
 use nix::unistd;
 use rustix::fs::{Access, access};
 use rustix::io::Errno;
-use rustix::process::{Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal};
+use rustix::process::{Pid, Signal, getpid, getppid, set_child_subreaper, set_parent_process_death_signal, setpgid};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
+use tokio::net::UnixStream;
 use tokio::net::unix::OwnedWriteHalf;
-use tokio::net::unix::pipe::Receiver;
 use tokio::signal::unix::{SignalKind, signal};
 use tokio::time::{Instant, sleep_until};
 
 use super::protocol::{self, CommandExit, GUARD_TIMEOUT, GuardMessage, LeaseEnd, Lines, Moment, receive};
 use crate::family;
 use crate::process::{NOT_EXECUTABLE, locations};
+use crate::runner::signals::listen_unless_ignored;
 use crate::termination::Family;
 use netbelt_net::helpers::or_never;
 
@@ -59,18 +62,25 @@ pub(super) fn this_program(tool: &str, name: &str) -> Command {
 }
 
 /// Main function of the guard process. Returns when the user's command has exited and the parent node has disconnected.
-pub async fn run(tool: &str, command: &[OsString], mark: &str, kill_after: Duration) -> Result<(), Error> {
+pub async fn run(
+    tool: &str,
+    command: &[OsString],
+    mark: &str,
+    kill_after: Duration,
+    shares_group: bool,
+) -> Result<(), Error> {
     let adopts = set_child_subreaper(Some(getpid()));
     adopts.map_err(|error| Error::Io("the guard cannot adopt orphaned processes", error.into()))?;
-    let handler = |kind| signal(kind).map_err(|error| Error::Io("the guard cannot handle signals", error));
+    let no_handler = |error| Error::Io("the guard cannot handle signals", error);
     // Ignore stop signals, which a service manager may send to all processes. The parent process gets them too, and controls the shutdown.
-    for kind in [SignalKind::terminate(), SignalKind::interrupt(), SignalKind::hangup()] {
-        drop(handler(kind)?); // the handler stays installed
+    for kind in [Signal::TERM, Signal::INT, Signal::HUP, Signal::QUIT, Signal::USR1, Signal::USR2] {
+        drop(listen_unless_ignored(kind).map_err(no_handler)?); // the handler stays installed
     }
-    let children = handler(SignalKind::child())?;
+    let children = signal(SignalKind::child()).map_err(no_handler)?;
+    let Some(stdin) = protocol::receive_stdin() else { return Ok(()) };
     let socket = io::stdin().as_fd().try_clone_to_owned().and_then(|stdin| protocol::split(stdin.into()));
     let (lines, write) = socket.map_err(|error| Error::Io("the guard cannot connect to its node", error))?;
-    let family = Family { mark: mark.to_owned(), roots: vec![getpid()], ..Family::default() };
+    let family = Family { mark: mark.to_owned(), roots: vec![getpid()], shares_group, ..Family::default() };
     let mut guard = Guard { lines, elector: Some(write), kill_after, lease_end: Moment::now(), family };
     // Wait until the parent sends a leader lease that is still valid. The first one may have expired while this process was starting.
     while guard.lease_end <= Moment::now() {
@@ -84,22 +94,33 @@ pub async fn run(tool: &str, command: &[OsString], mark: &str, kill_after: Durat
         }
     }
     guard.send(GuardMessage::LeaseAck(guard.lease_end)).await;
-    match start(tool, command, mark) {
-        Ok((child, launcher)) => guard.watch(&child, launcher, children).await,
+    match start(tool, command, mark, shares_group) {
+        Ok(_) if guard.lease_end <= Moment::now() => guard.send(GuardMessage::LeaseExpired).await,
+        Ok((child, launcher)) => {
+            // This fails only if the launcher has died, which `watch` reports.
+            let _ = protocol::send_stdin(&launcher, stdin);
+            guard.watch(&child, launcher, children).await;
+        }
         Err(error) => guard.send(GuardMessage::SpawnFailed(error.raw_os_error().unwrap_or_default())).await,
     }
     Ok(())
 }
 
-/// Starts `TOOL launch`, which executes the command. Returns the child and a pipe. The pipe delivers an error number if `exec`
-/// fails, and closes if `exec` succeeds.
-fn start(tool: &str, words: &[OsString], mark: &str) -> io::Result<(Child, Receiver)> {
-    let (launcher, its_end) = io::pipe()?;
-    let launcher = Receiver::from_owned_fd(launcher.into())?;
+/// Starts `TOOL launch`, which executes the command once it has received its stdin. Returns the child and a socket, which delivers an
+/// error number if `exec` fails, and closes if `exec` succeeds.
+fn start(tool: &str, words: &[OsString], mark: &str, shares_group: bool) -> io::Result<(Child, UnixStream)> {
+    let (launcher, its_end) = net::UnixStream::pair()?;
+    launcher.set_nonblocking(true)?;
+    let launcher = UnixStream::from_std(launcher)?;
     let mut command = this_program(tool, LAUNCH);
     command.arg("--parent").arg(getpid().as_raw_pid().to_string()).arg("--").args(words);
     command.env(family::MARKS, family::marks_with(mark));
-    Ok((command.process_group(0).stdin(its_end).spawn()?, launcher))
+    if !shares_group {
+        command.process_group(0);
+    }
+    let child = command.stdin(OwnedFd::from(its_end)).spawn()?;
+    setpgid(None, None)?;
+    Ok((child, launcher))
 }
 
 struct Guard {
@@ -124,9 +145,9 @@ impl Guard {
 
     /// Supervises the user's command until it has exited and the parent node has disconnected. Terminates the command when the leader's
     /// lease expires or the parent disconnects.
-    async fn watch(&mut self, child: &Child, launcher: Receiver, mut children: tokio::signal::unix::Signal) {
+    async fn watch(&mut self, child: &Child, launcher: UnixStream, mut children: tokio::signal::unix::Signal) {
         let command = Pid::from_child(child);
-        self.family.group = Some(command);
+        self.family.set_command(command);
         let mut launched = pin!(exec_error(launcher));
         let (mut is_launched, mut has_exited, mut is_over) = (false, false, false);
         loop {
@@ -176,7 +197,7 @@ impl Guard {
 }
 
 /// Returns the OS error number if the child process failed to `exec` the command.
-async fn exec_error(mut launcher: Receiver) -> Option<i32> {
+async fn exec_error(mut launcher: UnixStream) -> Option<i32> {
     let mut error = [0; size_of::<i32>()];
     launcher.read_exact(&mut error).await.ok().map(|_| i32::from_ne_bytes(error))
 }
@@ -211,10 +232,11 @@ pub fn launch(guard: i32, command: &[OsString]) -> Error {
     if getppid().map(Pid::as_raw_pid) != Some(guard) {
         return Error::Orphaned;
     }
-    // Stdin is a pipe for reporting an `exec` error to the parent. Duplicate it, because the command's stdin is set to `/dev/null`. A
-    // successful `exec` closes the duplicate.
+    let Some(stdin) = protocol::receive_stdin() else { return Error::Orphaned };
+    // Stdin is a socket for reporting an `exec` error to the parent. Duplicate it, because the command's stdin replaces it. A successful
+    // `exec` closes the duplicate.
     let copied = io::stdin().as_fd().try_clone_to_owned();
-    let error = Command::new(program).args(arguments).stdin(Stdio::null()).exec();
+    let error = Command::new(program).args(arguments).stdin(stdin).exec();
     let number = error.raw_os_error().unwrap_or(Errno::IO.raw_os_error());
     let reported = copied.and_then(|guard| File::from(guard).write_all(&number.to_ne_bytes()));
     if reported.is_ok() { Error::Reported } else { ExecError(program.clone(), error).into() }
