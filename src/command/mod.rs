@@ -194,7 +194,7 @@ fn parse<T: Parser>(complete: fn(Vec<OsString>) -> Vec<OsString>) -> Result<T, c
 
 /// Raises the limit of open files to the maximum. The usual soft limit of 1024 exists only for programs that use `select`. With that limit,
 /// a thousand idle clients could use up all of a server's sockets.
-fn raise_file_limit() {
+pub(crate) fn raise_file_limit() {
     use rustix::process::{Resource, getrlimit, setrlimit};
     let mut limit = getrlimit(Resource::Nofile);
     limit.current = limit.maximum;

@@ -5,10 +5,11 @@ use std::time::Duration;
 use clap::{Parser, Subcommand};
 
 use crate::command::signals::interruptible;
-use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args};
+use crate::command::{COMMON_OPTIONS, Common, Failure, Output, Tool, args, raise_file_limit};
 use crate::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
+use crate::pool::guard::watchdog::{GUARD, LAUNCH};
 use crate::tools::key_options::KeyFiles;
-use crate::tools::{client, keygen, user_dir};
+use crate::tools::{client, guard, keygen, user_dir};
 
 mod backup;
 mod bench;
@@ -16,11 +17,14 @@ mod failure;
 mod input;
 mod keys;
 mod lease;
+mod lock;
 mod members;
 mod restore;
 mod status;
 mod txn;
 mod watch;
+
+const NAME: &str = "raft-ctl";
 
 /// Client for a cluster of raft-node
 #[derive(Debug, Parser)]
@@ -36,6 +40,7 @@ mod watch;
         raft-ctl set session/7 ada --ttl 30s\n  \
         raft-ctl list user/ --json | jq -r .key\n  \
         raft-ctl watch user/\n  \
+        raft-ctl lock backup -- ./backup.sh\n  \
         raft-ctl snapshot --out today.backup\n  \
         raft-ctl restore today.backup\n  \
         raft-ctl status\n  \
@@ -88,6 +93,8 @@ enum Command {
     Lease(lease::Options),
     /// Print changes as they happen; exit 1 if older changes were requested and are gone
     Watch(watch::Options),
+    /// Run a command while holding a lock, or show the holder
+    Lock(lock::Options),
     /// Back up the cluster to a file; without --out, shorten the log of a node
     Snapshot(backup::Options),
     /// Write a backup into an empty cluster, or with --force into any
@@ -124,18 +131,29 @@ enum Command {
     Bench(bench::Options),
     #[command(after_help = keygen::examples("raft-ctl"))]
     Keygen(keygen::Options),
+    #[command(name = GUARD, hide = true)]
+    Guard(guard::GuardOptions),
+    #[command(name = LAUNCH, hide = true)]
+    Launch(guard::LaunchOptions),
 }
 
 impl Tool for Args {
-    const NAME: &'static str = "raft-ctl";
+    const NAME: &'static str = NAME;
+
+    /// The command of `lock` would inherit a raised limit, so `run` raises it only for the other subcommands.
+    const TAKES_ALL_FILES: bool = false;
 
     fn common(&self) -> &Common {
         &self.common
     }
 
     async fn run(self, output: &Output) -> Result<(), Failure> {
-        if let Command::Keygen(options) = &self.command {
-            return keygen::run(options, output);
+        match self.command {
+            Command::Keygen(options) => return keygen::run(&options, output),
+            Command::Guard(options) => return guard::run(NAME, options).await,
+            Command::Launch(options) => return Err(guard::launch(&options)),
+            Command::Lock(_) => {}
+            _ => raise_file_limit(),
         }
         let mut client = client::resolved(&self.nodes, "raft-node", &self.keys, self.timeout).await?;
         client.timeout = self.timeout.unwrap_or(REQUEST_TIMEOUT);
@@ -145,6 +163,7 @@ impl Tool for Args {
             // These commands handle signals themselves, because they print a summary when they are interrupted.
             Command::Bench(options) => bench::run(&client, &options, output).await,
             Command::Watch(options) => watch::run(&client, &options, output).await,
+            Command::Lock(options) => lock::run(&client, &options, self.common.quiet, output).await,
             Command::Status(options) => status::run(client, &options, self.timeout, output).await,
             Command::Restore(options) => restore::run(&client, &options, output).await,
             Command::Snapshot(options) => backup::run(client, &options, output).await,
@@ -155,7 +174,7 @@ impl Tool for Args {
             Command::Del(options) => interruptible(keys::delete(&client, &options, output)).await,
             Command::List(options) => interruptible(keys::list(client, &options, output)).await,
             Command::Txn(options) => interruptible(txn::run(client, options, output)).await,
-            Command::Keygen(_) => unreachable!("keygen needs no client"),
+            Command::Keygen(_) | Command::Guard(_) | Command::Launch(_) => unreachable!("these need no client"),
             Command::SkipVersions => interruptible(restore::skip_versions(&client, output)).await,
             Command::Leader => interruptible(status::print_leader(&client, output)).await,
             Command::Members(options) => interruptible(members::members(client, options, output)).await,

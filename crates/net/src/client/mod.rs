@@ -15,6 +15,7 @@ pub mod binary;
 pub mod dht;
 mod error;
 mod lease;
+mod lock;
 mod name;
 mod request;
 #[doc(hidden)]
@@ -34,6 +35,7 @@ use std::time::Duration;
 use crate::net::tls::Keyring;
 pub use error::Error;
 pub use lease::{Lease, LeaseId, Renewals};
+pub use lock::{Contender, Lock, LockOptions};
 use netbelt_protocols::defaults::{REQUEST_TIMEOUT, STATUS_TIMEOUT};
 #[doc(hidden)]
 pub use request::Request;

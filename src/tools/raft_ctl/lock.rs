@@ -1,0 +1,256 @@
+//! `raft-ctl lock`: holds a lock, usually while a command runs.
+
+use std::ffi::OsString;
+use std::time::Duration;
+
+use rustix::process::Signal;
+use serde_json::{Value, json};
+
+use crate::client::binary::with_bytes;
+use crate::client::{Client, Contender, Lock, LockOptions};
+use crate::command::escape::{escaped, escaped_bytes};
+use crate::command::events::Events;
+use crate::command::signals::interruptible;
+use crate::command::{Failure, Kind, OrFail, Output, args};
+use crate::pool::guard::command::CommandSpec;
+use crate::pool::guard::once::{self, Outcome, Signals};
+use crate::pool::guard::protocol::CommandExit;
+use crate::pool::guard::watchdog::Error;
+use crate::tools::guard::check_program;
+const MAX_NAME_BYTES: usize = 1006;
+
+/// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.
+const MARGINS_PER_TTL: u32 = 10;
+/// How long the release of a lost lock may take. Its lease ends soon anyway.
+const LOST_RELEASE_TIMEOUT: Duration = Duration::from_millis(500);
+
+#[derive(Clone, Debug, clap::Args)]
+#[command(after_help = "Examples:\n  \
+    raft-ctl lock backup -- ./backup.sh\n  \
+    raft-ctl lock backup --no-wait -E 0 -- ./backup.sh    # skips the run if another holds the lock\n  \
+    raft-ctl lock db --value 10.0.0.7:5432 -- ./serve     # an election\n  \
+    raft-ctl lock db --show --json | jq -r .holder.value\n\n\
+    CMD gets $RAFT_LOCK_TOKEN, which grows with each holder, $RAFT_LOCK_KEY and $RAFT_LOCK_LEASE.\n\
+    A transaction with the compare {\"key\":KEY,\"created\":TOKEN} succeeds only while the lock is held.\n\
+    With --json, the stdout of CMD goes to stderr.\n\n\
+    Exit codes: that of CMD, 1 not acquired in time (--show: free), 3 no node or no leader answers,\n\
+    124 lock lost")]
+pub(super) struct Options {
+    /// Name of the lock
+    #[arg(value_parser = name)]
+    name: String,
+    /// How long the lock outlasts a holder that has died or is cut off. CMD survives an outage of half this time
+    #[arg(long, value_name = "DURATION", default_value = "10s", value_parser = ttl)]
+    ttl: Duration,
+    /// Give up after this time [default: never]
+    #[arg(long, short, value_name = "DURATION", value_parser = args::duration_or_zero)]
+    wait: Option<Duration>,
+    /// Give up if the lock is held
+    #[arg(long, short, conflicts_with = "wait")]
+    no_wait: bool,
+    /// Exit code after giving up
+    #[arg(long, short = 'E', value_name = "CODE", default_value_t = 1)]
+    conflict_exit_code: u8,
+    /// Value that --show prints while this process holds the lock
+    #[arg(long)]
+    value: Option<String>,
+    /// Time between SIGTERM and SIGKILL, at most a third of --ttl [default: a fifth]
+    #[arg(long, value_name = "DURATION", value_parser = args::duration_or_zero, requires = "command")]
+    grace: Option<Duration>,
+    /// Print the holder and the waiters
+    #[arg(long, conflicts_with_all = ["ttl", "wait", "no_wait", "conflict_exit_code", "value", "grace", "command"])]
+    show: bool,
+    /// Command to run. It ends with all its children before the lock can pass on [default: hold the lock until interrupted]
+    #[arg(last = true, value_name = "CMD")]
+    command: Vec<OsString>,
+}
+
+fn name(text: &str) -> Result<String, String> {
+    match text.len() {
+        1..=MAX_NAME_BYTES => Ok(text.to_owned()),
+        len => Err(format!("a name has 1 to {MAX_NAME_BYTES} bytes, and this one has {len}")),
+    }
+}
+
+fn ttl(text: &str) -> Result<Duration, String> {
+    let (ttl, least) = (args::duration(text)?, LockOptions::MIN_TTL);
+    if ttl >= least { Ok(ttl) } else { Err(format!("at least {least:?}")) }
+}
+
+/// Prints without blocking, so that a stalled reader does not delay the keep-alives.
+struct Reporter<'a> {
+    events: Events,
+    is_json: bool,
+    options: &'a Options,
+}
+
+impl Reporter<'_> {
+    /// Prints `text` unless it is empty, or else the event with its `fields`.
+    fn print(&self, event: &str, fields: &[(&str, Value)], text: &str) {
+        let mut json = json!({ "event": event, "lock": self.options.name });
+        fields.iter().for_each(|(name, value)| json[name] = value.clone());
+        if self.is_json {
+            self.events.put(json.to_string());
+        } else if !text.is_empty() {
+            self.events.put(text.to_owned());
+        }
+    }
+}
+
+pub(super) async fn run(client: &Client, options: &Options, quiet: bool, output: &Output) -> Result<(), Failure> {
+    if options.show {
+        return interruptible(show(client, &options.name, output)).await;
+    }
+    let mut signals = Signals::install().or_local(|| "cannot handle signals")?;
+    if options.grace.is_some_and(|grace| grace > options.ttl / 3) {
+        return Err(Failure::usage("--grace is more than a third of --ttl. Raise --ttl"));
+    }
+    if let Some(program) = options.command.first() {
+        check_program(program)?;
+    }
+    let output = if options.command.is_empty() { output } else { &output.beside(quiet) };
+    let reporter = Reporter { events: Events::of_node(output)?, is_json: output.is_json(), options };
+    let result = match acquire(client, options, &mut signals, &reporter).await {
+        Ok(Some(lock)) => hold(lock, options, &mut signals, &reporter).await,
+        Ok(None) if options.conflict_exit_code == 0 => {
+            reporter.print("skipped", &[], "");
+            Ok(())
+        }
+        Ok(None) => {
+            let kind = if options.conflict_exit_code == 1 {
+                Kind::No
+            } else {
+                Kind::Command { code: options.conflict_exit_code }
+            };
+            Err(Failure::new(kind, format!("the lock {} is held (--show prints the holder)", escaped(&options.name))))
+        }
+        Err(failure) => Err(failure),
+    };
+    reporter.events.finish().await;
+    result
+}
+
+async fn acquire(
+    client: &Client,
+    options: &Options,
+    signals: &mut Signals,
+    reporter: &Reporter<'_>,
+) -> Result<Option<Lock>, Failure> {
+    let mut settings = LockOptions::default();
+    (settings.ttl, settings.value) = (options.ttl, options.value.clone().unwrap_or_default().into());
+    settings.wait = options.no_wait.then_some(Duration::ZERO).or(options.wait);
+    let (mut signal, mut has_waited) = (None, false);
+    let on_wait = |previous: &str| {
+        if !std::mem::replace(&mut has_waited, true) {
+            let text = format!("waiting for the lock {}, behind {}", escaped(&options.name), escaped(previous));
+            reporter.print("waiting", &[("behind", previous.into())], &text);
+        }
+    };
+    let stop = async { signal = Some(signals.next().await) };
+    let lock = client.lock_unless(&options.name, &settings, stop, on_wait).await?;
+    signal.map_or(Ok(lock), |signal: Signal| {
+        Err(Failure::new(Kind::Interrupted { signal: signal.as_raw() as u8 }, "interrupted"))
+    })
+}
+
+/// Holds the lock until the command has ended, or else until a signal arrives, and then releases it.
+async fn hold(lock: Lock, options: &Options, signals: &mut Signals, reporter: &Reporter<'_>) -> Result<(), Failure> {
+    let name = escaped(&options.name);
+    let fields = [("key", lock.key().into()), ("token", lock.token().into()), ("lease", json!(lock.lease()))];
+    let is_alone = options.command.is_empty();
+    let text = if is_alone { format!("holding the lock {name}, token {}", lock.token()) } else { String::new() };
+    reporter.print("acquired", &fields, &text);
+    let code = if is_alone {
+        tokio::select! {
+            biased;
+            () = lock.lost() => Ok(None),
+            _ = signals.next() => Ok(Some(0)),
+        }
+    } else {
+        run_command(&lock, options, signals, reporter).await
+    };
+    if matches!(code, Ok(None)) {
+        reporter.print("lost", &fields, "");
+        let why = if lock.expiry().borrow().is_some() {
+            "no node renewed its lease in time"
+        } else {
+            "its lease has ended or its key was deleted"
+        };
+        drop(tokio::time::timeout(LOST_RELEASE_TIMEOUT, lock.release()).await);
+        let ended = if is_alone { "" } else { ". The command was terminated" };
+        return Err(Failure::new(Kind::Deadline, format!("lost the lock {name}: {why}{ended}")));
+    }
+    match lock.release().await {
+        Ok(()) => reporter.print("released", &fields, ""),
+        Err(error) => tracing::warn!("cannot release the lock {name}, so it ends with its lease: {error}"),
+    }
+    code?.filter(|code| *code != 0).map_or(Ok(()), |code| Err(Failure::new(Kind::Command { code }, "")))
+}
+
+/// Returns the exit code as a shell reports it, or `None` if the lock was lost.
+async fn run_command(
+    lock: &Lock,
+    options: &Options,
+    signals: &mut Signals,
+    reporter: &Reporter<'_>,
+) -> Result<Option<u8>, Failure> {
+    let grace = options.grace.unwrap_or(options.ttl / 5);
+    let spec = CommandSpec {
+        tool: super::NAME,
+        command: options.command.clone(),
+        variables: vec![
+            ("RAFT_LOCK_TOKEN", lock.token().to_string()),
+            ("RAFT_LOCK_KEY", lock.key().to_owned()),
+            ("RAFT_LOCK_LEASE", lock.lease().to_string()),
+        ],
+        kill_after: grace,
+        ack_timeout: options.ttl,
+        prints_on_stderr: reporter.is_json,
+        reads_stdin: true,
+        shares_group: once::has_terminal(),
+        restarts: false,
+    };
+    let (mut expiry, lead) = (lock.expiry(), grace + options.ttl / MARGINS_PER_TTL);
+    let Some(first) = *expiry.borrow_and_update() else { return Ok(None) };
+    let renewal = async || {
+        expiry.changed().await.ok()?;
+        expiry.borrow_and_update().map(|at| at - lead)
+    };
+    let on_start = |pid: i32| reporter.print("command_started", &[("pid", pid.into())], "");
+    let outcome = once::run(spec, first - lead, renewal, signals, on_start).await.map_err(|error| match error {
+        Error::Exec(error) => Failure::of(Kind::Command { code: error.describe().0 }, error),
+        Error::Io(..) | Error::Reported | Error::Orphaned => Failure::of(Kind::Local, error),
+    })?;
+    let (code, signal) = match outcome {
+        Outcome::LeaseEnded(None) => return Ok(None),
+        Outcome::Exited(exit) | Outcome::LeaseEnded(Some(exit)) => match exit {
+            CommandExit::Code(code) => (Some(code), None),
+            CommandExit::Signal(signal) => (None, Some(signal)),
+        },
+    };
+    reporter.print("command_ended", &[("exit", code.into()), ("signal", signal.into())], "");
+    let code = code.or(signal.map(|signal| 128 + signal));
+    Ok(code.filter(|_| matches!(outcome, Outcome::Exited(_))).map(|code| code as u8))
+}
+
+async fn show(client: &Client, name: &str, output: &Output) -> Result<(), Failure> {
+    let all = client.contenders(name).await?;
+    let Some((holder, waiters)) = all.split_first() else {
+        return Err(Failure::new(Kind::No, format!("the lock {} is free", escaped(name))));
+    };
+    let json = |one: &Contender| {
+        let json = json!({ "key": one.key, "token": one.token, "lease": one.lease });
+        one.value.iter().fold(json, |json, value| with_bytes(json, "value", value))
+    };
+    let line = |role: &str, one: &Contender| {
+        let value = escaped_bytes(one.value.as_deref().unwrap_or_default());
+        format!("{role}\t{}\t{}\t{value}", one.token, escaped(&one.key)).trim_end_matches('\t').to_owned()
+    };
+    let queue =
+        json!({ "lock": name, "holder": json(holder), "waiters": waiters.iter().map(json).collect::<Vec<_>>() });
+    output.result(&queue, || {
+        let lines: Vec<_> =
+            [line("holder", holder)].into_iter().chain(waiters.iter().map(|one| line("waiter", one))).collect();
+        lines.join("\n")
+    })
+}
