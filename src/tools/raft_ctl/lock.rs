@@ -17,7 +17,7 @@ use crate::pool::guard::once::{self, Outcome, Signals};
 use crate::pool::guard::protocol::CommandExit;
 use crate::pool::guard::watchdog::Error;
 use crate::tools::guard::check_program;
-const MAX_NAME_BYTES: usize = 1006;
+use netbelt_protocols::kv::lock::MAX_NAME_BYTES;
 
 /// SIGKILL comes this part of the time to live before the lease can end, because killing takes time and clocks drift.
 const MARGINS_PER_TTL: u32 = 10;

@@ -6,6 +6,7 @@
 //! - [`view`]: a point-in-time view of the state while writes continue. [`snapshot`] encodes a view, and [`restore`] decodes it.
 //! - [`changes`]: the history, for watchers and for reads of the `past`.
 //! - `request`, `txn`, `leases`: what data format 3 adds. `entry` and `codec` encode it, `execute` applies it, and `results` answers it.
+//! - `lock`: fair locks, as transactions.
 //! - `versions`: skips versions when the data moves to another cluster.
 //!
 //! [`replicated`](crate::replicated) combines Raft and this state into one machine.
@@ -24,6 +25,8 @@ pub mod forgotten;
 mod key;
 #[doc(hidden)]
 pub mod leases;
+#[doc(hidden)]
+pub mod lock;
 mod past;
 #[doc(hidden)]
 pub mod record;

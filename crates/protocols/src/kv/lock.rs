@@ -1,0 +1,130 @@
+//! Fair locks, as transactions. The layout is etcd's, so that its clients and ours exclude each other.
+//!
+//! A contender creates the key `NAME/LEASE` with its lease. The key with the lowest `created` holds the lock, and that version is the
+//! fencing token. Each other contender waits for the end of the key before its own, and then looks again.
+//!
+//! Unlike in etcd, only keys of that form are in the queue. So the lock `a` waits neither for the lock `a/b` nor for the key `a/owner`.
+
+use bytes::Bytes;
+
+use super::leases::LeaseId;
+use super::record::Item;
+use super::request::{OpResult, Reply};
+use super::txn::{Compare, Get, Lifetime, Op, Order, Put, Relation, Span, Target, Txn};
+use crate::defaults::MAX_KEY_BYTES;
+use crate::mutant;
+
+const MAX_DIGITS: usize = 16;
+/// Leaves room in a key for the slash and for any lease with its sign.
+pub const MAX_NAME_BYTES: usize = MAX_KEY_BYTES - MAX_DIGITS - 2;
+
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub enum Place {
+    Holds,
+    /// The key just before the contender's own, without its value.
+    Behind(Item),
+    /// The contender's key is gone.
+    Lost,
+}
+
+pub fn key(name: &[u8], lease: LeaseId) -> Bytes {
+    let sign = if lease.get() < 0 { "-" } else { "" };
+    [name, format!("/{sign}{:x}", lease.get().unsigned_abs()).as_bytes()].concat().into()
+}
+
+/// Returns the name of the lock in whose queue `key` is. The key needs no lease, so that a holder that overwrites it stays the holder.
+pub fn name_of(key: &[u8]) -> Option<&[u8]> {
+    let slash = key.iter().rposition(|byte| *byte == b'/')?;
+    let lease = &key[slash + 1..];
+    let digits = lease.strip_prefix(b"-").unwrap_or(lease);
+    let is_hex = digits.iter().all(|digit| matches!(digit, b'0'..=b'9' | b'a'..=b'f'));
+    (is_hex && (1..=MAX_DIGITS).contains(&digits.len())).then_some(&key[..slash])
+}
+
+/// Reads the keys under `NAME/` without values, oldest first. [`name_of`] shows which of them are in the queue.
+pub fn queue(name: &[u8]) -> Get {
+    Get { keys_only: true, order: Order::Created, ..Get::new(Span::prefix([name, b"/"].concat().into())) }
+}
+
+/// Joins the queue. If the lease is in it already, its place and its value stay. [`entered`] reads the reply.
+pub fn enter(name: &[u8], lease: LeaseId, value: Bytes) -> Txn {
+    let key = key(name, lease);
+    let own = Op::Get(Get::new(Span::Key(key.clone())));
+    let is_absent = Compare { span: Span::Key(key.clone()), relation: Relation::Equal, target: Target::Created(0) };
+    let put = Op::Put(Put { lifetime: Lifetime::Lease(lease), ..Put::new(key, value) });
+    Txn { compares: vec![is_absent], success: vec![put, own.clone()], failure: vec![own] }
+}
+
+/// Returns the contender's key, or `None` if the reply is a rejection or has no results.
+pub fn entered(reply: &Reply) -> Option<Item> {
+    gets(reply).next()?.0.first().cloned()
+}
+
+/// Reads the key of a contender and the keys before it, at one version. [`place`] reads the reply.
+pub fn look(name: &[u8], lease: LeaseId, created: u64) -> Txn {
+    let own = Get { keys_only: true, ..Get::new(Span::Key(key(name, lease))) };
+    let before = Get { created: (0, created.saturating_sub(1)), descending: true, ..queue(name) };
+    Txn { success: vec![Op::Get(own), Op::Get(before)], ..Txn::default() }
+}
+
+pub fn place(reply: &Reply, created: u64) -> Place {
+    let mut gets = gets(reply);
+    let (Some((own, _)), Some((before, more))) = (gets.next(), gets.next()) else { return Place::Lost };
+    // The lease can end during the wait. Without this check, an empty queue would grant the lock (etcd-io/etcd#11456).
+    let own = own.first().filter(|own| own.record.created == created);
+    if own.is_none() && !mutant!("lock_skips_own_key") {
+        return Place::Lost;
+    }
+    let is_rival = |item: &&Item| own.is_none_or(|own| name_of(&item.key) == name_of(&own.key));
+    // If other keys have filled the result, a rival can be beyond its end.
+    let previous = before.iter().find(is_rival).or(before.last().filter(|_| more));
+    previous.cloned().map_or(Place::Holds, Place::Behind)
+}
+
+/// Returns the items of each read in `reply`, and whether a limit has ended them early.
+pub fn gets(reply: &Reply) -> impl Iterator<Item = (&[Item], bool)> {
+    let results = if let Reply::Txn { results: Some(results), .. } = reply { &results[..] } else { &[] };
+    results.iter().filter_map(|result| match result {
+        OpResult::Get { items, more, .. } => Some((&items[..], *more)),
+        OpResult::Put { .. } | OpResult::Delete { .. } | OpResult::Txn { .. } => None,
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::super::command::Versioned;
+    use super::*;
+
+    fn item(key: &'static str, version: u64) -> Item {
+        Item { key: key.into(), record: Versioned { value: Bytes::new(), version }.into() }
+    }
+
+    fn looked(own: &[Item], before: &[Item], more: bool) -> Reply {
+        let get = |items: &[Item], more| OpResult::Get { version: 9, count: 0, items: items.to_vec(), more };
+        Reply::Txn { version: 9, succeeded: true, results: Some(vec![get(own, false), get(before, more)]) }
+    }
+
+    #[test]
+    fn key_has_the_lease_as_etcd_prints_it() {
+        for (lease, text) in [(0x1f, "a/b/1f"), (-0x1f, "a/b/-1f"), (i64::MIN, "a/b/-8000000000000000")] {
+            assert_eq!(key(b"a/b", LeaseId::new(lease).unwrap()), text);
+            assert_eq!(name_of(text.as_bytes()), Some(&b"a/b"[..]));
+        }
+        assert_eq!(key(&[b'a'; MAX_NAME_BYTES], LeaseId::new(i64::MIN).unwrap()).len(), MAX_KEY_BYTES);
+    }
+
+    #[test]
+    fn contender_without_its_key_has_lost_even_in_an_empty_queue() {
+        assert_eq!(place(&looked(&[], &[], false), 5), Place::Lost);
+        assert_eq!(place(&looked(&[item("a/1", 7)], &[], false), 5), Place::Lost, "the key was created again");
+    }
+
+    #[test]
+    fn contender_waits_only_for_keys_of_its_own_lock() {
+        let own = [item("a/1", 5)];
+        let before = [item("a/b/2", 4), item("a/owner", 3), item("a/3", 2), item("a/4", 1)];
+        assert_eq!(place(&looked(&own, &before, false), 5), Place::Behind(item("a/3", 2)));
+        assert_eq!(place(&looked(&own, &before[..2], false), 5), Place::Holds);
+        assert_eq!(place(&looked(&own, &before[..2], true), 5), Place::Behind(item("a/owner", 3)));
+    }
+}
