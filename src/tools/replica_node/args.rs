@@ -102,12 +102,13 @@ pub(super) struct Args {
     #[arg(long, env = "MAX_DATA", value_name = "SIZE", value_parser = node::max_data)]
     pub(super) max_data: Option<u64>,
     /// Memory for the log that is kept for followers that reconnect; a follower that missed more gets a full copy [default: half of
-    /// --max-data, at most 128MiB]
+    /// --max-data up to 128MiB, or half of the data if that is more]
     #[arg(long, value_name = "SIZE", value_parser = backlog)]
     pub(super) backlog: Option<u64>,
-    /// Number of writes after which all nodes compare a hash of their data with that of the leader; 0 turns this off
-    #[arg(long, value_name = "N", default_value_t = REPLICA_HASH_EVERY)]
-    pub(super) hash_every: u64,
+    /// Number of writes after which all nodes compare a hash of their data with that of the leader; 0 turns this off [default: 10000, or
+    /// half the number of keys if that is more]
+    #[arg(long, value_name = "N")]
+    pub(super) hash_every: Option<u64>,
     /// Time for which a busy node polls for the next request before it sleeps; 0s turns polling off
     #[arg(long, value_name = "DURATION", default_value = "200us", value_parser = args::duration_or_zero)]
     pub(super) busy_poll: Duration,
@@ -198,7 +199,7 @@ impl Args {
             heartbeat: self.heartbeat,
             election_timeout: self.election_timeout.clone(),
             backlog: self.backlog.unwrap_or_else(|| default_backlog(self.max_data)),
-            hash_every: self.hash_every,
+            hash_every: self.hash_every.unwrap_or(REPLICA_HASH_EVERY),
             ..Config::new(self.id, 0, self.named().into_keys())
         }
     }

@@ -10,7 +10,7 @@ use super::report;
 use crate::command::events::Events;
 use crate::command::{Failure, Output, ready, signals};
 use crate::http::replica::SEMI_SYNC_WITHOUT_VOTE;
-use crate::replica::{Replication, Rule};
+use crate::replica::{Replication, Rule, Scaling};
 use crate::tools::node::{Listen, node_failure};
 
 /// Runs a node until it receives a stop signal.
@@ -44,6 +44,7 @@ pub(super) async fn run(args: Args, output: &Output) -> Result<(), Failure> {
     args.security.apply(&mut site)?;
     let config = Config {
         machine: args.config(),
+        scaling: Scaling { hash_every: args.hash_every.is_none(), backlog: args.backlog.is_none() },
         named: args.named(),
         unnamed: args.unnamed(),
         advertise: args.advertise,

@@ -123,11 +123,11 @@ impl Replica {
     }
 
     /// Aborts all transfers of the full state to followers if the log uses too much memory. The log grows during a transfer, because the
-    /// leader keeps the entries that the follower needs afterwards. The limit is the size of the state plus four times `Config::backlog`,
+    /// leader keeps the entries that the follower needs afterwards. The limit is the size of the state plus four times the backlog,
     /// or less on a node with little memory.
     pub(super) fn abandon_slow_copies(&mut self) {
-        let limit = self.config.backlog.saturating_mul(4).saturating_add(self.store().bytes() as u64);
-        let most = self.limits.log.max(self.config.backlog.saturating_mul(2));
+        let limit = self.backlog().saturating_mul(4).saturating_add(self.store().bytes() as u64);
+        let most = self.limits.log.max(self.backlog().saturating_mul(2));
         let limit = limit.min(most.saturating_sub(self.undo.bytes()));
         // Uncommitted entries do not count towards the memory limit, because aborting a transfer would not free them. In `sync` mode, these
         // entries may even be unable to commit until the follower has received the full state.

@@ -50,6 +50,7 @@ mod record;
 mod replication;
 mod requests;
 mod role;
+mod scaling;
 mod snapshot;
 mod state;
 mod step;
@@ -65,6 +66,8 @@ pub use message::{
     RequestId, RoleName, Timer,
 };
 pub use node::{Counters, FollowerStatus, Replica, StartError};
+#[doc(hidden)]
+pub use parts::Scaling;
 pub use record::{Promise, Record, RecoverError, Recovery};
 pub use types::{Entry, Epoch, Offset, Payload, Position, Replication, Rule, StateHash, Term};
 pub use wire::PROTOCOL;

@@ -10,7 +10,7 @@ use thiserror::Error;
 use super::config::{Config, ConfigError};
 use super::log::Log;
 use super::message::{RequestId, RoleName, Timer};
-use super::parts::{Hashing, OwnSnapshot, Pending, UndoList};
+use super::parts::{Hashing, OwnSnapshot, Pending, Scaling, UndoList};
 use super::record::{Promise, Record, RecoverError, Recovery};
 use super::role::{Flow, Leader, Role};
 use super::types::{Offset, Position, Replication, Rule, Term};
@@ -56,6 +56,7 @@ pub struct Replica {
     pub(super) rng: ChaCha8Rng,
     pub(super) counters: Counters,
     pub(super) limits: Limits,
+    pub(super) scaling: Scaling,
 }
 
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
@@ -160,6 +161,7 @@ impl Replica {
             rng: ChaCha8Rng::seed_from_u64(config.seed),
             counters: Counters::default(),
             limits: Limits::default(),
+            scaling: Scaling::default(),
             log: stored.log,
             config,
         };

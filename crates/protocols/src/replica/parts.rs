@@ -133,6 +133,16 @@ impl OwnSnapshot {
     }
 }
 
+/// The settings that are only lower bounds. The others apply exactly.
+#[doc(hidden)]
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Scaling {
+    /// Raises `Config::hash_every` to half the number of keys.
+    pub hash_every: bool,
+    /// Raises `Config::backlog` to half the memory of the store, as far as `Limits::log` permits.
+    pub backlog: bool,
+}
+
 /// State of the consistency check: the hash that is being computed, and the finished hashes.
 #[derive(Debug, Default)]
 pub(super) struct Hashing {

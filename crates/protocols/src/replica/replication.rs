@@ -35,8 +35,8 @@ impl Replica {
         }
         leader.writes_since_hash += payloads.len() as u64;
         self.counters.writes += payloads.len() as u64;
-        let due = leader.writes_since_hash >= self.config.hash_every && self.config.hash_every > 0;
-        if due && !self.hashing.is_running() {
+        let writes_since_hash = leader.writes_since_hash;
+        if self.is_hash_due(writes_since_hash) && !self.hashing.is_running() {
             payloads.push(Payload::HashDue);
         }
         if !payloads.is_empty() {

@@ -13,7 +13,7 @@ use crate::protocol::Effects;
 
 /// Maximum number of log entries to compact in one step. Freeing more memory at once would delay writes for too long.
 const MAX_TRIM_ENTRIES: u64 = 2000;
-/// Compaction starts when the log exceeds `Config::backlog` by more than `backlog / TRIM_SLACK_DIVISOR`.
+/// Compaction starts when the log exceeds the backlog by more than `backlog / TRIM_SLACK_DIVISOR`.
 const TRIM_SLACK_DIVISOR: u64 = 16;
 /// Memory overhead of one entry and its undo data, in bytes. Measured as the growth of a process during 60,000 small writes.
 const ENTRY_MEMORY: u64 = 350;
@@ -30,7 +30,7 @@ impl Replica {
         let memory = self.log.bytes() - self.snapshot.bytes + entries * ENTRY_MEMORY + old_values;
         // Do not count uncommitted entries towards the size that triggers a snapshot, because a snapshot cannot replace them.
         let waiting = || self.memory_after(self.applied);
-        let backlog = self.config.backlog;
+        let backlog = self.backlog();
         if memory > backlog && self.applied > self.snapshot.at && memory.saturating_sub(waiting()) > backlog {
             self.begin_snapshot(out);
         }
@@ -113,14 +113,14 @@ impl Replica {
         }
     }
 
-    /// Drops the oldest entries while the log is larger than `Config::backlog`. Keeps the entries that no snapshot covers yet. If a
+    /// Drops the oldest entries while the log is larger than the backlog. Keeps the entries that no snapshot covers yet. If a
     /// follower is receiving a full copy of the state, also keeps the entries that are newer than that copy.
     pub(super) fn trim(&mut self) {
         self.abandon_slow_copies();
         let limit = self.needed_by_copies().map_or(self.snapshot.at, |needed| needed.min(self.snapshot.at));
-        let excess = self.log_memory().saturating_sub(self.config.backlog);
+        let excess = self.log_memory().saturating_sub(self.backlog());
         // Compact many entries at a time, because each compaction scans the log.
-        if excess <= self.config.backlog / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
+        if excess <= self.backlog() / TRIM_SLACK_DIVISOR || self.log.base().at.offset >= limit {
             return;
         }
         let (mut through, mut freed) = (self.log.base().at.offset, 0);

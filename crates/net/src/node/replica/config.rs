@@ -12,6 +12,8 @@ use crate::net::budget::Budget;
 #[derive(Clone, Debug)]
 pub struct Config {
     pub machine: replica::Config,
+    /// Peers do not compare this, so a node with the default `hash_every` matches nodes of older releases.
+    pub scaling: replica::Scaling,
     /// The peers whose ids are known.
     pub named: BTreeMap<NodeId, String>,
     /// The addresses of the other peers.

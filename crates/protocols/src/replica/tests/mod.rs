@@ -8,3 +8,4 @@ mod memory;
 mod node;
 mod rollback;
 mod rules;
+mod scaling;

@@ -1,0 +1,55 @@
+//! The intervals of hashes and snapshots in a store that grows.
+
+use super::node::{config, leader};
+use crate::memory::Limits;
+use crate::replica::{Config, Payload, Record, Scaling, Timer};
+
+/// Writes 400 keys of 1,000 bytes. Returns the number of keys at the start of each hash, and of each snapshot.
+fn starts(config: Config, scaling: Scaling, log: u64) -> [Vec<u64>; 2] {
+    let mut node = leader(config);
+    node.machine = node.machine.with_scaling(scaling);
+    node.machine.set_limits(Limits { log, ..Limits::default() });
+    let (mut hashes, mut snapshots) = (Vec::new(), Vec::new());
+    for keys in 1..=400 {
+        let records = node.write(keys, &format!("{keys:04}"), &"x".repeat(996)).persisted;
+        if node.machine.log().after(node.machine.applied().prev()).any(|entry| entry.payload == Payload::HashDue) {
+            hashes.push(keys);
+        }
+        while node.machine.hashing.is_running() {
+            node.fire(Timer::Hash);
+        }
+        if records.iter().any(|record| matches!(record, Record::SnapshotBegin { .. })) {
+            snapshots.push(keys);
+        }
+        while node.machine.snapshot.in_progress.is_some() {
+            node.fire(Timer::Snapshot);
+        }
+    }
+    [hashes, snapshots]
+}
+
+#[test]
+fn scaled_hash_waits_for_half_as_many_writes_as_keys() {
+    let hashes = |hash_every, is_scaled| {
+        let scaling = Scaling { hash_every: is_scaled, backlog: !is_scaled };
+        let [hashes, _] = starts(Config { hash_every, ..config(1) }, scaling, u64::MAX);
+        hashes
+    };
+    assert_eq!(hashes(50, false), [50, 100, 150, 200, 250, 300, 350, 400]);
+    // The write that starts a hash is not yet in the store.
+    assert_eq!(hashes(50, true), [50, 100, 198, 394]);
+    assert_eq!(hashes(0, true), [0; 0]);
+}
+
+#[test]
+fn scaled_backlog_is_half_the_data_within_the_limit_of_the_log() {
+    let intervals = |is_scaled, log| {
+        let scaling = Scaling { backlog: is_scaled, hash_every: !is_scaled };
+        let [_, snapshots] = starts(Config { backlog: 70_000, hash_every: 0, ..config(1) }, scaling, log);
+        snapshots.windows(2).map(|pair| pair[1] - pair[0]).collect::<Vec<_>>()
+    };
+    // A key takes 1,256 bytes, and its write about 1,400.
+    assert_eq!(intervals(false, u64::MAX), [51; 6]);
+    assert_eq!(intervals(true, u64::MAX), [51, 83, 151]);
+    assert_eq!(intervals(true, 280_000), [51, 83, 101, 101]);
+}
