@@ -4,7 +4,8 @@
     BIN=target/dist benches/memory.py flood raft-node      # needs root: each node gets a cgroup of 256 MiB
     BIN=target/dist benches/memory.py grow replica-node    # time and memory of 100,000 and 1,000,000 keys
 
-Further arguments go to the nodes. SIZE is the size of a value, and CLIENTS the number of connections.
+Further arguments go to the nodes. SIZE is the size of a value, CLIENTS the number of connections, and TMPDIR the place of the data.
+`grow` turns busy polling off, which would count waiting as processor time.
 """
 
 import asyncio
@@ -14,6 +15,7 @@ import itertools
 import json
 import os
 import socket
+import statistics
 import subprocess
 import sys
 import tempfile
@@ -23,9 +25,11 @@ from pathlib import Path
 from typing import Any
 
 MODE, TOOL, *FLAGS = sys.argv[1:]
+if MODE == "grow":
+    FLAGS.append("--busy-poll=0s")
 IS_RAFT = TOOL == "raft-node"
-SIZE = int(os.environ.get("SIZE", 100))
-CLIENTS = int(os.environ.get("CLIENTS", 64))
+SIZE = int(os.environ.get("SIZE", "100"))
+CLIENTS = int(os.environ.get("CLIENTS", "64"))
 Request = tuple[str, str, bytes]
 
 
@@ -35,6 +39,11 @@ def cgroup_root() -> tuple[Path, str]:
         if ":memory:" in line:
             return Path("/sys/fs/cgroup/memory" + line.split(":", 2)[2]), "memory.limit_in_bytes"
     return Path("/sys/fs/cgroup"), "memory.max"
+
+
+def encode(request: Request) -> bytes:
+    method, path, body = request
+    return f"{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {len(body)}\r\n\r\n".encode() + body
 
 
 class Node:
@@ -65,8 +74,8 @@ class Node:
     async def send(self, requests: Iterable[Request], on_response: Callable[[int, bytes], None]) -> None:
         reader, writer = await asyncio.open_connection("127.0.0.1", self.port)
         with contextlib.closing(writer):
-            for method, path, body in requests:
-                writer.write(f"{method} {path} HTTP/1.1\r\nhost: localhost\r\ncontent-length: {len(body)}\r\n\r\n".encode() + body)
+            for request in requests:
+                writer.write(encode(request))
                 head = await reader.readuntil(b"\r\n\r\n")
                 on_response(int(head[9:12]), await reader.readexactly(int(head.split(b"content-length: ")[1].split(b"\r")[0])))
 
@@ -94,6 +103,21 @@ class Node:
 
         await asyncio.gather(*(client() for _ in range(CLIENTS)))
         return dict(counts)
+
+    def fill(self, requests: Iterator[Request]) -> None:
+        """Sends pipelined requests, which must succeed. With `load`, this script would be slower than the nodes, and hide their growth."""
+        depth = max(1, 16384 // (SIZE + 100))  # the requests and the responses fit into the buffers of a socket
+        with contextlib.ExitStack() as stack:
+            clients = [stack.enter_context(socket.create_connection(("127.0.0.1", self.port), 60)) for _ in range(CLIENTS)]
+            while batch := list(itertools.islice(requests, depth * CLIENTS)):
+                for number, client in enumerate(clients):
+                    client.sendall(b"".join(map(encode, batch[number::CLIENTS])))
+                for number, client in enumerate(clients):
+                    expected, responses = len(batch[number::CLIENTS]), b""
+                    while responses.count(b"\r\n\r\n") < expected:
+                        responses += (received := client.recv(1 << 20))
+                        assert received, "the node has closed a connection"
+                    assert responses.count(b"HTTP/1.1 20") == expected, responses[-500:]
 
 
 def put(number: int) -> Request:
@@ -174,17 +198,29 @@ async def flood() -> None:
         report("deletes", counts, nodes)
 
 
+async def measure(keys: int) -> dict[str, float]:
+    with cluster(None) as nodes:
+        leader, _, follower = nodes = await leader_first(nodes)
+        began = time.monotonic()
+        leader.fill(map(put, range(keys)))
+        figures = {
+            "seconds": time.monotonic() - began,
+            "processor seconds": sum(node.processor_seconds() for node in nodes),
+            "peak MiB": max(node.mebibytes("VmHWM") for node in nodes),
+        }
+        follower.kill()
+        follower.start()
+        figures["seconds for a restart"] = await until(lambda: follower.get("/readyz"))
+        print(f"{keys} keys:", ", ".join(f"{value:.2f} {name}" for name, value in figures.items()), flush=True)
+        return figures
+
+
 async def grow() -> None:
-    for keys in (100_000, 1_000_000):
-        with cluster(None) as nodes:
-            leader, _, follower = nodes = await leader_first(nodes)
-            began = time.monotonic()
-            counts = await leader.load(map(put, range(keys)))
-            seconds, processor = time.monotonic() - began, leader.processor_seconds()
-            report(f"{keys} keys in {seconds:.1f} s, {processor:.1f} processor seconds of the leader", counts, nodes)
-            follower.kill()
-            follower.start()
-            report("restart", f"ready in {await until(lambda: follower.get('/readyz')):.2f} s", nodes)
+    """A small run is short and noisy, so the large one is compared with the median of small runs before and after it."""
+    small = [await measure(100_000) for _ in range(3)]
+    large = await measure(1_000_000)
+    small += [await measure(100_000) for _ in range(2)]
+    print("ratios:", ", ".join(f"{large[name] / statistics.median(run[name] for run in small):.1f} ({name})" for name in large))
 
 
 asyncio.run({"flood": flood, "grow": grow}[MODE]())
